@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 # meshsync: a library for peer-to-peer mesh replication. 'make help' lists the targets.
 #
-# PREFIX, DESTDIR, bindir, libdir, includedir, CC, CFLAGS, CPPFLAGS, LDFLAGS, PKG_CONFIG are yours;
-# what the project needs is added to them. O is the output folder, FLAVOUR one of mk/flags.mk.
+# PREFIX, DESTDIR, bindir, libdir, includedir, mandir, docdir, CC, CFLAGS, CPPFLAGS, LDFLAGS and
+# PKG_CONFIG are yours; what the project needs is added to them. O is the output folder, FLAVOUR one
+# of mk/flags.mk.
 
-VERSION := 0.1.0
+VERSION := $(shell sed -n 's/.*VERSION_STRING "\(.*\)"/\1/p' include/meshsync/export.h)
 SOVERSION := 0
 
 MAKEFLAGS += --no-builtin-rules --no-builtin-variables --no-print-directory
@@ -12,10 +13,14 @@ MAKEFLAGS += --no-builtin-rules --no-builtin-variables --no-print-directory
 .DELETE_ON_ERROR:
 SHELL := /bin/sh
 
-PREFIX ?= /usr/local
+prefix ?= /usr/local
+PREFIX ?= $(prefix)
 bindir ?= $(PREFIX)/bin
-libdir ?= $(PREFIX)/lib
+LIBDIR ?= $(PREFIX)/lib
+libdir ?= $(LIBDIR)
 includedir ?= $(PREFIX)/include
+mandir ?= $(PREFIX)/share/man
+docdir ?= $(PREFIX)/share/doc/meshsync
 pkgconfigdir ?= $(libdir)/pkgconfig
 
 O ?= build
@@ -29,11 +34,8 @@ endif
 ifneq ($(filter undefined default,$(origin AR)),)
 AR := ar
 endif
-# Warnings are errors in a clone of the repository, not in an unpacked release, nor with CFLAGS of
-# the user's: what an optimiser guesses differs from level to level.
-ifeq ($(origin WERROR),undefined)
-WERROR := $(if $(wildcard .git),$(if $(filter undefined,$(origin CFLAGS)),1,0),0)
-endif
+# Warnings are errors in checks, which set this: a newer compiler of the user's warns of more.
+WERROR ?= 0
 JOBS ?= $(shell nproc 2>/dev/null || echo 2)
 
 .PHONY: all
@@ -43,14 +45,21 @@ all:
 # and again when packages were installed since; not for the goals that work before any are.
 BARE_GOALS := help deps check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint tidy \
     format clean dist uninstall abi-accept
-ifneq ($(filter-out $(BARE_GOALS),$(or $(MAKECMDGOALS),all)),)
+# The library needs no jansson, and only tests need cmocka.
+LIB_GOALS := lib pc install-lib
+GOALS := $(filter-out $(BARE_GOALS),$(or $(MAKECMDGOALS),all))
+NEEDED := $(if $(filter-out $(LIB_GOALS),$(GOALS)),jansson) \
+    $(if $(filter tests $(O)/tests/%,$(GOALS)),cmocka)
+ifneq ($(GOALS),)
 include $(O)/config.mk
 endif
 PACKAGES_STATUS ?= /var/lib/dpkg/status
 OF_OTHER_TOOLS = $(if $(filter $(CONFIG_KEY),$(subst $() ,_,$(CC) $(PKG_CONFIG))),,FORCE)
-$(O)/config.mk: mk/probe.sh $(wildcard $(PACKAGES_STATUS)) $(OF_OTHER_TOOLS)
+TOO_LITTLE = $(if $(filter-out $(FOUND),$(NEEDED)),FORCE)
+$(O)/config.mk: mk/probe.sh $(wildcard $(PACKAGES_STATUS)) $(OF_OTHER_TOOLS) $(TOO_LITTLE)
 	@mkdir -p $(@D)
-	@sh mk/probe.sh "$(CC)" "$(PKG_CONFIG)" >$@.tmp && mv $@.tmp $@ || { rm -f $@.tmp; exit 1; }
+	@sh mk/probe.sh "$(CC)" "$(PKG_CONFIG)" $(NEEDED) >$@.tmp && mv $@.tmp $@ || \
+	    { rm -f $@.tmp; exit 1; }
 
 .PHONY: FORCE
 FORCE:
@@ -59,6 +68,7 @@ include mk/flags.mk
 include mk/tests.mk
 include mk/build.mk
 include mk/install.mk
+include mk/python.mk
 include mk/check.mk
 
 all: lib pc meshnode examples
@@ -73,7 +83,9 @@ help:
 	@echo '  soak       seeds, kills and fuzzers without end, or for HOURS=n; reports each round'
 	@echo '  bench      measurements against the raw limits, into docs/performance.md'
 	@echo '  bench-large, bench-peers  with 10 M rows; beside other databases'
+	@echo '  python     the Python package into $(O)/python; python-check runs its tests'
 	@echo '  install    into $$DESTDIR$$PREFIX (PREFIX=$(PREFIX)); uninstall takes it away'
+	@echo '  install-lib  the same without meshnode, and without what only meshnode needs'
 	@echo '  dist       $(O)/meshsync-$(VERSION).tar.gz, the same bytes for the same commit'
 	@echo '  deps       install what is missing from Debian, by apt-get'
 	@echo '  asan ubsan tsan valgrind   the tests under that tool'

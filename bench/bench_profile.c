@@ -63,6 +63,48 @@ static void profile_get(uint64_t ops)
     own_close(&store);
 }
 
+/* Keys that are not there. */
+static void profile_absent(uint64_t ops)
+{
+    struct own_store store;
+    meshsync_error error = {0};
+    meshsync_snapshot *snapshot = NULL;
+    own_open(&store);
+    own_commit(store.space, 1, 0, PROFILE_KEYS, NULL);
+    kit_ok(meshsync_snapshot_open(store.space, &snapshot, &error), &error, "snapshot");
+    for (uint64_t i = 0; i < ops; i++) {
+        char key[KIT_KEY_BYTES + 1];
+        meshsync_entry entry;
+        kit_key(2, kit_pick(i, PROFILE_KEYS), key);
+        const meshsync_bytes part = {(const uint8_t *)key, KIT_KEY_BYTES};
+        const meshsync_path path = {&part, 1};
+        if (meshsync_get(snapshot, "data", &path, &entry, NULL) != MESHSYNC_E_NOT_FOUND) {
+            kit_fail("get", "found a key that was never put");
+        }
+    }
+    meshsync_snapshot_close(snapshot);
+    own_close(&store);
+}
+
+/* Each get reads the newest state. */
+static void profile_newest(uint64_t ops)
+{
+    struct own_store store;
+    meshsync_error error = {0};
+    own_open(&store);
+    meshsync_snapshot *snapshot = NULL;
+    own_commit(store.space, 1, 0, PROFILE_KEYS, NULL);
+    kit_ok(meshsync_snapshot_open(store.space, &snapshot, &error), &error, "snapshot");
+    for (uint64_t i = 0; i < ops; i++) {
+        char key[KIT_KEY_BYTES + 1];
+        kit_ok(meshsync_snapshot_renew(snapshot, &error), &error, "renew");
+        kit_key(1, kit_pick(i, PROFILE_KEYS), key);
+        own_get(snapshot, key);
+    }
+    meshsync_snapshot_close(snapshot);
+    own_close(&store);
+}
+
 static void profile_scan(uint64_t ops)
 {
     struct own_store store;
@@ -70,6 +112,17 @@ static void profile_scan(uint64_t ops)
     own_commit(store.space, 1, 0, PROFILE_KEYS, NULL);
     for (uint64_t seen = 0; seen < ops;) {
         seen += own_scan(&store);
+    }
+    own_close(&store);
+}
+
+static void profile_take(uint64_t ops)
+{
+    struct own_store store;
+    own_open(&store);
+    own_commit(store.space, 1, 0, PROFILE_KEYS, NULL);
+    for (uint64_t seen = 0; seen < ops;) {
+        seen += own_take(&store);
     }
     own_close(&store);
 }
@@ -163,7 +216,10 @@ static const struct profile_work {
     {"2", "threads", profile_threads, OWN_THREADS},
     {"3", "single", profile_single, 1},
     {"4", "get", profile_get, 1},
+    {"4", "absent", profile_absent, 1},
+    {"4", "newest", profile_newest, 1},
     {"4", "scan", profile_scan, PROFILE_KEYS},
+    {"4", "take", profile_take, PROFILE_KEYS},
     {"5", "replicate", profile_replicate, PROFILE_BATCH},
     {"7", "visible", profile_visible, 1},
     {"8", "catchup", profile_catchup, PROFILE_BATCH},

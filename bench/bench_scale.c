@@ -177,38 +177,64 @@ static void scale_say_puts(const char *when, struct scale_puts *puts)
                  when, puts->count, p50, scale_quantile(puts, 0.99), scale_quantile(puts, 1));
 }
 
+/* Erases, and closes the node: what an erasure leaves to be done later counts, too. */
 static struct scale_figure scale_erase(uint64_t n)
 {
     struct own_store store;
     struct scale_figure figure = {.mib = 0};
     meshsync_error error = {0};
-    struct scale_puts puts = {.count = 0};
+    own_open(&store);
+    scale_load(&store, n);
+    own_reopen(&store);
+    scale_begin(&figure);
+    kit_ok(meshsync_space_leave(store.space, MESHSYNC_LEAVE_ERASE, &error), &error, "erase");
+    kit_ok(meshsync_node_close(store.node), NULL, "close");
+    scale_end(&figure);
+    kit_remove(store.folder);
+    return figure;
+}
+
+static void scale_puts_begin(struct scale_puts *puts, pthread_t *thread)
+{
+    atomic_store(&puts->stop, false);
+    puts->count = 0;
+    if (pthread_create(thread, NULL, scale_put, puts) != 0) {
+        kit_fail("a thread that puts", "no memory");
+    }
+}
+
+static void scale_puts_end(struct scale_puts *puts, pthread_t thread, const char *when)
+{
+    atomic_store(&puts->stop, true);
+    (void)pthread_join(thread, NULL);
+    scale_say_puts(when, puts);
+}
+
+/* The same while a thread puts into another space. */
+static struct scale_figure scale_beside(uint64_t n)
+{
+    struct own_store store;
+    struct scale_figure figure = {.mib = 0};
+    meshsync_error error = {0};
+    struct scale_puts puts = {.ms = calloc(SCALE_PUTS_MAX, sizeof *puts.ms)};
     pthread_t thread;
+    if (puts.ms == NULL) {
+        kit_fail("times of puts", "no memory");
+    }
     own_open(&store);
     kit_ok(meshsync_space_create(store.node, "other", &puts.space, &error), &error, "space");
     kit_ok(meshsync_collection_create(puts.space, "data", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW,
                                       NULL, 0, &error),
            &error, "collection");
     scale_load(&store, n);
-    puts.ms = calloc(SCALE_PUTS_MAX, sizeof *puts.ms);
-    if (puts.ms == NULL || pthread_create(&thread, NULL, scale_put, &puts) != 0) {
-        kit_fail("a thread that puts", "no memory");
-    }
+    scale_puts_begin(&puts, &thread);
     (void)sleep(2);
-    atomic_store(&puts.stop, true);
-    (void)pthread_join(thread, NULL);
-    scale_say_puts("at rest", &puts);
-    atomic_store(&puts.stop, false);
-    puts.count = 0;
+    scale_puts_end(&puts, thread, "at rest");
+    scale_puts_begin(&puts, &thread);
     scale_begin(&figure);
-    if (pthread_create(&thread, NULL, scale_put, &puts) != 0) {
-        kit_fail("a thread that puts", "no memory");
-    }
     kit_ok(meshsync_space_leave(store.space, MESHSYNC_LEAVE_ERASE, &error), &error, "erase");
     scale_end(&figure);
-    atomic_store(&puts.stop, true);
-    (void)pthread_join(thread, NULL);
-    scale_say_puts("during an erasure", &puts);
+    scale_puts_end(&puts, thread, "during an erasure");
     free(puts.ms);
     own_close(&store);
     return figure;
@@ -264,6 +290,7 @@ static const struct scale_subject {
     {"collections", "collections made and found", scale_collections},
     {"spaces", "a start after a kill, by spaces", scale_spaces},
     {"erase", "rows erased", scale_erase},
+    {"beside", "rows erased, with puts beside", scale_beside},
     {"verify", "rows verified", scale_verify},
 };
 
@@ -272,7 +299,7 @@ int main(int argc, char **argv)
     uint64_t n = argc >= 3 ? strtoull(argv[2], NULL, 10) : SCALE_SMALL;
     uint64_t part = argc == 4 ? strtoull(argv[3], NULL, 10) : 10;
     if (argc == 2 || argc > 4 || part < 1 || n < part) {
-        kit_fail("usage", "bench_scale [collections|spaces|erase|verify N [PART]]");
+        kit_fail("usage", "bench_scale [collections|spaces|erase|beside|verify N [PART]]");
     }
     for (size_t i = 0; i < sizeof scale_subjects / sizeof scale_subjects[0]; i++) {
         const struct scale_subject *subject = &scale_subjects[i];

@@ -141,3 +141,22 @@ uint64_t own_scan(struct own_store *store)
     meshsync_snapshot_close(snapshot);
     return count;
 }
+
+uint64_t own_take(struct own_store *store)
+{
+    meshsync_error error = {0};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_entry entries[256];
+    uint64_t seen = 0;
+    size_t count = 0;
+    kit_ok(meshsync_snapshot_open(store->space, &snapshot, &error), &error, "snapshot");
+    kit_ok(meshsync_scan_open(snapshot, "data", NULL, &scan, &error), &error, "scan");
+    while (meshsync_scan_take(scan, entries, 256, &count, &error) == MESHSYNC_OK) {
+        seen += count;
+    }
+    kit_ok(error.status == MESHSYNC_E_END ? MESHSYNC_OK : error.status, &error, "take");
+    meshsync_scan_close(scan);
+    meshsync_snapshot_close(snapshot);
+    return seen;
+}

@@ -34,5 +34,7 @@ void own_threads(meshsync_space *space, uint64_t round, uint64_t each,
 void own_get(meshsync_snapshot *snapshot, const char *key);
 /* All entries in order; how many. */
 uint64_t own_scan(struct own_store *store);
+/* The same in batches. */
+uint64_t own_take(struct own_store *store);
 
 #endif

@@ -25,9 +25,10 @@ README = os.path.join(ROOT, "README.md")
 BEGIN = "<!-- figures -->"
 END = "<!-- figures end -->"
 PLOT = "performance.svg"
-PROGRAMS = ("local", "read", "replicate", "catchup", "heal", "memory", "idle", "session")
+PROGRAMS = ("local", "read", "replicate", "catchup", "heal", "memory", "idle", "session",
+            "turns")
 LARGE = ("read", "memory", "catchup", "heal")
-SIZE_BYTES_MAX = 600 << 10
+SIZE_BYTES_MAX = 1 << 20
 SIZES = {"normal": ["--puts", "10000", "--rounds", "10"],
          "large": ["--puts", "1000000", "--batch", "10000", "--rounds", "10", "--sorted", "1"]}
 # Row of the targets, and the ratio that is aimed at.
@@ -70,6 +71,7 @@ TARGETS = {
     "idle: many spaces, processor": ("16", 1),
     "idle: many spaces, traffic": ("16", 1),
     "idle: many spaces, put to visible": ("16", 1 / 1.2),
+    "turns: keys of ten devices": ("18", 1 / 1.5),
     "catchup: single ops of 50 actors": ("17", 0.5),
     "catchup: single ops of 1000 actors": ("17", 0.5),
 }

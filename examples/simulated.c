@@ -5,6 +5,7 @@
  * Build it with: cc simulated.c $(pkg-config --cflags --libs meshsync-sim)
  */
 #include <meshsync/sim.h>
+#include <meshsync/write.h>
 #include <stdio.h>
 
 int main(void)
@@ -31,6 +32,15 @@ int main(void)
                  meshsync_sim_settle(sim, 60000, &error) || /* All is well: all must be equal. */
                  meshsync_sim_get(sim, 1, "notes", &(meshsync_path){&key, 1}, &entry);
     /* [simulated end] */
+
+    /* [own] */
+    meshsync_node *node = NULL;
+    meshsync_space *space = NULL;
+    failed = failed || meshsync_sim_node(sim, 3, &node, &error) ||
+             meshsync_space_find(node, "sim", &space, &error) ||
+             meshsync_put(space, "notes", meshsync_bytes_of("three"), &two, NULL, &error) ||
+             meshsync_sim_run_for(sim, 500); /* The others get it. */
+    /* [own end] */
     if (failed) {
         fprintf(stderr, "simulated: %s\n", error.message);
     } else {

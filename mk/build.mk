@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # Sources, and how they become the library, meshnode, the small programs, tests and fuzzers.
 
-LIB_DIRS := base clock wire secure store log state replica peer presence sync mesh net node api
+LIB_DIRS := base clock wire secure store log state replica peer presence sync mesh couple system \
+    net node api
 LIB_SOURCES := $(sort $(wildcard $(addprefix lib/,$(addsuffix /*.c,$(LIB_DIRS) ext/*))))
 SIM_SOURCES := $(sort $(wildcard lib/sim/*.c))
 MESHNODE_SOURCES := $(sort $(wildcard examples/meshnode/*.c))
@@ -13,17 +14,18 @@ FUZZ_REPLAY_SOURCE := $(wildcard tests/fuzz/replay.c)
 FUZZ_SUPPORT_SOURCES := $(sort $(filter-out $(FUZZ_SOURCES) $(FUZZ_REPLAY_SOURCE), \
     $(wildcard tests/fuzz/*.c)))
 E2E_SOURCES := $(sort $(wildcard tests/e2e/*.c))
-PUBLIC_HEADERS := $(sort $(wildcard include/meshsync/*.h))
+PUBLIC_HEADERS := $(sort $(wildcard include/meshsync/*.h include/meshsync/*.hpp))
 
 # Where ops spend their time: each of these has at least one in 200 of the instructions of a row of
 # bench/profile.py, or holds up a simulated node. All others are compiled for size.
 FAST_SOURCES := $(wildcard lib/base/*.c lib/clock/*.c) \
     $(addprefix lib/api/,check.c read.c txn.c) \
-    $(addprefix lib/state/,leaf.c request.c view.c walk.c) \
-    $(addprefix lib/replica/,apply.c common.c intent.c step.c writeset.c) \
+    lib/node/handle.c \
+    $(addprefix lib/state/,leaf.c merge.c request.c view.c walk.c) \
+    $(addprefix lib/replica/,apply.c common.c dead.c intent.c step.c writeset.c) \
     $(addprefix lib/secure/,crypto.c lanes.c lthash.c) \
-    $(addprefix lib/store/,lmdb_guard.c lmdb_page.c lmdb_rows.c lmdb_step.c store.c store_lmdb.c \
-        memtable.c store_memory.c treap.c) \
+    $(addprefix lib/store/,lmdb_guard.c lmdb_page.c lmdb_rows.c lmdb_step.c lmdb_tree.c store.c \
+        store_lmdb.c memtable.c store_memory.c treap.c) \
     $(addprefix lib/wire/,change_hash.c change_parse.c msgpack_check.c msgpack_put.c value.c)
 
 objects = $(patsubst %.c,$(O)/obj/%.o,$(1))
@@ -33,6 +35,7 @@ MESHNODE_OBJECTS := $(call objects,$(MESHNODE_SOURCES))
 EXAMPLES := $(patsubst examples/%.c,$(O)/examples/%,$(EXAMPLE_SOURCES))
 BENCHES := $(patsubst bench/%.c,$(O)/bench/%,$(BENCH_SOURCES))
 TEST_PROGRAMS := $(patsubst %.c,$(O)/%,$(TESTS))
+TEST_PROGRAMS_CXX := $(patsubst %.cpp,$(O)/%,$(sort $(wildcard tests/unit/*/*.cpp)))
 FUZZERS := $(patsubst %.c,$(O)/%,$(FUZZ_SOURCES))
 FUZZ_REPLAYS := $(if $(FUZZ_REPLAY_SOURCE),\
     $(patsubst tests/fuzz/%.c,$(O)/tests/replay/%,$(FUZZ_SOURCES)))
@@ -48,9 +51,9 @@ SHARED := $(O)/libmeshsync.so
 lib: $(STATIC) $(SIM_STATIC) $(if $(filter plain,$(FLAVOUR)),$(SHARED))
 meshnode: $(if $(MESHNODE_SOURCES),$(O)/meshnode)
 examples: $(EXAMPLES)
-tests: $(TEST_PROGRAMS)
+tests: $(TEST_PROGRAMS) $(TEST_PROGRAMS_CXX)
 test-list:
-	@printf '%s\n' $(TEST_PROGRAMS)
+	@printf '%s\n' $(TEST_PROGRAMS) $(TEST_PROGRAMS_CXX)
 fuzzers: $(FUZZERS)
 fuzz-list:
 	@printf '%s\n' $(FUZZERS)
@@ -92,6 +95,10 @@ $(O)/obj/tests/%.o: tests/%.c $(O)/flags
 	$(call say,CC)$(COMPILE) -Iinclude -Ilib -Itests -Iexamples $(DEP_CFLAGS) $(CMOCKA_CFLAGS) \
 	    $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
 
+$(O)/obj/tests/%.o: tests/%.cpp $(O)/flags
+	@mkdir -p $(@D)
+	$(call say,CXX)$(COMPILE_CXX) -Iinclude $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
+
 # Libraries.
 $(STATIC): $(LIB_OBJECTS)
 $(O)/libmeshsync-sim.a: $(SIM_OBJECTS)
@@ -114,7 +121,7 @@ $(SHARED): $(O)/$(SHARED_FILE)
 
 # Programs. All link the static library, so that they run where they are.
 $(O)/meshnode: $(MESHNODE_OBJECTS) $(STATIC)
-	$(call say,LD)$(LINK) -o $@ $(MESHNODE_OBJECTS) $(STATIC) $(JANSSON_LIBS) $(DEP_LIBS)
+	$(call say,LD)$(LINK) -o $@ $(MESHNODE_OBJECTS) $(STATIC) $(JANSSON_LIBS) $(DEP_LIBS) -lm
 
 $(EXAMPLES): $(O)/examples/%: $(O)/obj/examples/%.o $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
@@ -128,18 +135,22 @@ $(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(SIM
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) -o $@ $^ $(CMOCKA_LIBS) $(JANSSON_LIBS) $(DEP_LIBS) -lm
 
+$(TEST_PROGRAMS_CXX): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
+	@mkdir -p $(@D)
+	$(call say,LD)$(LINK_CXX) -o $@ $^ $(JANSSON_LIBS) $(DEP_LIBS)
+
 $(patsubst %.c,$(O)/%,$(TESTS_INTERPOSED)): $(call objects,$(TEST_INTERPOSE))
 
 $(FUZZERS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/fuzz/libsupport.a $(O)/libmeshnode.a \
     $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -fsanitize=fuzzer -o $@ $^ $(JANSSON_LIBS) $(DEP_LIBS)
+	$(call say,LD)$(LINK) -fsanitize=fuzzer -o $@ $^ $(JANSSON_LIBS) $(DEP_LIBS) -lm
 
 # The same targets without the fuzzer: they go through the kept inputs once.
 $(FUZZ_REPLAYS): $(O)/tests/replay/%: $(O)/obj/tests/fuzz/%.o $(O)/obj/tests/fuzz/replay.o \
     $(O)/tests/fuzz/libsupport.a $(O)/libmeshnode.a $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $^ $(JANSSON_LIBS) $(DEP_LIBS)
+	$(call say,LD)$(LINK) -o $@ $^ $(JANSSON_LIBS) $(DEP_LIBS) -lm
 
 # Test programs of more than one process bring a helper binary of their own.
 E2E_HELPERS := $(patsubst %.c,$(O)/%,$(E2E_SOURCES))
@@ -154,4 +165,4 @@ $(E2E_HELPERS): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
 -include $(patsubst %.o,%.d,$(LIB_OBJECTS) $(SIM_OBJECTS) $(MESHNODE_OBJECTS) \
     $(call objects,$(EXAMPLE_SOURCES) $(BENCH_SOURCES) $(BENCH_SUPPORT_SOURCES) $(TESTS) \
     $(TEST_SUPPORT) $(TEST_INTERPOSE) $(FUZZ_SOURCES) $(FUZZ_SUPPORT_SOURCES) \
-    $(FUZZ_REPLAY_SOURCE) $(E2E_SOURCES)))
+    $(FUZZ_REPLAY_SOURCE) $(E2E_SOURCES)) $(TEST_PROGRAMS_CXX:$(O)/%=$(O)/obj/%.o))

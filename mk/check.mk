@@ -6,7 +6,7 @@
 SUBMAKE = $(MAKE) $(if $(findstring -j,$(MAKEFLAGS)),,-j$(JOBS))
 RUN = $(PYTHON) tests/run.py --make '$(MAKE)' --jobs $(JOBS)
 SOURCES_TO_FORMAT = $(sort $(shell find include lib examples tests bench -name '*.[ch]' \
-    2>/dev/null))
+    -o -name '*.[ch]pp' 2>/dev/null))
 
 .PHONY: deps demo check campaign soak asan ubsan tsan valgrind fuzz coverage lint tidy format \
     bench bench-large bench-peers abi-accept
@@ -56,3 +56,5 @@ bench-peers:
 abi-accept:
 	@$(SUBMAKE) lib
 	@$(PYTHON) tests/abi/abi.py --accept --lib $(O)/libmeshsync.so
+	@$(PYTHON) tests/docs/docs.py --accept
+	@$(PYTHON) bindings/generate.py

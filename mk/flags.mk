@@ -49,9 +49,18 @@ CALL_CFLAGS := -fno-exceptions -fno-unwind-tables -fno-asynchronous-unwind-table
     -fno-optimize-sibling-calls -fno-lto
 MSY_LDFLAGS = -pthread $(FLAVOUR_LDFLAGS_$(FLAVOUR))
 
+# Tests of the headers for C++; the library is C alone. Nothing else asks for a C++ compiler.
+ifneq ($(filter undefined default,$(origin CXX)),)
+CXX = $(patsubst %cc,%c++,$(subst gcc,g++,$(subst clang,clang++,$(CC))))
+endif
+CXX_WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wold-style-cast -Wconversion -Wsign-conversion
+COMPILE_CXX = $(CXX) -std=c++17 -pthread $(CXX_WARNINGS) $(FLAVOUR_CFLAGS_$(FLAVOUR)) \
+    $(if $(filter 1,$(WERROR)),-Werror) $(CPPFLAGS) $(CFLAGS)
+
 COMPILE = $(CC) $(MSY_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 # The same for size instead of speed; whoever asks for another level than -O2 gets that everywhere.
 COMPILE_SMALL = $(patsubst -O2,-Os,$(COMPILE))
 LINK = $(CC) $(MSY_LDFLAGS) $(CFLAGS) $(LDFLAGS)
+LINK_CXX = $(CXX) $(MSY_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 # -MMD -MP: which headers an object was made from, for the next run.
 DEPFLAGS = -MMD -MP -MF $(@:.o=.d)

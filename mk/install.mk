@@ -1,39 +1,61 @@
 # SPDX-License-Identifier: Apache-2.0
-# pkg-config files, install, uninstall, dist.
+# pkg-config and CMake files, install, uninstall, dist.
 
-PC_SED = sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(libdir)|' \
-    -e 's|@INCLUDEDIR@|$(includedir)|' -e 's|@VERSION@|$(VERSION)|' \
+# The files that tell a program's build where the library is, and with what.
+FILL = sed -e 's|@PREFIX@|$(abspath $(PREFIX))|' -e 's|@LIBDIR@|$(abspath $(libdir))|' \
+    -e 's|@INCLUDEDIR@|$(abspath $(includedir))|' -e 's|@VERSION@|$(VERSION)|' \
     -e 's|@SOVERSION@|$(SOVERSION)|' -e 's|@MSGPACK_PC@|$(MSGPACK_PC)|' \
-    -e 's|@UV_PRIVATE_PC@|$(UV_PRIVATE_PC)|'
+    -e 's|@UV_PRIVATE_PC@|$(UV_PRIVATE_PC)|' -e 's|@DEP_LIBS@|$(DEP_LIBS)|'
+PC_FILES := meshsync.pc $(if $(SIM_SOURCES),meshsync-sim.pc)
+CMAKE_FILES := meshsync-config.cmake meshsync-config-version.cmake
+CMAKE_DIR := cmake/meshsync
 
 # Written anew when PREFIX or another folder is not what it was.
 $(O)/%.pc: pkgconfig/%.pc.in $(O)/config.mk FORCE
-	@$(PC_SED) $< | cmp -s - $@ || $(PC_SED) $< >$@
+	@$(FILL) $< | cmp -s - $@ || $(FILL) $< >$@
+$(O)/$(CMAKE_DIR)/%.cmake: cmake/%.cmake.in $(O)/config.mk FORCE
+	@mkdir -p $(@D)
+	@$(FILL) $< | cmp -s - $@ || $(FILL) $< >$@
 
-.PHONY: pc install uninstall dist
-pc: $(O)/meshsync.pc $(if $(SIM_SOURCES),$(O)/meshsync-sim.pc)
+.PHONY: pc install install-lib uninstall dist
+pc: $(addprefix $(O)/,$(PC_FILES)) $(addprefix $(O)/$(CMAKE_DIR)/,$(CMAKE_FILES))
 
-install: lib meshnode
-	$(INSTALL) -d $(DESTDIR)$(bindir) $(DESTDIR)$(libdir) $(DESTDIR)$(pkgconfigdir) \
-	    $(DESTDIR)$(includedir)/meshsync
+# What the README links to lies beside it, as in the repository.
+DOCUMENTS := README.md CHANGELOG.md CONTRIBUTING.md LICENSE $(wildcard docs/*.md docs/*.svg) \
+    $(wildcard examples/*.c examples/*.cpp)
+
+install-lib: lib pc
+	$(INSTALL) -d $(addprefix $(DESTDIR),$(libdir)/$(CMAKE_DIR) $(pkgconfigdir) \
+	    $(includedir)/meshsync $(docdir)/docs $(docdir)/examples)
 	$(INSTALL) -m 644 $(PUBLIC_HEADERS) $(DESTDIR)$(includedir)/meshsync
 	$(INSTALL) -m 644 $(STATIC) $(SIM_STATIC) $(DESTDIR)$(libdir)
 	$(INSTALL) -m 755 $(O)/$(SHARED_FILE) $(DESTDIR)$(libdir)
 	ln -sf $(SHARED_FILE) $(DESTDIR)$(libdir)/$(SONAME)
 	ln -sf $(SONAME) $(DESTDIR)$(libdir)/libmeshsync.so
-	$(PC_SED) pkgconfig/meshsync.pc.in >$(DESTDIR)$(pkgconfigdir)/meshsync.pc
-	$(if $(SIM_SOURCES),$(PC_SED) pkgconfig/meshsync-sim.pc.in \
-	    >$(DESTDIR)$(pkgconfigdir)/meshsync-sim.pc)
-	$(if $(MESHNODE_SOURCES),$(INSTALL) -m 755 $(O)/meshnode $(DESTDIR)$(bindir))
+	$(INSTALL) -m 644 $(addprefix $(O)/,$(PC_FILES)) $(DESTDIR)$(pkgconfigdir)
+	$(INSTALL) -m 644 $(addprefix $(O)/$(CMAKE_DIR)/,$(CMAKE_FILES)) \
+	    $(DESTDIR)$(libdir)/$(CMAKE_DIR)
+	@for file in $(DOCUMENTS); do \
+	    $(INSTALL) -m 644 $$file $(DESTDIR)$(docdir)/$$file || exit 1; done
 	@if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" -eq 0 ]; then ldconfig 2>/dev/null || :; fi
+
+install: install-lib meshnode $(O)/meshnode.1
+	$(INSTALL) -d $(DESTDIR)$(bindir) $(DESTDIR)$(mandir)/man1
+	$(INSTALL) -m 755 $(O)/meshnode $(DESTDIR)$(bindir)
+	$(INSTALL) -m 644 $(O)/meshnode.1 $(DESTDIR)$(mandir)/man1
+
+$(O)/meshnode.1: docs/cli.md mk/man.awk FORCE
+	@awk -v version=$(VERSION) -v docs=$(docdir) -f mk/man.awk $< >$@
 
 uninstall:
 	rm -f $(addprefix $(DESTDIR)$(includedir)/meshsync/,$(notdir $(PUBLIC_HEADERS)))
 	rm -f $(addprefix $(DESTDIR)$(libdir)/,libmeshsync.a libmeshsync-sim.a $(SHARED_FILE) \
-	    $(SONAME) libmeshsync.so)
-	rm -f $(addprefix $(DESTDIR)$(pkgconfigdir)/,meshsync.pc meshsync-sim.pc)
-	rm -f $(DESTDIR)$(bindir)/meshnode
-	rmdir $(DESTDIR)$(includedir)/meshsync 2>/dev/null || :
+	    $(SONAME) libmeshsync.so $(addprefix $(CMAKE_DIR)/,$(CMAKE_FILES)))
+	rm -f $(addprefix $(DESTDIR)$(pkgconfigdir)/,$(PC_FILES))
+	rm -f $(addprefix $(DESTDIR)$(docdir)/,$(DOCUMENTS))
+	rm -f $(DESTDIR)$(bindir)/meshnode $(DESTDIR)$(mandir)/man1/meshnode.1
+	rmdir $(addprefix $(DESTDIR),$(includedir)/meshsync $(libdir)/$(CMAKE_DIR) \
+	    $(docdir)/docs $(docdir)/examples $(docdir)) 2>/dev/null || :
 
 # The committed tree, nothing of the working folder: the same commit gives the same bytes.
 DIST := meshsync-$(VERSION)

@@ -1,24 +1,32 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 # Writes to standard output what the makefiles need to know of this machine: the kind of compiler
-# and the flags of the libraries. Fails, naming what is missing, when the library cannot be built.
-# usage: mk/probe.sh COMPILER PKG_CONFIG
+# and the flags of the libraries. Fails, naming all that is missing, when there is too little to
+# build the library, or one of the libraries that are named is not there.
+# usage: mk/probe.sh COMPILER PKG_CONFIG [jansson] [cmocka]
 set -u
 cc=$1
 pkg_config=$2
+shift 2
 missing=""
-
-if ! command -v "${cc%% *}" >/dev/null 2>&1; then
-    missing="$missing ${cc%% *}"
-fi
-if ! command -v "${pkg_config%% *}" >/dev/null 2>&1; then
-    echo "meshsync:${missing} $pkg_config missing. 'make deps' installs what is needed." >&2
-    exit 1
-fi
+packages=""
 
 exists() {
     $pkg_config --exists "$1" 2>/dev/null
 }
+lacks() {
+    missing="$missing $1"
+    packages="$packages $2"
+}
+
+if ! command -v "${cc%% *}" >/dev/null 2>&1; then
+    lacks "${cc%% *}" "gcc libc6-dev"
+elif ! echo '#include <stdio.h>' | $cc -E -x c - >/dev/null 2>&1; then
+    lacks "the C library's headers" libc6-dev
+fi
+if ! command -v "${pkg_config%% *}" >/dev/null 2>&1; then
+    lacks "${pkg_config%% *}, and perhaps what it would find:" pkg-config
+fi
 
 # msgpack-c calls itself "msgpack" up to version 5 and "msgpack-c" since.
 msgpack=""
@@ -27,12 +35,23 @@ for name in msgpack-c msgpack; do
         msgpack=$name
     fi
 done
-[ -n "$msgpack" ] || missing="$missing msgpack-c"
-for name in libuv lmdb libsodium libzstd; do
-    exists "$name" || missing="$missing $name"
+[ -n "$msgpack" ] || lacks msgpack-c libmsgpack-dev
+for name in libuv lmdb libsodium libzstd "$@"; do
+    case $name in
+    libuv) package=libuv1-dev ;;
+    lmdb) package=liblmdb-dev ;;
+    jansson) package=libjansson-dev ;;
+    cmocka) package=libcmocka-dev ;;
+    *) package=$name-dev ;;
+    esac
+    exists "$name" || lacks "$name" "$package"
 done
 if [ -n "$missing" ]; then
-    echo "meshsync: missing:$missing. 'make deps' installs what is needed." >&2
+    echo "meshsync: missing:$missing" >&2
+    echo "    On Debian and Ubuntu: sudo apt-get install$packages" >&2
+    case " $missing " in
+    *" jansson "*) echo "    Only meshnode needs jansson: 'make install-lib' goes without." >&2 ;;
+    esac
     exit 1
 fi
 
@@ -65,7 +84,7 @@ soname_of() {
     [ -e "$path" ] && objdump -p "$path" 2>/dev/null | sed -n 's/^ *SONAME  *//p'
 }
 has_header() {
-    echo "#include <$1>" | $cc -fsyntax-only -x c - 2>/dev/null
+    echo "#include <$1>" | $cc -E -x c - >/dev/null 2>&1
 }
 gateways=""
 natpmp=$(soname_of libnatpmp)
@@ -90,7 +109,7 @@ END
 for name in jansson cmocka; do
     upper=$(echo "$name" | tr '[:lower:]' '[:upper:]')
     if exists "$name"; then
-        echo "HAVE_$upper := 1"
+        echo "FOUND += $name"
         echo "${upper}_CFLAGS := $(cflags_of "$name")"
         echo "${upper}_LIBS := $(libs_of "$name")"
     fi

@@ -10,7 +10,8 @@ TESTS := \
     tests/conform/test_store_memory.c \
     tests/conform/test_store_others.c \
     tests/conform/test_store_random.c \
-    tests/conform/test_store_spoilt.c \
+    tests/conform/test_store_damaged.c \
+    tests/conform/test_store_sound.c \
     tests/conform/test_store_threads.c \
     tests/conform/test_store_upgrade.c \
     tests/fault/test_alloc_api.c \
@@ -28,20 +29,34 @@ TESTS := \
     tests/fault/test_store_fails.c \
     tests/fault/test_syscalls.c \
     tests/history/test_history.c \
+    tests/laws/test_compacted.c \
+    tests/laws/test_dead.c \
+    tests/laws/test_decisions.c \
+    tests/laws/test_diff.c \
+    tests/laws/test_exclude.c \
+    tests/laws/test_forget.c \
     tests/laws/test_forks.c \
+    tests/laws/test_past.c \
+    tests/laws/test_removal.c \
     tests/laws/test_repair.c \
     tests/laws/test_routes.c \
     tests/laws/test_schedules.c \
     tests/laws/test_small_scope.c \
+    tests/laws/test_spent.c \
+    tests/laws/test_undo.c \
     tests/sim/test_clears.c \
     tests/sim/test_ahead.c \
+    tests/sim/test_app.c \
     tests/sim/test_clocks.c \
     tests/sim/test_early.c \
+    tests/sim/test_excluded.c \
+    tests/sim/test_forgotten.c \
     tests/sim/test_histories.c \
     tests/sim/test_malicious.c \
     tests/sim/test_meetings.c \
     tests/sim/test_members.c \
     tests/sim/test_neighbours.c \
+    tests/sim/test_removal.c \
     tests/sim/test_overlay.c \
     tests/sim/test_priority.c \
     tests/sim/test_shared.c \
@@ -50,14 +65,25 @@ TESTS := \
     tests/sim/test_sim.c \
     tests/sim/test_starved.c \
     tests/sim/test_storm.c \
+    tests/sim/test_undone.c \
+    tests/unit/api/test_access.c \
+    tests/unit/api/test_arrays.c \
     tests/unit/api/test_backup.c \
     tests/unit/api/test_bundle.c \
     tests/unit/api/test_clash.c \
+    tests/unit/api/test_compact.c \
+    tests/unit/api/test_decide.c \
+    tests/unit/api/test_diff.c \
+    tests/unit/api/test_earlier.c \
     tests/unit/api/test_embedding.c \
     tests/unit/api/test_feed.c \
+    tests/unit/api/test_fields.c \
+    tests/unit/api/test_fork.c \
     tests/unit/api/test_full.c \
     tests/unit/api/test_many_spaces.c \
     tests/unit/api/test_merge.c \
+    tests/unit/api/test_guard.c \
+    tests/unit/api/test_history.c \
     tests/unit/api/test_metered.c \
     tests/unit/api/test_names.c \
     tests/unit/api/test_open.c \
@@ -65,11 +91,18 @@ TESTS := \
     tests/unit/api/test_pair.c \
     tests/unit/api/test_place.c \
     tests/unit/api/test_ports.c \
+    tests/unit/api/test_queue.c \
     tests/unit/api/test_read.c \
     tests/unit/api/test_relay.c \
     tests/unit/api/test_single.c \
+    tests/unit/api/test_snapshot.c \
+    tests/unit/api/test_tags.c \
+    tests/unit/api/test_undo.c \
+    tests/unit/api/test_values.c \
+    tests/unit/api/test_vectors.c \
     tests/unit/api/test_write.c \
     tests/unit/base/test_alloc.c \
+    tests/unit/base/test_array.c \
     tests/unit/base/test_buf.c \
     tests/unit/base/test_encode.c \
     tests/unit/base/test_entropy.c \
@@ -77,10 +110,16 @@ TESTS := \
     tests/unit/base/test_report.c \
     tests/unit/clock/test_clock.c \
     tests/unit/clock/test_sketch.c \
+    tests/unit/log/test_floor.c \
+    tests/unit/state/test_access.c \
+    tests/unit/state/test_decision.c \
+    tests/unit/state/test_fold.c \
+    tests/unit/state/test_judge.c \
     tests/unit/state/test_leaf.c \
     tests/unit/presence/test_beacon.c \
     tests/unit/sync/test_behind.c \
     tests/unit/sync/test_compare_digest.c \
+    tests/unit/sync/test_compare_moves.c \
     tests/unit/mesh/test_hostile.c \
     tests/unit/sync/test_fetch_damaged.c \
     tests/unit/mesh/test_mesh.c \
@@ -90,26 +129,37 @@ TESTS := \
     tests/unit/sync/test_pace_quota.c \
     tests/unit/sync/test_pace_rank.c \
     tests/unit/sync/test_pace_rate.c \
+    tests/unit/sync/test_names.c \
     tests/unit/sync/test_rungs.c \
     tests/unit/sync/test_repair.c \
     tests/unit/sync/test_fetch_parts.c \
+    tests/unit/sync/test_forgetful.c \
     tests/unit/sync/test_compare_since.c \
     tests/unit/presence/test_swim.c \
     tests/unit/sync/test_pace_metered.c \
-    tests/unit/presence/test_told.c \
+    tests/unit/presence/test_address_gossip.c \
     tests/unit/sync/test_twice.c \
     tests/unit/presence/test_peer_time.c \
     tests/unit/replica/test_cost.c \
+    tests/unit/replica/test_door.c \
+    tests/unit/replica/test_dead.c \
+    tests/unit/replica/test_forget.c \
     tests/unit/replica/test_held.c \
+    tests/unit/replica/test_names.c \
     tests/unit/replica/test_pending.c \
     tests/unit/replica/test_scan.c \
     tests/unit/replica/test_spaces.c \
+    tests/unit/replica/test_spoilt.c \
+    tests/unit/replica/test_standing.c \
     tests/unit/replica/test_values.c \
+    tests/unit/replica/test_second.c \
     tests/unit/replica/test_verified.c \
     tests/unit/secure/test_crypto.c \
     tests/unit/secure/test_identity.c \
     tests/unit/secure/test_noise.c \
+    tests/unit/secure/test_recovery.c \
     tests/unit/secure/test_ticket.c \
+    tests/unit/couple/test_couple.c \
     tests/unit/net/test_address.c \
     tests/unit/node/test_helper.c \
     tests/unit/node/test_freeze.c \
@@ -124,6 +174,9 @@ TESTS := \
     tests/unit/wire/test_vectors.c
 TEST_SUPPORT := \
     tests/fault/api_cases.c \
+    tests/fault/api_cases_space.c \
+    tests/fault/api_past.c \
+    tests/fault/api_forms.c \
     tests/fault/api_world.c \
     tests/fault/damage.c \
     tests/fault/disk_rebuild.c \
@@ -136,11 +189,18 @@ TEST_SUPPORT := \
     tests/history/history.c \
     tests/history/judge.c \
     tests/history/plant.c \
+    tests/laws/decisions.c \
+    tests/laws/forget.c \
     tests/laws/lab.c \
     tests/laws/lab_check.c \
+    tests/laws/lab_exclude.c \
     tests/laws/model.c \
+    tests/laws/model_undo.c \
+    tests/laws/rules.c \
     tests/laws/schedule.c \
     tests/laws/show.c \
+    tests/laws/spent.c \
+    tests/laws/spent_history.c \
     tests/sim/crowd.c \
     tests/sim/forge.c \
     tests/sim/plain.c \

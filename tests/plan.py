@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 BUILD = "build"
-CORE = "base clock wire secure store log state replica peer presence sync mesh".split()
+CORE = "base clock wire secure store log state replica peer presence sync mesh couple".split()
 # Lines and branches of the core that tests must reach, in percent. They may only rise.
 COVERAGE_LINES_MIN = 96.0
 COVERAGE_BRANCHES_MIN = 85.2
@@ -20,9 +20,9 @@ LESS = {"MESHSYNC_HISTORIES": 100, "MESHSYNC_ROUTES": 24, "MESHSYNC_HISTORY_SEED
         "MESHSYNC_MEETINGS": 3, "MESHSYNC_READ_FAILS": 1, "MESHSYNC_REPAIRS": 20,
         "MESHSYNC_SINCE": 4, "MESHSYNC_BEHIND": 1000, "MESHSYNC_MESH_FAILS_STRIDE": 15,
         "MESHSYNC_STRIDE": 25, "MESHSYNC_DAMAGES": 60, "MESHSYNC_POWER_STATES": 60,
-        "MESHSYNC_KILL_STRIDE": 60, "MESHSYNC_STEPS": 2}
+        "MESHSYNC_KILL_STRIDE": 60, "MESHSYNC_STEPS": 2, "MESHSYNC_DECISIONS": 100}
 LESS_ASAN = {**LESS, "MESHSYNC_SCHEDULES": 1500, "MESHSYNC_SEEDS": 60, "MESHSYNC_STEPS": 3,
-             "MESHSYNC_SECONDS": 10}
+             "MESHSYNC_SECONDS": 5}
 LESS_TSAN = {**LESS, "MESHSYNC_SCHEDULES": 200, "MESHSYNC_SEEDS": 10, "MESHSYNC_SECONDS": 10}
 LESS_COVERAGE = {"MESHSYNC_HISTORIES": 100, "MESHSYNC_ROUTES": 24, "MESHSYNC_SCHEDULES": 300,
                  "MESHSYNC_SEEDS": 12, "MESHSYNC_STEPS": 2, "MESHSYNC_DAMAGES": 60,
@@ -34,7 +34,7 @@ LESS_VALGRIND = {**LESS, "MESHSYNC_SCHEDULES": 30, "MESHSYNC_SEEDS": 2, "MESHSYN
 CHECK = {"MESHSYNC_SCHEDULES": 10000, "MESHSYNC_SEEDS": 300, "MESHSYNC_STEPS": 3,
          "MESHSYNC_DAMAGES": 400, "MESHSYNC_HISTORIES": 2000, "MESHSYNC_ROUTES": 600,
          "MESHSYNC_POWER_STATES": 300, "MESHSYNC_KILLS": 30, "MESHSYNC_KILL_STRIDE": 20,
-         "MESHSYNC_SECONDS": 15}
+         "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_SECONDS": 6}
 # All that there is to try: a soak begins with it, a campaign takes part of it, elsewhere each time.
 PROOFS = {"MESHSYNC_SCHEDULES": 100000, "MESHSYNC_SEEDS": 1000, "MESHSYNC_STEPS": 4,
           "MESHSYNC_HISTORIES": 10000, "MESHSYNC_HISTORY_SEEDS": 400, "MESHSYNC_ROUTES": 5000,
@@ -43,7 +43,8 @@ PROOFS = {"MESHSYNC_SCHEDULES": 100000, "MESHSYNC_SEEDS": 1000, "MESHSYNC_STEPS"
           "MESHSYNC_BEHIND": 100000, "MESHSYNC_REPAIRS": 5000, "MESHSYNC_SINCE": 200,
           "MESHSYNC_DAMAGES": 5000, "MESHSYNC_STORE_FAILS": 1500, "MESHSYNC_READ_FAILS": 12,
           "MESHSYNC_MESH_FAILS_STRIDE": 1, "MESHSYNC_STRIDE": 1,
-          "MESHSYNC_POWER_STATES": 10000, "MESHSYNC_KILLS": 1000, "MESHSYNC_KILL_STRIDE": 1}
+          "MESHSYNC_POWER_STATES": 10000, "MESHSYNC_KILLS": 1000, "MESHSYNC_KILL_STRIDE": 1,
+          "MESHSYNC_DECISIONS": 50000}
 CAMPAIGN = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 5, "MESHSYNC_STRIDE": 7,
             "MESHSYNC_POWER_STATES": 1000, "MESHSYNC_KILLS": 100, "MESHSYNC_KILL_STRIDE": 7,
             "MESHSYNC_SECONDS": 15}
@@ -51,9 +52,12 @@ CAMPAIGN = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 5, "MESHSYNC_STRIDE": 7,
 DRAWN = ("fault/test_alloc_api", "fault/test_alloc_replica", "fault/test_damage",
          "fault/test_kill_syscalls", "fault/test_mesh_fails", "fault/test_power",
          "fault/test_read_fails", "fault/test_store_fails", "history/test_history",
-         "laws/test_forks", "laws/test_repair", "laws/test_routes", "laws/test_schedules",
-         "sim/test_histories", "sim/test_malicious", "sim/test_meetings",
-         "unit/sync/test_compare_since")
+         "laws/test_compacted",
+         "laws/test_dead", "laws/test_decisions", "laws/test_diff", "laws/test_exclude",
+         "laws/test_forget", "laws/test_forks", "laws/test_past", "laws/test_removal",
+         "laws/test_repair", "laws/test_routes", "laws/test_schedules", "laws/test_undo",
+         "sim/test_forgotten", "sim/test_histories", "sim/test_malicious", "sim/test_meetings",
+         "unit/sync/test_compare_since", "unit/sync/test_forgetful")
 SWARM_SECONDS = 90  # For each of two processes.
 ANALYSED_SHARE = 8   # One file of so many goes through the slow analyser in a campaign.
 
@@ -62,8 +66,9 @@ SIM_LONG = ("sim/test_members", "sim/test_neighbours", "sim/test_priority", "sim
             "sim/test_shared", "sim/test_storm")
 # Programs of one thread, in which nothing can race.
 SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", "unit/sync/",
-                   "unit/replica/", "fault/test_alloc_replica", "fault/test_mesh_fails",
-                   "fault/test_store_fails", "fault/test_read_fails", "conform/test_store_random")
+                   "unit/replica/", "unit/couple/", "fault/test_alloc_replica",
+                   "fault/test_mesh_fails", "fault/test_store_fails", "fault/test_read_fails",
+                   "conform/test_store_random")
 
 
 class Job:
@@ -192,8 +197,9 @@ def kills(**numbers):
 def drawn_tests(context):
     """What draws goes on from seeds that the check has not come to."""
     seed = int(os.environ["MESHSYNC_SEED"]) + 1000000
-    return [kills(**CAMPAIGN), *tests("plain", DRAWN, 900, label="more", **CAMPAIGN,
-                                      MESHSYNC_SEED=seed)(context)]
+    return [kills(**CAMPAIGN),
+            *tests("plain", DRAWN + ("sim/test_neighbours",), 900, label="more", **CAMPAIGN,
+                   MESHSYNC_SEED=seed)(context)]
 
 
 def proofs(context):
@@ -217,6 +223,14 @@ def end_to_end(context):
                 environment_of("plain", PYTHONDONTWRITEBYTECODE=1, **CHECK),
                 shows=path.endswith("test_kill.py"))
             for path in sorted(glob.glob("tests/e2e/test_*.py"))]
+
+
+def python(goal, timeout_s):
+    """The Python package, by the rules of mk/python.mk."""
+    def jobs(context):
+        return [Job(goal, context.make_argv("plain", goal), timeout_s, environment_of("plain"),
+                    shows=True)]
+    return jobs
 
 
 def bench_small(context):
@@ -249,21 +263,22 @@ def rules(context):
         Job("consumer outside the tree", [sys.executable, "tests/abi/consumer.py",
                                           *context.make_argv("plain")]),
         Job("docs", [sys.executable, "tests/docs/docs.py"]),
+        Job("the API as data", [sys.executable, "bindings/generate.py", "--check"]),
         Job("second reader of the change format", [sys.executable, "tests/docs/second.py"]),
     ]
 
 
 def format_check(context):
     del context
-    files = sorted(glob.glob("include/**/*.h", recursive=True)
-                   + [path for root in ("lib", "examples", "tests", "bench")
-                      for path in glob.glob(f"{root}/**/*.[ch]", recursive=True)])
+    files = sorted(path for root in ("include", "lib", "examples", "tests", "bench", "bindings")
+                   for path in glob.glob(f"{root}/**/*.*", recursive=True)
+                   if path.endswith((".c", ".h", ".cpp", ".hpp")))
     return [Job("format", ["clang-format", "--dry-run", "-Werror", *files])] if files else []
 
 
-def clang_tidy(name, files, *options):
+def clang_tidy(name, files, *options, standard="c11"):
     """In jobs of a few files, so that two of them end at about the same time."""
-    flags = ["-std=c11", "-D_GNU_SOURCE", "-Iinclude", "-Ilib"]
+    flags = [f"-std={standard}", "-D_GNU_SOURCE", "-Iinclude", "-Ilib"]
     return [Job(f"{name} {at // 8 + 1}", ["clang-tidy", "--quiet", *options, *files[at:at + 8],
                                           "--", *flags], 900)
             for at in range(0, len(files), 8)]
@@ -282,12 +297,16 @@ def lint(analysed_share):
                                     "--suppress=uninitvar", "--suppress=ctuuninitvar",
                                     "--suppress=legacyUninitvar",
                                     "--suppress=uninitStructMember",
+                                    "--suppress=uninitMemberVar",
+                                    "--suppress=uninitDerivedMemberVar",
                                     "--suppress=duplicateAssignExpression",
                                     "-D__GNUC__=12", "-D__linux__=1", "-D__SIZEOF_POINTER__=8",
                                     "-Iinclude", "-Ilib",
                                     "lib", "examples"], 900)
         return [*format_check(context), cppcheck,
                 *clang_tidy("clang-tidy", files, "--checks=-clang-analyzer-*"),
+                *clang_tidy("clang-tidy C++", sorted(glob.glob("examples/*.cpp")),
+                            "--checks=-clang-analyzer-*", standard="c++17"),
                 *clang_tidy("analyser", some)]
     return jobs
 
@@ -365,6 +384,12 @@ BUILD_ASAN = build("asan", "tests", "fuzz-replays")
 ASAN_TESTS = Stage("tests, ASan and UBSan", tests("asan", timeout_s=900, **LESS_ASAN))
 
 
+def check_tests(context):
+    """All but the longest story, which a campaign tells."""
+    return [job for job in tests("plain", timeout_s=900, **CHECK)(context)
+            if not job.name.endswith("sim/test_neighbours")]
+
+
 def asan_short(context):
     """In a check without the long stories, which take longer than all others together."""
     return [job for job in ASAN_TESTS.jobs(context) if not job.name.endswith(SIM_LONG)]
@@ -389,10 +414,12 @@ def valgrind_tests(context):
 
 
 def valgrind_short(context):
-    """In a campaign the units that take seconds, and one law; a soak has the others."""
+    """In a campaign one unit of three, drawn, and one law; a soak has the others."""
+    drawn = random.Random(int(os.environ["MESHSYNC_SEED"]))
     return [job for job in valgrind_tests(context)
-            if job.name.startswith(("valgrind unit/", "valgrind laws/test_schedules"))
-            and not job.name.endswith("unit/mesh/test_mesh")]
+            if job.name.startswith("valgrind laws/test_schedules")
+            or (job.name.startswith("valgrind unit/") and drawn.randrange(3) == 0
+                and not job.name.endswith("unit/mesh/test_mesh"))]
 
 
 VALGRIND_TESTS = Stage("tests, valgrind", valgrind_tests)
@@ -403,13 +430,15 @@ COVERAGE = (build("coverage", "tests"),
 
 PLANS = {
     "check": Plan(30, BUILD_PLAIN, BUILD_ASAN, Stage("rules", rules),
-                  Stage("tests", tests("plain", timeout_s=900, **CHECK)),
+                  Stage("tests", check_tests),
                   Stage(ASAN_TESTS.name, asan_short), REPLAY,
                   Stage("benches, small", bench_small),
+                  Stage("python", python("python-check", 300)),
                   Stage("end to end", end_to_end, parallel=False)),
     "campaign": Plan(45, BUILD_PLAIN, Stage("lint", lint(ANALYSED_SHARE)), *TSAN,
                      Stage(VALGRIND_TESTS.name, valgrind_short), BUILD_FUZZ,
                      Stage("fuzzers", fuzz_shortly),
+                     Stage("python", python("python-campaign", 1500)),
                      Stage("as root", as_root, parallel=False), Stage("more draws", drawn_tests),
                      Stage("swarm", swarm(10000, SWARM_SECONDS, 1200))),
     "tests": Plan(30, BUILD_PLAIN, Stage("tests", tests("plain"))),

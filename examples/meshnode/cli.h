@@ -48,9 +48,11 @@ enum cli_option {
     CLI_OPT_TYPE,
     CLI_OPT_VIEW,
     CLI_OPT_PRIORITY,
+    CLI_OPT_FIELDS,
     CLI_OPT_FILE,
     CLI_OPT_JSON_VALUE,
     CLI_OPT_MSGPACK,
+    CLI_OPT_VALUE_TYPE,
     CLI_OPT_CONTEXT,
     CLI_OPT_IF_ABSENT,
     CLI_OPT_IF_CONTEXT,
@@ -75,13 +77,42 @@ enum cli_option {
     CLI_OPT_PEERS,
     CLI_OPT_KEEP,
     CLI_OPT_SINCE,
+    CLI_OPT_AT,
+    CLI_OPT_BY,
+    CLI_OPT_SINCE_TIME,
+    CLI_OPT_UNTIL,
+    CLI_OPT_TO,
+    CLI_OPT_DRY_RUN,
+    CLI_OPT_WHY,
+    CLI_OPT_JOB,
+    CLI_OPT_RUN,
+    CLI_OPT_INPUT,
+    CLI_OPT_GUARD,
+    CLI_OPT_MASS,
+    CLI_OPT_OF,
+    CLI_OPT_NOTE,
+    CLI_OPT_DELETE,
+    CLI_OPT_CHECK,
+    CLI_OPT_SPACE_VERSION,
+    CLI_OPT_LEVEL,
+    CLI_OPT_WITH_INVITED,
+    CLI_OPT_ROLE,
+    CLI_OPT_USES,
+    CLI_OPT_MINE,
+    CLI_OPT_INVITES,
+    CLI_OPT_WITHDRAW,
+    CLI_OPT_KEEP_SPAN,
+    CLI_OPT_HISTORY,
     CLI_OPT_COUNT
 };
 
 /* How long a second writer waits for the first, in ms. */
 enum { CLI_BUSY_MS_MAX = 5000 };
 
-#define CLI_BIT(option) (UINT64_C(1) << (option))
+/* A set of options. */
+__extension__ typedef unsigned __int128 cli_options;
+#define CLI_BIT(option) ((cli_options)1 << (option))
+_Static_assert(CLI_OPT_COUNT <= 128, "each option has a bit");
 
 enum cli_flag {
     CLI_WRITES = 1,    /* Opens the store for writing when no node runs. */
@@ -103,7 +134,7 @@ struct cli_command {
     const char *arguments; /* As --help shows them. */
     const char *summary;
     const char *details; /* More lines of --help, or NULL. */
-    uint64_t options;    /* CLI_BIT() of each; -d, --json and --help go without saying. */
+    cli_options options; /* CLI_BIT() of each; -d, --json and --help go without saying. */
     uint32_t flags;      /* enum cli_flag. */
     int args_min;
     int args_max;
@@ -142,6 +173,8 @@ enum { CLI_MESSAGE_BYTES_MAX = 256 };
 /* table.c */
 /* The command that words name; *used says how many words did. NULL: none. */
 const struct cli_command *cli_find(int argc, char **argv, int *used);
+/* The same for a whole command line: "access log" alone lists the space that is called "log". */
+const struct cli_command *cli_find_to_run(int argc, char **argv, int *used);
 const struct cli_command *cli_command_at(size_t index); /* NULL past the last. */
 /* With which words a command that begins with this one goes on; "" when none does. */
 void cli_second_words(const char *word, char text[CLI_MESSAGE_BYTES_MAX]);
@@ -185,6 +218,8 @@ bool parse_u64(const char *text, uint64_t max, uint64_t *number);
 bool parse_seconds(const char *text, uint64_t *ms);
 /* A number, and perhaps kB, MB, GB, KiB, MiB or GiB; up to 1 TiB. */
 bool parse_bytes(const char *text, uint64_t *bytes);
+/* A time with its unit, as 90s, 15min, 12h, 30d, 8w or 1y; more than 0. */
+bool parse_span(const char *text, uint64_t *ms);
 uint64_t monotonic_ms(void);
 /* 1234567 as "1,234,567"; out has room for 32 bytes. */
 const char *group_digits(uint64_t number, char out[32]);

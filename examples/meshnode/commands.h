@@ -20,13 +20,29 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv);
 int cmd_repair(struct cli_context *ctx, int argc, char **argv);
 int cmd_restore(struct cli_context *ctx, int argc, char **argv);
 
+/* commands_access.c */
+int cmd_access(struct cli_context *ctx, int argc, char **argv);
+int cmd_access_explain(struct cli_context *ctx, int argc, char **argv);
+
+/* commands_decide.c */
+int cmd_access_grant(struct cli_context *ctx, int argc, char **argv);
+int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv);
+int cmd_access_replace(struct cli_context *ctx, int argc, char **argv);
+int cmd_access_recover(struct cli_context *ctx, int argc, char **argv);
+int cmd_access_log(struct cli_context *ctx, int argc, char **argv);
+
+/* commands_invite.c */
+int cmd_space_invite(struct cli_context *ctx, int argc, char **argv);
+
 /* commands_space.c */
 int cmd_space_create(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_list(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_info(struct cli_context *ctx, int argc, char **argv);
-int cmd_space_invite(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_join(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_leave(struct cli_context *ctx, int argc, char **argv);
+int cmd_space_compact(struct cli_context *ctx, int argc, char **argv); /* compact.c */
+/* Whether the command only reads. */
+bool cmd_space_compact_reads(const struct cli_args *args);
 int cmd_collection(struct cli_context *ctx, int argc, char **argv);
 int cmd_digest(struct cli_context *ctx, int argc, char **argv);
 int cmd_verify(struct cli_context *ctx, int argc, char **argv);
@@ -53,11 +69,19 @@ int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv);
 int cmd_bundle_request(struct cli_context *ctx, int argc, char **argv);
 int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv);
 
+/* commands_tag.c */
+int cmd_tag(struct cli_context *ctx, int argc, char **argv);
+/* Whether the command only reads. */
+bool cmd_tag_reads(const struct cli_args *args);
+
 /* One file each. */
 int cmd_txn(struct cli_context *ctx, int argc, char **argv);
 int cmd_import(struct cli_context *ctx, int argc, char **argv);
 int cmd_export(struct cli_context *ctx, int argc, char **argv);
 int cmd_watch(struct cli_context *ctx, int argc, char **argv);
+int cmd_diff(struct cli_context *ctx, int argc, char **argv);
+int cmd_history(struct cli_context *ctx, int argc, char **argv);
+int cmd_undo(struct cli_context *ctx, int argc, char **argv);
 int cmd_run(struct cli_context *ctx, int argc, char **argv);
 int cmd_demo(struct cli_context *ctx, int argc, char **argv);
 

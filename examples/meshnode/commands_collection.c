@@ -8,7 +8,7 @@
 
 enum { VERIFY_SAY_MS = 5000, CLASH_BYTES = 200 };
 
-static json_t *collection_json(const meshsync_collection_info *info)
+static json_t *collection_json(meshsync_space *space, const meshsync_collection_info *info)
 {
     json_t *line = json_object();
     bool good = json_put(line, "name", json_string(info->name)) &&
@@ -21,6 +21,10 @@ static json_t *collection_json(const meshsync_collection_info *info)
         good = json_put(line, "merge", json_string(info->merge_name)) &&
                json_put(line, "merge_version", json_integer(info->merge_version));
     }
+    if (good && info->fields > 0) {
+        good = json_put(line, "fields", columns_json(space, info->name));
+    }
+    good = good && guard_put(line, space, info->name);
     if (good && info->clash != 0) {
         char words[CLASH_BYTES];
         good = json_put(line, "clash", json_string(collection_clash(info, words, sizeof words)));
@@ -44,17 +48,19 @@ static int collection_list(struct cli_context *ctx, meshsync_space *space)
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
-        if (ctx->json && !json_line(ctx, collection_json(&info))) {
+        if (ctx->json && !json_line(ctx, collection_json(space, &info))) {
             return no_memory(ctx);
         }
         if (!ctx->json) {
             print_bytes(ctx, meshsync_bytes_of(info.name));
             char words[CLASH_BYTES];
-            io_printf(&ctx->io, ": %s (%s), %s, %" PRIu64 " entries%s%s\n",
-                      collection_type_name(info.type), collection_view_name(info.view),
-                      priority_name(info.priority), info.entries,
-                      info.clash != 0 ? "; clash: " : "",
-                      collection_clash(&info, words, sizeof words));
+            io_printf(
+                &ctx->io, ": %s (%s), %s, %" PRIu64 " entries%s%s", collection_type_name(info.type),
+                collection_view_name(info.view), priority_name(info.priority), info.entries,
+                info.clash != 0 ? "; clash: " : "", collection_clash(&info, words, sizeof words));
+            columns_print(ctx, space, info.name);
+            guard_print(ctx, space, info.name);
+            io_text(&ctx->io, "\n");
         }
     }
 }
@@ -103,23 +109,43 @@ static int collection_declare(struct cli_context *ctx, meshsync_space *space, co
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-static int collection_make(struct cli_context *ctx, meshsync_space *space, const char *name)
+/* percent: what follows the name, or NULL. */
+static int collection_make(struct cli_context *ctx, meshsync_space *space, const char *name,
+                           const char *percent)
 {
     const char *priority_text = cli_text(&ctx->args, CLI_OPT_PRIORITY);
+    const char *fields_text = cli_text(&ctx->args, CLI_OPT_FIELDS);
     int32_t priority = priority_text == NULL ? 0 : priority_by_name(priority_text);
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_collection_info info;
-    int code = CLI_EXIT_DONE;
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_policy policy;
+    int code = guard_read(ctx, percent, &policy);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
     if (priority < 0) {
         return cli_usage(ctx, "--priority takes critical, normal or bulk, not '%s'", priority_text);
     }
-    if (priority_text == NULL || cli_text(&ctx->args, CLI_OPT_TYPE) != NULL) {
+    if (fields_text != NULL && !columns_good(fields_text)) {
+        return cli_usage(ctx, "--fields takes NAME:TYPE,... with names of 1 to %d bytes",
+                         MESHSYNC_NAME_BYTES_MAX);
+    }
+    if ((priority_text == NULL && fields_text == NULL && !cli_given(&ctx->args, CLI_OPT_GUARD)) ||
+        cli_text(&ctx->args, CLI_OPT_TYPE) != NULL) {
         code = collection_declare(ctx, space, name);
+    } else {
+        code = find_collection(ctx, space, name, &info);
     }
     if (code == CLI_EXIT_DONE && priority_text != NULL) {
         meshsync_status status =
             meshsync_collection_set_priority(space, name, (meshsync_priority)priority, &error);
         code = status == MESHSYNC_OK ? code : cli_error(ctx, status, &error);
+    }
+    if (code == CLI_EXIT_DONE && fields_text != NULL) {
+        code = columns_set(ctx, space, name, fields_text);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = guard_set(ctx, space, name, &policy);
     }
     if (code == CLI_EXIT_DONE) {
         code = find_collection(ctx, space, name, &info);
@@ -128,11 +154,14 @@ static int collection_make(struct cli_context *ctx, meshsync_space *space, const
         return code;
     }
     if (!ctx->json) {
-        io_printf(&ctx->io, "collection '%s': %s (%s), %s\n", name, collection_type_name(info.type),
+        io_printf(&ctx->io, "collection '%s': %s (%s), %s", name, collection_type_name(info.type),
                   collection_view_name(info.view), priority_name(info.priority));
+        columns_print(ctx, space, name);
+        guard_print(ctx, space, name);
+        io_text(&ctx->io, "\n");
         return CLI_EXIT_DONE;
     }
-    return json_line(ctx, collection_json(&info)) ? CLI_EXIT_DONE : no_memory(ctx);
+    return json_line(ctx, collection_json(space, &info)) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
 int cmd_collection(struct cli_context *ctx, int argc, char **argv)
@@ -142,7 +171,8 @@ int cmd_collection(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    return argc == 1 ? collection_list(ctx, space) : collection_make(ctx, space, argv[1]);
+    return argc == 1 ? collection_list(ctx, space)
+                     : collection_make(ctx, space, argv[1], argc > 2 ? argv[2] : NULL);
 }
 
 int cmd_digest(struct cli_context *ctx, int argc, char **argv)

@@ -85,39 +85,9 @@ struct stat_row {
     size_t offset; /* In meshsync_stats. */
 };
 
-#define STAT_ROW(name)                                                                             \
-    {                                                                                              \
-#name, offsetof(meshsync_stats, name)                                                      \
-    }
+#define STAT_ROW(name, kind, words) {#name, offsetof(meshsync_stats, name)},
 
-static const struct stat_row stat_rows[] = {
-    STAT_ROW(changes_local),
-    STAT_ROW(changes_in),
-    STAT_ROW(changes_out),
-    STAT_ROW(changes_duplicate),
-    STAT_ROW(changes_rejected),
-    STAT_ROW(changes_pending),
-    STAT_ROW(changes_held),
-    STAT_ROW(ops_local),
-    STAT_ROW(ops_in),
-    STAT_ROW(conflicts),
-    STAT_ROW(commits),
-    STAT_ROW(bytes_in),
-    STAT_ROW(bytes_out),
-    STAT_ROW(sessions),
-    STAT_ROW(handshakes_failed),
-    STAT_ROW(alarms),
-    STAT_ROW(store_map_bytes),
-    STAT_ROW(store_used_bytes),
-    STAT_ROW(store_bytes_max),
-    STAT_ROW(store_readers),
-    STAT_ROW(snapshot_oldest_ms),
-    STAT_ROW(memory_bytes),
-    STAT_ROW(lsn),
-    STAT_ROW(day_bytes_out),
-    STAT_ROW(paused),
-    STAT_ROW(held_until_ms),
-};
+static const struct stat_row stat_rows[] = {MESHSYNC_STATS_MAP(STAT_ROW)};
 
 static uint64_t stat_value(const meshsync_stats *stats, const struct stat_row *row)
 {
@@ -265,6 +235,8 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
             !json_put(item, "entries", json_of_u64(info.entries)) ||
             !json_put(item, "joined", json_boolean(info.joined != 0)) ||
             !json_put(item, "clashes", json_of_u64(info.clashes)) ||
+            !json_put(item, "readable_ms",
+                      info.readable_ms != 0 ? json_of_u64(info.readable_ms) : json_null()) ||
             json_array_append(array, item) != 0) {
             json_decref(item);
             return no_memory(ctx);

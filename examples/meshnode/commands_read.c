@@ -19,7 +19,9 @@ static int read_show(struct reading *reading, json_t *line, const meshsync_entry
         return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
     }
     json_decref(line);
-    if (entry->value.type == MESHSYNC_VALUE_BYTES || entry->value.type == MESHSYNC_VALUE_MSGPACK ||
+    /* Programs that read msgpack from a pipe get it as it is stored. */
+    const bool packed = entry->value.type == MESHSYNC_VALUE_MSGPACK && !ctx->io.out_is_tty;
+    if (packed || entry->value.type == MESHSYNC_VALUE_BYTES ||
         entry->value.type == MESHSYNC_VALUE_OPAQUE) {
         io_out(&ctx->io, entry->value.bytes.data, entry->value.bytes.len); /* As they are. */
     } else if (entry->value.type == MESHSYNC_VALUE_STRING) {
@@ -48,8 +50,9 @@ static int read_missing(struct reading *reading, meshsync_status status, const c
     if (code != CLI_EXIT_DONE) {
         return code; /* That there is no such collection says more. */
     }
-    return cli_fail(reading->ctx, MESHSYNC_E_NOT_FOUND, "'%s' is not in collection '%s'", what,
-                    collection);
+    const bool past = cli_given(&reading->ctx->args, CLI_OPT_AT);
+    return cli_fail(reading->ctx, MESHSYNC_E_NOT_FOUND, "'%s' %s not in collection '%s'%s", what,
+                    past ? "was" : "is", collection, past ? " then" : "");
 }
 
 int cmd_get(struct cli_context *ctx, int argc, char **argv)
@@ -72,8 +75,12 @@ int cmd_get(struct cli_context *ctx, int argc, char **argv)
                             argv[1]);
         } else {
             json_t *line = json_object();
-            (void)json_put(line, "key", json_of_bytes(key)); /* A failure shows at the next. */
-            code = read_show(&reading, line, &entry);
+            bool good = json_put(line, "key", json_of_bytes(key));
+            if (ctx->json && entry.value.type == MESHSYNC_VALUE_ROW) {
+                good = columns_set_row(line, reading.space, argv[1], &entry.value) && good;
+            }
+            code = good ? read_show(&reading, line, &entry) : no_memory(ctx);
+            json_decref(good ? NULL : line);
         }
     }
     reading_close(&reading);

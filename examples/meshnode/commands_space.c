@@ -2,7 +2,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "commands.h"
 #include "helpers.h"
@@ -39,8 +38,10 @@ static int space_get_info(struct cli_context *ctx, meshsync_space *space, meshsy
 }
 
 /* What create and join answer: {"name","id"}; and that a new node was made for it, since somebody
- * may have expected the one of a disk that is missing. */
-static int space_answer(struct cli_context *ctx, meshsync_space *space, const char *verb)
+ * may have expected the one of a disk that is missing. key: the recovery key, "" when there is
+ * none. */
+static int space_answer(struct cli_context *ctx, meshsync_space *space, const char *verb,
+                        const char *key)
 {
     meshsync_space_info info;
     int code = space_get_info(ctx, space, &info);
@@ -58,12 +59,21 @@ static int space_answer(struct cli_context *ctx, meshsync_space *space, const ch
         io_text(&ctx->io, "', id ");
         print_hex(ctx, info.id, sizeof info.id);
         io_text(&ctx->io, "\n");
+        if (key[0] != '\0') {
+            io_printf(
+                &ctx->io,
+                "\nrecovery key, shown only now:\n\n    %s\n\nWrite it down and keep it off "
+                "your devices. With it 'meshnode access recover' gives the\nspace another "
+                "founder when this device is lost or stolen. Whoever has it rules the space.\n",
+                key);
+        }
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
     if (!json_put(line, "name", json_string(info.name)) ||
         !json_put(line, "id", json_of_hex(info.id, sizeof info.id)) ||
-        (ctx->created && !json_put(line, "new_node", json_true()))) {
+        (ctx->created && !json_put(line, "new_node", json_true())) ||
+        (key[0] != '\0' && !json_put(line, "recovery_key", json_string(key)))) {
         json_decref(line);
         return no_memory(ctx);
     }
@@ -73,14 +83,23 @@ static int space_answer(struct cli_context *ctx, meshsync_space *space, const ch
 int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
+    const char *version = cli_text(&ctx->args, CLI_OPT_SPACE_VERSION);
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
-    meshsync_status status = meshsync_space_create(ctx->node, argv[0], &space, &error);
+    meshsync_space_plan plan = {.size = sizeof plan, .version = 1};
+    char key[MESHSYNC_RECOVERY_KEY_BYTES] = "";
+    if (version != NULL && (!parse_u64(version, 2, &plan.version) || plan.version == 0)) {
+        return cli_usage(ctx, "--version takes 1 or 2, not '%.80s'", version);
+    }
+    meshsync_status status =
+        meshsync_space_create_with(ctx->node, argv[0], &plan, key, &space, &error);
     if (status == MESHSYNC_E_EXISTS) {
         return cli_fail(ctx, status, "there is a space '%s' here already", argv[0]);
     }
-    return status == MESHSYNC_OK ? space_answer(ctx, space, "created")
-                                 : cli_error(ctx, status, &error);
+    int code = status == MESHSYNC_OK ? space_answer(ctx, space, "created", key)
+                                     : cli_error(ctx, status, &error);
+    explicit_bzero(key, sizeof key); /* A secret. */
+    return code;
 }
 
 int cmd_space_list(struct cli_context *ctx, int argc, char **argv)
@@ -158,50 +177,6 @@ int cmd_space_info(struct cli_context *ctx, int argc, char **argv)
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* Prints {"NAME":text}, or the bare text. */
-static int space_print_text(struct cli_context *ctx, const char *name, const char *text)
-{
-    if (!ctx->json) {
-        io_printf(&ctx->io, "%s\n", text);
-        return CLI_EXIT_DONE;
-    }
-    json_t *line = json_object();
-    if (!json_put(line, name, json_string(text))) {
-        json_decref(line);
-        return no_memory(ctx);
-    }
-    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
-}
-
-int cmd_space_invite(struct cli_context *ctx, int argc, char **argv)
-{
-    (void)argc;
-    meshsync_space *space = NULL;
-    int code = find_space(ctx, argv[0], &space);
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    const char *expires = cli_text(&ctx->args, CLI_OPT_EXPIRES);
-    uint64_t expires_ms = 0;
-    if (expires != NULL) {
-        if (!parse_seconds(expires, &expires_ms) || expires_ms == 0) {
-            return cli_usage(ctx, "--expires takes seconds from now, not '%s'", expires);
-        }
-        expires_ms += (uint64_t)time(NULL) * 1000;
-    }
-    char *text = calloc(1, MESHSYNC_TICKET_TEXT_BYTES_MAX);
-    if (text == NULL) {
-        return no_memory(ctx);
-    }
-    meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status = meshsync_space_invite(space, expires_ms, text, &error);
-    code = status == MESHSYNC_OK ? space_print_text(ctx, "ticket", text)
-                                 : cli_error(ctx, status, &error);
-    explicit_bzero(text, MESHSYNC_TICKET_TEXT_BYTES_MAX); /* A secret. */
-    free(text);
-    return code;
-}
-
 /* The index-th form in which people keep a ticket: 0: the first word, which may stand in quotes;
  * 1: all of it, as a mail program breaks it into lines. The caller's to free; NULL: no memory. */
 static char *space_ticket_form(const char *text, int index)
@@ -240,7 +215,7 @@ static int space_join_text(struct cli_context *ctx, const char *text)
             error = later; /* Otherwise what is wrong with the first form says more. */
         }
     }
-    return status == MESHSYNC_OK ? space_answer(ctx, space, "joined")
+    return status == MESHSYNC_OK ? space_answer(ctx, space, "joined", "")
                                  : cli_error(ctx, error.status, &error);
 }
 

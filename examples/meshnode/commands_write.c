@@ -33,7 +33,8 @@ static int write_begin(struct write_run *run, struct cli_context *ctx, char **ar
         return code;
     }
     meshsync_status status = meshsync_txn_begin(run->space, &run->txn, &run->error);
-    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &run->error);
+    return status == MESHSYNC_OK ? write_lineage(ctx, run->txn)
+                                 : cli_error(ctx, status, &run->error);
 }
 
 /* Reports a write that the transaction refused, in the user's words where they say more. */
@@ -106,12 +107,16 @@ static int write_value(struct cli_context *ctx, const char *text, struct owned_v
     bool file = cli_given(&ctx->args, CLI_OPT_FILE);
     bool json = cli_given(&ctx->args, CLI_OPT_JSON_VALUE);
     bool msgpack = cli_given(&ctx->args, CLI_OPT_MSGPACK);
+    const char *type = cli_text(&ctx->args, CLI_OPT_VALUE_TYPE);
     *out = (struct owned_value){.memory = NULL};
     if (file == (text != NULL)) {
         return cli_usage(ctx, "give either a VALUE or --file FILE");
     }
     if (msgpack && (json || !file)) {
         return cli_usage(ctx, "--msgpack goes with --file, and not with --json-value");
+    }
+    if (type != NULL && !json) {
+        return cli_usage(ctx, "--type goes with --json-value");
     }
     uint8_t *data = NULL;
     size_t len = text != NULL ? strlen(text) : 0;
@@ -130,7 +135,8 @@ static int write_value(struct cli_context *ctx, const char *text, struct owned_v
         return CLI_EXIT_DONE;
     }
     struct json_wrong more;
-    const char *wrong = value_from_json_text(data != NULL ? (char *)data : text, len, out, &more);
+    const char *wrong =
+        value_from_json_text(data != NULL ? (char *)data : text, len, type, out, &more);
     free(data);
     return wrong == NULL ? CLI_EXIT_DONE
                          : cli_usage(ctx, "the value %s%s%s", wrong,

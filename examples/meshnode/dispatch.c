@@ -35,7 +35,7 @@ int cli_run(struct cli_context *ctx)
 static const char *dispatch_input(const struct cli_context *ctx)
 {
     const cli_handler handler = ctx->command->handler;
-    if (handler == cmd_txn) {
+    if (handler == cmd_txn || handler == cmd_access_recover) {
         return "-";
     }
     if (handler == cmd_import) {
@@ -110,8 +110,11 @@ static meshsync_status dispatch_try_open(struct cli_context *ctx, int create, me
     meshsync_options_init(&options, sizeof options);
     options.path = ctx->dir;
     options.create = create;
-    options.mode =
-        (ctx->command->flags & CLI_WRITES) != 0 ? MESHSYNC_MODE_WRITE : MESHSYNC_MODE_READ;
+    const bool reads =
+        (ctx->command->flags & CLI_WRITES) == 0 ||
+        (ctx->command->handler == cmd_tag && cmd_tag_reads(&ctx->args)) ||
+        (ctx->command->handler == cmd_space_compact && cmd_space_compact_reads(&ctx->args));
+    options.mode = reads ? MESHSYNC_MODE_READ : MESHSYNC_MODE_WRITE;
     options.busy_wait_ms = DISPATCH_SLICE_MS;
     options.snapshot_ms_max = DISPATCH_SNAPSHOT_MS_MAX;
     return meshsync_node_open(&options, &ctx->node, error);

@@ -142,8 +142,10 @@ int commit_only(struct cli_context *ctx, meshsync_txn *txn, const struct write_a
                 meshsync_token *token)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    const meshsync_commit_options options = {
-        .size = sizeof options, .timeout_ms = ack->timeout_ms, .ack = ack->ack};
+    const meshsync_commit_options options = {.size = sizeof options,
+                                             .timeout_ms = ack->timeout_ms,
+                                             .ack = ack->ack,
+                                             .mass = cli_given(&ctx->args, CLI_OPT_MASS) ? 1 : 0};
     meshsync_status status = meshsync_txn_commit(txn, &options, token, &error);
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
@@ -322,7 +324,8 @@ void print_value(struct cli_context *ctx, const meshsync_value *value)
         return;
     }
     const char *type = NULL;
-    json_t *json = json_of_value(value, &type);
+    json_t *json = value->type == MESHSYNC_VALUE_MSGPACK ? json_of_msgpack(value->bytes) : NULL;
+    json = json != NULL ? json : json_of_value(value, &type);
     char *text = NULL;
     if (json_is_text(json)) {
         io_text(&ctx->io, json_string_value(json)); /* A number beyond 2^53, nan. */
@@ -332,6 +335,36 @@ void print_value(struct cli_context *ctx, const meshsync_value *value)
     }
     free(text);
     json_decref(json);
+}
+
+void print_value_short(struct cli_context *ctx, const meshsync_value *value)
+{
+    char size[32];
+    if (value->bytes.len <= HELPERS_VALUE_BYTES_MAX) {
+        print_value(ctx, value);
+    } else {
+        io_printf(&ctx->io, "(%s; --json shows it)", show_bytes(value->bytes.len, size));
+    }
+}
+
+bool print_below_key(struct cli_context *ctx, int32_t type, meshsync_bytes path)
+{
+    uint8_t element[MESHSYNC_PATH_BYTES_MAX];
+    struct owned_bytes below = {.memory = NULL};
+    if (type != MESHSYNC_SET) {
+        below = field_dotted(path, 1);
+        if (below.memory == NULL) {
+            return false;
+        }
+    } else if (meshsync_entry_part(path, 1, element, &below.bytes.len) == MESHSYNC_OK) {
+        below.bytes.data = element;
+    }
+    if (below.bytes.len > 0) {
+        io_text(&ctx->io, " ");
+        print_bytes(ctx, below.bytes);
+    }
+    owned_bytes_fini(&below);
+    return true;
 }
 
 void print_stamp(struct cli_context *ctx, uint64_t hlc)

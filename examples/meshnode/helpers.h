@@ -9,11 +9,22 @@
 
 /* Longest sleep inside one call of the library, so that a stop or a vanished client is noticed. */
 enum { HELPERS_SLICE_MS = 200 };
+/* A line has no more of a value than people read. */
+enum { HELPERS_VALUE_BYTES_MAX = 1024 };
 
 int find_space(struct cli_context *ctx, const char *name, meshsync_space **space);
 /* E_NOT_FOUND is reported too. */
 int find_collection(struct cli_context *ctx, meshsync_space *space, const char *name,
                     meshsync_collection_info *info);
+/* commands_access.c: who is the whole id of a device, or the beginning of the id of one in the
+ * space. */
+int access_who(struct cli_context *ctx, meshsync_space *space, const char *who,
+               uint8_t device[MESHSYNC_NODE_ID_BYTES]);
+/* Names of the rights in a sum of them; NULL: no memory. */
+json_t *json_of_rights(uint64_t rights);
+/* commands_decide.c: reader, writer or member; 0: no such name. */
+uint64_t role_by_name(const char *name);
+const char *role_name(uint64_t rights); /* "some rights" for other sums. */
 const char *collection_type_name(int32_t type);
 /* How programs disagree on the collection, in words; "" when they do not. */
 const char *collection_clash(const meshsync_collection_info *info, char *words, size_t size);
@@ -40,6 +51,8 @@ struct write_ack {
     uint64_t timeout_ms;
 };
 int read_ack(struct cli_context *ctx, struct write_ack *ack);
+/* history.c: --why, --job, --run and --input of a write, into its transaction. */
+int write_lineage(struct cli_context *ctx, meshsync_txn *txn);
 /* Commits; txn is gone afterwards. */
 int commit_only(struct cli_context *ctx, meshsync_txn *txn, const struct write_ack *ack,
                 meshsync_token *token);
@@ -62,10 +75,38 @@ int read_text(struct cli_context *ctx, size_t max, char **text, size_t *len);
 int no_memory(struct cli_context *ctx);
 /* A value for people: text as it is, everything else as JSON, on one line. */
 void print_value(struct cli_context *ctx, const meshsync_value *value);
+/* The same, or the size of a value that nobody reads to its end. */
+void print_value_short(struct cli_context *ctx, const meshsync_value *value);
+/* What stands below the key of an encoded path, after a blank: a field with its dots, or an element
+ * as it is. type: of the collection. False: no memory. */
+bool print_below_key(struct cli_context *ctx, int32_t type, meshsync_bytes path);
 void print_bytes(struct cli_context *ctx, meshsync_bytes bytes);
 /* A stamp as UTC time with ms. */
 void print_stamp(struct cli_context *ctx, uint64_t hlc);
 void print_hex(struct cli_context *ctx, const uint8_t *data, size_t len);
+
+/* guard.c: --guard KEYS, with the percentage that may follow NAME, or NULL. */
+int guard_read(struct cli_context *ctx, const char *percent, meshsync_policy *policy);
+/* Sets it, if the option is given. */
+int guard_set(struct cli_context *ctx, meshsync_space *space, const char *collection,
+              const meshsync_policy *policy);
+/* Sets "guard", if there is one. False: no memory. */
+bool guard_put(json_t *line, meshsync_space *space, const char *collection);
+void guard_print(struct cli_context *ctx, meshsync_space *space, const char *collection);
+
+/* columns.c: the columns of a collection, as an array of {"name","type"}; NULL: no memory. */
+json_t *columns_json(meshsync_space *space, const char *collection);
+/* Sets "unpacked": the columns of a ROW value by the names that the collection has for them, if it
+ * has any. False: no memory. */
+bool columns_set_row(json_t *line, meshsync_space *space, const char *collection,
+                     const meshsync_value *value);
+/* "; columns NAME:TYPE,..."; nothing when there are none. */
+void columns_print(struct cli_context *ctx, meshsync_space *space, const char *collection);
+/* True if text is NAME:TYPE,... as columns_set() takes it. */
+bool columns_good(const char *text);
+/* text: NAME:TYPE,... */
+int columns_set(struct cli_context *ctx, meshsync_space *space, const char *collection,
+                const char *text);
 
 /* Lines of a text, without their ends, of which all kinds are known; bounded. */
 struct line_reader {

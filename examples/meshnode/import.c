@@ -58,7 +58,10 @@ static int import_commit(struct import *import, int32_t ack)
         return CLI_EXIT_DONE;
     }
     const meshsync_commit_options options = {
-        .size = sizeof options, .timeout_ms = import->ack.timeout_ms, .ack = ack};
+        .size = sizeof options,
+        .timeout_ms = import->ack.timeout_ms,
+        .ack = ack,
+        .mass = cli_given(&import->ctx->args, CLI_OPT_MASS) ? 1 : 0};
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status =
         meshsync_txn_commit(import->target.txn, &options, &import->token, &error);
@@ -117,6 +120,12 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
         meshsync_status status = meshsync_txn_begin(import->space, &import->target.txn, &failure);
         if (status != MESHSYNC_OK) {
             return import_fail(import, status, failure.message);
+        }
+        int code = write_lineage(import->ctx, import->target.txn);
+        if (code != CLI_EXIT_DONE) {
+            meshsync_txn_abort(import->target.txn);
+            import->target.txn = NULL;
+            return code;
         }
         import->target.ops_count = 0;
         import->bytes_pending_at = input_bytes;
@@ -239,8 +248,9 @@ static int import_answer(struct import *import)
         char txns[32];
         char bytes[32];
         char replaced[32];
-        io_printf(&ctx->io, "%s rows in %s transactions, %s, %.2f s",
-                  group_digits(import->rows, rows), group_digits(import->txns, txns),
+        io_printf(&ctx->io, "%s %s in %s %s, %s, %.2f s", group_digits(import->rows, rows),
+                  import->rows == 1 ? "row" : "rows", group_digits(import->txns, txns),
+                  import->txns == 1 ? "transaction" : "transactions",
                   show_bytes(import->bytes, bytes), (double)spent_ms / 1000);
         if (import->replaced > 0) {
             io_printf(&ctx->io, "; %s of them replaced earlier ones",

@@ -176,6 +176,17 @@ static json_t *table_field(const struct text *field)
     return parts;
 }
 
+/* An array or a row, as export writes it. */
+static json_t *table_json(struct table *table, const char *text, size_t len)
+{
+    struct json_wrong wrong;
+    json_t *json = json_read(text, len, &wrong);
+    if (json == NULL) {
+        (void)snprintf(table->words, sizeof table->words, "the value is no JSON: %s", wrong.words);
+    }
+    return json;
+}
+
 /* The value of a cell whose type is told beside it. NULL: words say why. */
 static json_t *table_typed(struct table *table, const struct text *field, int32_t type)
 {
@@ -200,6 +211,8 @@ static json_t *table_typed(struct table *table, const struct text *field, int32_
         (void)snprintf(table->words, sizeof table->words, "the value '%s' is not null",
                        cell_show(text, field->len, shown));
         return NULL;
+    case MESHSYNC_VALUE_ARRAY:
+    case MESHSYNC_VALUE_ROW: return table_json(table, text, field->len);
     case MESHSYNC_VALUE_BYTES:
     case MESHSYNC_VALUE_STRING:
     case MESHSYNC_VALUE_JSON:
@@ -218,7 +231,7 @@ static bool table_value(struct table *table, json_t *row)
     const char *name = type_cell->data != NULL ? type_cell->data : "";
     char shown[CELL_SHOWN_BYTES];
     int32_t type = cell_is(name, type_cell->len, "") ? MESHSYNC_VALUE_STRING : -1;
-    for (int32_t i = 0; i <= MESHSYNC_VALUE_OPAQUE && type < 0; i++) {
+    for (int32_t i = 0; i <= MESHSYNC_VALUE_ROW && type < 0; i++) {
         type = cell_is(name, type_cell->len, value_type_name(i)) ? i : -1;
     }
     if (cell_is(name, type_cell->len, "element")) {
@@ -231,7 +244,7 @@ static bool table_value(struct table *table, json_t *row)
     if (type < 0) {
         (void)snprintf(table->words, sizeof table->words,
                        "the type '%s' is none of string, bytes, int, float, bool, nil, json, "
-                       "msgpack, element and empty",
+                       "msgpack, array, row, element and empty",
                        cell_show(name, type_cell->len, shown));
         return false;
     }

@@ -15,7 +15,7 @@ json_t *json_of_b64(const void *data, size_t len)
     return json;
 }
 
-static json_t *json_b64_object(meshsync_bytes bytes)
+json_t *json_b64_object(meshsync_bytes bytes)
 {
     json_t *object = json_object();
     if (!json_put(object, "b64", json_of_b64(bytes.data, bytes.len))) {
@@ -133,6 +133,8 @@ json_t *json_of_value(const meshsync_value *value, const char **type)
         }
         return json_of_bytes(value->bytes);
     case MESHSYNC_VALUE_JSON: return json_of_json(value->bytes, type);
+    case MESHSYNC_VALUE_ARRAY: *type = value_type_name(value->type); return json_of_array(value);
+    case MESHSYNC_VALUE_ROW: *type = value_type_name(value->type); return json_of_row(value);
     case MESHSYNC_VALUE_MSGPACK:
     case MESHSYNC_VALUE_OPAQUE: break;
     }

@@ -15,7 +15,7 @@ struct main_words {
     int argc;
 };
 
-/* How many words at the front are options with their arguments; -1: one is no option for here. */
+/* How many words at the front are options for all commands, with their arguments. */
 static int main_leading(int argc, char **argv)
 {
     int at = 0;
@@ -24,7 +24,7 @@ static int main_leading(int argc, char **argv)
         bool one = strcmp(argv[at], "--json") == 0 || strncmp(argv[at], "--dir=", 6) == 0 ||
                    (argv[at][0] == '-' && argv[at][1] == 'd' && argv[at][2] != '\0');
         if (!dir && !one) {
-            return -1;
+            break;
         }
         at += dir ? 2 : 1;
     }
@@ -103,7 +103,7 @@ static int main_run(struct cli_context *ctx, const struct main_words *words, con
     char message[CLI_MESSAGE_BYTES_MAX];
     int used = 0;
     ctx->json = main_wants_json(words->argc, words->argv);
-    ctx->command = cli_find(words->argc, words->argv, &used);
+    ctx->command = cli_find_to_run(words->argc, words->argv, &used);
     if (ctx->command == NULL) {
         return main_unknown(ctx, first);
     }
@@ -125,27 +125,27 @@ static int main_start(struct cli_context *ctx, int argc, char **argv)
         cli_help_all(&ctx->io);
         return CLI_EXIT_USAGE;
     }
-    if (strcmp(argv[0], "--help") == 0 || strcmp(argv[0], "-h") == 0 ||
-        strcmp(argv[0], "help") == 0) {
-        return main_help(ctx, argc - 1, argv + 1);
+    int leading = main_leading(argc, argv);
+    if (leading >= argc) {
+        return cli_usage(ctx, "a command is needed; 'meshnode --help' lists them");
     }
-    if (strcmp(argv[0], "--version") == 0) {
+    const char *first = argv[leading];
+    if (strcmp(first, "--help") == 0 || strcmp(first, "-h") == 0 || strcmp(first, "help") == 0) {
+        return main_help(ctx, argc - leading - 1, argv + leading + 1);
+    }
+    if (strcmp(first, "--version") == 0) {
         io_printf(&ctx->io, "meshnode %s\n", meshsync_version());
         return CLI_EXIT_DONE;
     }
-    int leading = main_leading(argc, argv);
-    if (leading < 0) {
+    if (first[0] == '-') {
         return cli_usage(ctx, "only -d DIR and --json may stand before a command; "
                               "'meshnode --help' lists the commands");
-    }
-    if (leading >= argc) {
-        return cli_usage(ctx, "a command is needed; 'meshnode --help' lists them");
     }
     struct main_words words = {.argc = 0};
     if (!main_order(argc, argv, leading, &words)) {
         return cli_fail(ctx, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    int code = main_run(ctx, &words, argv[leading]);
+    int code = main_run(ctx, &words, first);
     free(words.argv);
     return code;
 }

@@ -77,6 +77,28 @@ bool parse_bytes(const char *text, uint64_t *bytes)
     return false;
 }
 
+bool parse_span(const char *text, uint64_t *ms)
+{
+    static const struct {
+        const char *name;
+        uint64_t ms;
+    } units[] = {{"s", 1000},     {"min", 60000},   {"h", 3600000},
+                 {"d", 86400000}, {"w", 604800000}, {"y", UINT64_C(31557600000)}};
+    const uint64_t most = UINT64_C(100) * 31557600000;
+    const size_t digits = strspn(text, "0123456789");
+    uint64_t value = 0;
+    for (size_t i = 0; i < digits && value <= most; i++) {
+        value = value * 10 + (uint64_t)(text[i] - '0');
+    }
+    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
+        if (strcmp(text + digits, units[i].name) == 0) {
+            *ms = value * units[i].ms;
+            return value > 0 && value <= most / units[i].ms;
+        }
+    }
+    return false;
+}
+
 uint64_t monotonic_ms(void)
 {
     struct timespec now;

@@ -62,9 +62,14 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
                       0},
     [CLI_OPT_PRIORITY] = {"priority", "P",
                           "critical, normal or bulk: what goes first when not all can", 0},
+    [CLI_OPT_FIELDS] = {"fields", "NAME:TYPE,...",
+                        "the columns of its rows, those that are there first", 0},
     [CLI_OPT_FILE] = {"file", "FILE", "the value is the bytes of FILE", 0},
     [CLI_OPT_JSON_VALUE] = {"json-value", NULL, "the value is JSON", 0},
     [CLI_OPT_MSGPACK] = {"msgpack", NULL, "the value is one msgpack object (with --file)", 0},
+    [CLI_OPT_VALUE_TYPE] = {"type", "TYPE",
+                            "what the JSON is: array, row, or another type that 'get --json' names",
+                            0},
     [CLI_OPT_CONTEXT] = {"context", "C", "replace only what a read with context C saw", 0},
     [CLI_OPT_IF_ABSENT] = {"if-absent", NULL, "only if nothing is there", 0},
     [CLI_OPT_IF_CONTEXT] = {"if-context", "C", "only if nothing changed since context C was read",
@@ -95,13 +100,47 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_VERSION] = {"version", "TOKEN", "version to wait for (default: that of now)", 0},
     [CLI_OPT_PEERS] = {"peers", "K", "until K peers hold it durably", 0},
     [CLI_OPT_SINCE] = {"since", "BUNDLE", "leave out what the maker of this bundle held", 0},
+    [CLI_OPT_AT] = {"at", "VERSION",
+                    "as it was at this version: a tag, a token, or a time as 2026-07-01T12:00Z", 0},
+    [CLI_OPT_BY] = {"by", "DEVICE", "what this device wrote: its id, or the beginning of it", 0},
+    [CLI_OPT_SINCE_TIME] = {"since", "T", "what was written at or after T", 0},
+    [CLI_OPT_UNTIL] = {"until", "T", "what was written before T", 0},
+    [CLI_OPT_TO] = {"to", "VERSION", "go back to this version: a tag, a token, or a time", 0},
+    [CLI_OPT_DRY_RUN] = {"dry-run", NULL, "write nothing, only say what would be done", 0},
+    [CLI_OPT_WHY] = {"why", "TEXT", "say why; 'history' shows it", 0},
+    [CLI_OPT_JOB] = {"job", "NAME", "the program or pipeline that writes", 0},
+    [CLI_OPT_RUN] = {"run", "ID", "which run of the job", 0},
+    [CLI_OPT_INPUT] = {"input", "REF", "what the data was made from; may be repeated", 0},
+    [CLI_OPT_GUARD] = {"guard", "KEYS [PERCENT]",
+                       "refuse to delete more than both at once (default 50 %), or 'off'", 0},
+    [CLI_OPT_MASS] = {"mass", NULL, "however much is removed is meant: no guard refuses it", 0},
+    [CLI_OPT_OF] = {"as", "OTHER", "make or move an alias: NAME stands for the tag OTHER", 0},
+    [CLI_OPT_NOTE] = {"note", "TEXT", "what the tag is for", 0},
+    [CLI_OPT_DELETE] = {"delete", NULL, "delete the tag or alias; no data goes", 0},
+    [CLI_OPT_CHECK] = {"check", NULL,
+                       "prove that this node has at the tag exactly what its maker had", 0},
+    [CLI_OPT_SPACE_VERSION] = {"version", "N",
+                               "2: administrators decide who may do what (default: 1)", 0},
+    [CLI_OPT_LEVEL] = {"level", "N", "of an admin: 2 (default) to 15; lower ones decide about it",
+                       0},
+    [CLI_OPT_WITH_INVITED] = {"with-invited", NULL, "also those that came in by it, and by them",
+                              0},
+    [CLI_OPT_ROLE] = {"role", "ROLE", "reader, writer or member (default)", 0},
+    [CLI_OPT_USES] = {"uses", "N", "the ticket lets in N devices (default: any number)", 0},
+    [CLI_OPT_MINE] = {"mine", NULL, "for another device of yours: one, within ten minutes", 0},
+    [CLI_OPT_INVITES] = {"list", NULL, "the tickets that were made, and whom they let in", 0},
+    [CLI_OPT_WITHDRAW] = {"withdraw", "ID", "end the ticket that --list shows with this id", 0},
+    [CLI_OPT_KEEP_SPAN] = {"keep", "SPAN",
+                           "all versions of so long stay readable, as 30d, 12h or 90min", 0},
+    [CLI_OPT_HISTORY] = {"history", "SPAN",
+                         "forget older changes, as 'space compact --keep' does (default: none)", 0},
     [CLI_OPT_KEEP] = {"keep", NULL, "leave the data folders there at the end", 0},
 };
 
 /* getopt keeps its place in globals, and a running node parses for several clients at once. */
 static pthread_mutex_t parse_lock = PTHREAD_MUTEX_INITIALIZER;
 
-static uint64_t parse_options_of(const struct cli_command *command)
+static cli_options parse_options_of(const struct cli_command *command)
 {
     return command->options | CLI_BIT(CLI_OPT_DIR) | CLI_BIT(CLI_OPT_JSON) | CLI_BIT(CLI_OPT_HELP);
 }
@@ -141,7 +180,7 @@ static char *parse_unmark(char *word)
 }
 
 /* Fills the tables of getopt_long from the options that the command takes. */
-static void parse_tables(uint64_t options, struct option longs[CLI_OPT_COUNT + 1],
+static void parse_tables(cli_options options, struct option longs[CLI_OPT_COUNT + 1],
                          char letters[2 * CLI_OPT_COUNT + 2])
 {
     int count = 0;
@@ -180,7 +219,7 @@ static int parse_by_code(int code)
     return CLI_OPT_COUNT;
 }
 
-static bool parse_words(uint64_t options, struct cli_args *args,
+static bool parse_words(cli_options options, struct cli_args *args,
                         char message[CLI_MESSAGE_BYTES_MAX])
 {
     struct option longs[CLI_OPT_COUNT + 1];
@@ -329,8 +368,13 @@ void cli_help(const struct cli_command *command, struct io *io)
     if (command->details != NULL) {
         io_printf(io, "%s", command->details);
     }
+    char more[CLI_MESSAGE_BYTES_MAX];
+    cli_second_words(command->name, more);
+    if (more[0] != '\0') {
+        io_printf(io, "A second word makes it another command: %s.\n", more);
+    }
     io_text(io, "\noptions:\n");
-    uint64_t options = parse_options_of(command);
+    const cli_options options = parse_options_of(command);
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
         const struct parse_option *option = &parse_options[i];
         if ((options & CLI_BIT(i)) == 0) {

@@ -11,8 +11,11 @@ int reading_open(struct reading *reading, struct cli_context *ctx, const char *s
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    const char *at = cli_text(&ctx->args, CLI_OPT_AT);
     meshsync_status status =
-        meshsync_snapshot_open(reading->space, &reading->snapshot, &reading->error);
+        at == NULL
+            ? meshsync_snapshot_open(reading->space, &reading->snapshot, &reading->error)
+            : meshsync_snapshot_open_at(reading->space, at, &reading->snapshot, &reading->error);
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : reading_fail(reading, status);
 }
 
@@ -32,6 +35,7 @@ static json_t *sibling_json(const meshsync_sibling *sibling)
     json_t *item = json_object();
     bool good = json_set_value(item, &sibling->value) &&
                 json_put(item, "actor", json_of_hex(sibling->actor, sizeof sibling->actor)) &&
+                json_put(item, "device", json_of_hex(sibling->device, sizeof sibling->device)) &&
                 json_put(item, "hlc", json_of_stamp(sibling->hlc));
     if (!good) {
         json_decref(item);
@@ -67,7 +71,10 @@ bool reading_set_entry(struct reading *reading, json_t *line, const meshsync_ent
     /* Value and context are lent until the next call, so they come before the siblings. */
     const bool conflict = entry->siblings_count > 1;
     json_t *context = json_of_b64(entry->context.data, entry->context.len);
+    json_t *unpacked =
+        entry->value.type == MESHSYNC_VALUE_MSGPACK ? json_of_msgpack(entry->value.bytes) : NULL;
     bool good = json_set_value(line, &entry->value) &&
+                (unpacked == NULL || json_put(line, "unpacked", unpacked)) &&
                 json_put(line, "conflict", json_boolean(conflict && entry->kind == ENTRY_VALUE));
     json_t *siblings = reading_siblings(reading, entry->siblings_count, status);
     if (siblings == NULL) {
@@ -94,8 +101,8 @@ meshsync_status reading_print_siblings(struct reading *reading, uint32_t count)
         print_value(ctx, &sibling.value);
         io_text(&ctx->io, "   (");
         print_stamp(ctx, sibling.hlc);
-        io_text(&ctx->io, ", actor ");
-        print_hex(ctx, sibling.actor, 4);
+        io_text(&ctx->io, ", device ");
+        print_hex(ctx, sibling.device, 4);
         io_text(&ctx->io, ")\n");
     }
     return MESHSYNC_OK;

@@ -15,7 +15,7 @@ struct reading {
     meshsync_snapshot *snapshot; /* Owned. */
     meshsync_error error;
 };
-/* Finds the space and pins its state; to be closed either way. */
+/* Finds the space and pins its state, or that of --at; to be closed either way. */
 int reading_open(struct reading *reading, struct cli_context *ctx, const char *space);
 void reading_close(struct reading *reading);
 /* Reports a status of the library. */

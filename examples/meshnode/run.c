@@ -152,6 +152,14 @@ static int run_hours(struct cli_context *ctx, meshsync_options *options)
     return CLI_EXIT_DONE;
 }
 
+static int run_history(struct cli_context *ctx, meshsync_options *options)
+{
+    const char *text = cli_text(&ctx->args, CLI_OPT_HISTORY);
+    return text == NULL || parse_span(text, &options->history_ms)
+               ? CLI_EXIT_DONE
+               : cli_usage(ctx, "--history takes a span such as 30d or 12h, not '%.80s'", text);
+}
+
 /* Whom it may find by others, or from before. */
 static int run_finding(struct cli_context *ctx, meshsync_options *options)
 {
@@ -235,6 +243,9 @@ static int run_open(struct cli_context *ctx, struct run_log *log, const sigset_t
     }
     if (code == CLI_EXIT_DONE) {
         code = run_finding(ctx, &options);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = run_history(ctx, &options);
     }
     const char *metered_text = cli_text(&ctx->args, CLI_OPT_METERED);
     meshsync_metered metered = MESHSYNC_METERED_NOT;

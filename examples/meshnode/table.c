@@ -4,9 +4,14 @@
 
 #include "commands.h"
 
-#define WRITE_OPTIONS (CLI_BIT(CLI_OPT_ACK) | CLI_BIT(CLI_OPT_TIMEOUT))
+#define WRITE_OPTIONS                                                                              \
+    (CLI_BIT(CLI_OPT_ACK) | CLI_BIT(CLI_OPT_TIMEOUT) | CLI_BIT(CLI_OPT_WHY) |                      \
+     CLI_BIT(CLI_OPT_JOB) | CLI_BIT(CLI_OPT_RUN) | CLI_BIT(CLI_OPT_INPUT))
+/* Of writes that can remove much. */
+#define REMOVE_OPTIONS (WRITE_OPTIONS | CLI_BIT(CLI_OPT_MASS))
 #define VALUE_OPTIONS                                                                              \
-    (CLI_BIT(CLI_OPT_FILE) | CLI_BIT(CLI_OPT_JSON_VALUE) | CLI_BIT(CLI_OPT_MSGPACK))
+    (CLI_BIT(CLI_OPT_FILE) | CLI_BIT(CLI_OPT_JSON_VALUE) | CLI_BIT(CLI_OPT_MSGPACK) |              \
+     CLI_BIT(CLI_OPT_VALUE_TYPE))
 #define CONDITION_OPTIONS                                                                          \
     (CLI_BIT(CLI_OPT_CONTEXT) | CLI_BIT(CLI_OPT_IF_ABSENT) | CLI_BIT(CLI_OPT_IF_CONTEXT))
 
@@ -59,6 +64,47 @@ static const char repair_details[] =
     "a\n"
     "backup is newer than what the peers have, restore that instead.\n";
 
+static const char create_details[] =
+    "In a space of version 2 administrators decide who may read, write and invite, and can remove\n"
+    "devices. Its recovery key is printed once: write it down. Nodes whose meshnode has no\n"
+    "'access grant' cannot take part.\n";
+
+static const char compact_details[] =
+    "Disk space is used again for new data. What lives stays, and so does what tags show. Earlier\n"
+    "versions cannot be read any more at this node, but for those of the last SPAN. What peers\n"
+    "lack that were here within 14 days stays, too. docs/compaction.md says more.\n";
+
+static const char invite_details[] =
+    "Without options a ticket lets in any number of devices, for ever. --role, --uses, --mine and\n"
+    "--withdraw need a space of version 2.\n";
+
+static const char decide_details[] =
+    "For administrators of a space of version 2. WHO is the id of a device, or its beginning\n"
+    "('access SPACE' lists them).\n";
+
+static const char recover_details[] =
+    "The key is read from standard input, so that it stands in no list of commands. OLD is the\n"
+    "device to remove, such as a founder that is lost.\n";
+
+static const char access_details[] =
+    "WHO is the id of a device, or its beginning ('access SPACE' lists them). Exit code 1: it may\n"
+    "not.\n";
+
+static const char diff_details[] =
+    "A version is a tag, a token, or a time as 2026-07-01T12:00Z; without the second one it is\n"
+    "that of now. Exit code 0: they are the same, 1: they differ, 2 and more: they could not be "
+    "compared.\n";
+
+static const char tag_details[] =
+    "Reads with --at NAME then show the same at every node, whatever is written later or "
+    "elsewhere.\n"
+    "A tag never changes. With --as, NAME is an alias, which can be moved.\n";
+
+static const char undo_details[] =
+    "VERSION is that of a commit, as 'history' shows it. What was written since stays. A time is\n"
+    "written as 2026-07-01T12:00Z. A large undo is several commits; when one is cut short, run it\n"
+    "again.\n";
+
 static const struct cli_command commands[] = {
     {"demo", "", "Three nodes, real data, cuts and kills: see it work", NULL, CLI_BIT(CLI_OPT_KEEP),
      CLI_LOCAL, 0, 0, cmd_demo},
@@ -74,27 +120,50 @@ static const struct cli_command commands[] = {
          CLI_BIT(CLI_OPT_LAN_GROUP) | CLI_BIT(CLI_OPT_MAP_PORTS) | CLI_BIT(CLI_OPT_ROUTER) |
          CLI_BIT(CLI_OPT_EXCHANGE) | CLI_BIT(CLI_OPT_NO_REMEMBER) | CLI_BIT(CLI_OPT_NO_CREATE) |
          CLI_BIT(CLI_OPT_RATE) | CLI_BIT(CLI_OPT_PEER_RATE) | CLI_BIT(CLI_OPT_BURST) |
-         CLI_BIT(CLI_OPT_DAY_BYTES) | CLI_BIT(CLI_OPT_HOURS) | CLI_BIT(CLI_OPT_METERED) |
-         CLI_BIT(CLI_OPT_VERBOSE),
+         CLI_BIT(CLI_OPT_DAY_BYTES) | CLI_BIT(CLI_OPT_HOURS) | CLI_BIT(CLI_OPT_HISTORY) |
+         CLI_BIT(CLI_OPT_METERED) | CLI_BIT(CLI_OPT_VERBOSE),
      CLI_LOCAL, 0, 0, cmd_run},
     {"peers", "", "Each peer: id, address, state, round-trip time, lag", NULL, 0, CLI_RUNNING, 0, 0,
      cmd_peers},
     {"nodes", "", "Each node of the mesh: alive, suspect, dead or left, and why", NULL, 0,
      CLI_RUNNING, 0, 0, cmd_nodes},
-    {"space create", "NAME", "Found a space", NULL, 0, CLI_WRITES | CLI_CREATES, 1, 1,
-     cmd_space_create},
+    {"space create", "NAME", "Found a space", create_details, CLI_BIT(CLI_OPT_SPACE_VERSION),
+     CLI_WRITES | CLI_CREATES, 1, 1, cmd_space_create},
     {"space list", "", "The spaces of this node", NULL, 0, 0, 0, 0, cmd_space_list},
     {"space info", "NAME", "Facts about a space", NULL, 0, 0, 1, 1, cmd_space_info},
     {"space join", "TICKET", "Join a space by a ticket ('-': read it from standard input)", NULL,
      CLI_BIT(CLI_OPT_AS), CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 1, cmd_space_join},
     {"space leave", "NAME", "Stop taking part in a space; its data stays", NULL,
      CLI_BIT(CLI_OPT_ERASE), CLI_WRITES, 1, 1, cmd_space_leave},
-    {"space invite", "NAME", "Print a ticket: a secret that lets its holder join", NULL,
-     CLI_BIT(CLI_OPT_EXPIRES), CLI_WRITES, 1, 1, cmd_space_invite},
+    {"space compact", "NAME", "Forget changes of which nothing lives any more, for disk space",
+     compact_details, CLI_BIT(CLI_OPT_KEEP_SPAN) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES | CLI_STAYS,
+     1, 1, cmd_space_compact},
+    {"space invite", "NAME", "Print a ticket: a secret that lets its holder join", invite_details,
+     CLI_BIT(CLI_OPT_EXPIRES) | CLI_BIT(CLI_OPT_ROLE) | CLI_BIT(CLI_OPT_USES) |
+         CLI_BIT(CLI_OPT_MINE) | CLI_BIT(CLI_OPT_INVITES) | CLI_BIT(CLI_OPT_WITHDRAW),
+     CLI_WRITES, 1, 1, cmd_space_invite},
+    {"access explain", "SPACE WHO ACTION [COLLECTION [KEY]]",
+     "Say whether a device may read, write, delete or invite, and why", access_details, 0, 0, 3, 5,
+     cmd_access_explain},
+    {"access grant", "SPACE WHO ROLE", "Decide what a device may do: reader, writer, member, admin",
+     decide_details, CLI_BIT(CLI_OPT_LEVEL), CLI_WRITES, 3, 3, cmd_access_grant},
+    {"access revoke", "SPACE WHO", "Remove a device: what it writes from now on counts nowhere",
+     decide_details, CLI_BIT(CLI_OPT_WITH_INVITED) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES, 2, 2,
+     cmd_access_revoke},
+    {"access replace", "SPACE OLD NEW", "Give a new device the rights of an old one, which goes",
+     decide_details, 0, CLI_WRITES, 3, 3, cmd_access_replace},
+    {"access recover", "SPACE [OLD]",
+     "Become the founder by the recovery key, in the place of a lost device", recover_details, 0,
+     CLI_WRITES | CLI_STDIN, 1, 2, cmd_access_recover},
+    {"access log", "SPACE", "Who granted and removed, when and whom", NULL, 0, 0, 1, 1,
+     cmd_access_log},
+    {"access", "SPACE", "The devices of a space, what each may do, and who let it in", NULL, 0, 0,
+     1, 1, cmd_access},
     {"collection list", "SPACE", "The collections of a space", NULL, 0, 0, 1, 1, cmd_collection},
-    {"collection", "SPACE NAME", "Make a collection, or change its view or priority", NULL,
-     CLI_BIT(CLI_OPT_TYPE) | CLI_BIT(CLI_OPT_VIEW) | CLI_BIT(CLI_OPT_PRIORITY), CLI_WRITES, 2, 2,
-     cmd_collection},
+    {"collection", "SPACE NAME", "Make a collection, or change its view, priority or guard", NULL,
+     CLI_BIT(CLI_OPT_TYPE) | CLI_BIT(CLI_OPT_VIEW) | CLI_BIT(CLI_OPT_PRIORITY) |
+         CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_GUARD),
+     CLI_WRITES, 2, 3, cmd_collection},
     {"meter", "off|critical|notes", "Say whether links cost, and what goes over them by itself",
      NULL, 0, CLI_RUNNING, 1, 1, cmd_meter},
     {"sync", "", "Sync a metered node, or one that does not run, once", sync_details,
@@ -105,45 +174,64 @@ static const struct cli_command commands[] = {
      1, 1, cmd_peer_remove},
     {"put", "SPACE COLLECTION KEY [VALUE]", "Set a register", value_details,
      WRITE_OPTIONS | VALUE_OPTIONS | CONDITION_OPTIONS, CLI_WRITES | CLI_STDIN, 3, 4, cmd_put},
-    {"get", "SPACE COLLECTION KEY", "Print a register or counter", NULL, 0, 0, 3, 3, cmd_get},
+    {"get", "SPACE COLLECTION KEY", "Print a register or counter", NULL, CLI_BIT(CLI_OPT_AT), 0, 3,
+     3, cmd_get},
     {"del", "SPACE COLLECTION KEY", "Remove what is at a key", NULL,
-     WRITE_OPTIONS | CLI_BIT(CLI_OPT_CONTEXT) | CLI_BIT(CLI_OPT_IF_CONTEXT), CLI_WRITES, 3, 3,
+     REMOVE_OPTIONS | CLI_BIT(CLI_OPT_CONTEXT) | CLI_BIT(CLI_OPT_IF_CONTEXT), CLI_WRITES, 3, 3,
      cmd_del},
     {"scan", "SPACE COLLECTION", "List keys and values in order", NULL,
      CLI_BIT(CLI_OPT_PREFIX) | CLI_BIT(CLI_OPT_FROM_KEY) | CLI_BIT(CLI_OPT_LIMIT) |
-         CLI_BIT(CLI_OPT_REVERSE),
+         CLI_BIT(CLI_OPT_REVERSE) | CLI_BIT(CLI_OPT_AT),
      0, 2, 2, cmd_scan},
     {"incr", "SPACE COLLECTION KEY [N]", "Add to a counter: 1, or N, which may be negative", NULL,
      WRITE_OPTIONS, CLI_WRITES, 3, 4, cmd_incr},
     {"add", "SPACE COLLECTION KEY ELEMENT...", "Put elements into a set", NULL, WRITE_OPTIONS,
      CLI_WRITES | CLI_ANY_ARGS, 4, 4, cmd_add},
-    {"remove", "SPACE COLLECTION KEY ELEMENT...", "Take elements out of a set", NULL, WRITE_OPTIONS,
-     CLI_WRITES | CLI_ANY_ARGS, 4, 4, cmd_remove},
+    {"remove", "SPACE COLLECTION KEY ELEMENT...", "Take elements out of a set", NULL,
+     REMOVE_OPTIONS, CLI_WRITES | CLI_ANY_ARGS, 4, 4, cmd_remove},
     {"members", "SPACE COLLECTION KEY [ELEMENT...]", "List a set, or ask for some elements", NULL,
-     0, CLI_ANY_ARGS, 3, 3, cmd_members},
+     CLI_BIT(CLI_OPT_AT), CLI_ANY_ARGS, 3, 3, cmd_members},
     {"mset", "SPACE COLLECTION KEY FIELD[.FIELD...] [VALUE]", "Set a field of a map", value_details,
      WRITE_OPTIONS | VALUE_OPTIONS | CONDITION_OPTIONS, CLI_WRITES | CLI_STDIN, 4, 5, cmd_mset},
     {"mget", "SPACE COLLECTION KEY [FIELD[.FIELD...]]", "Print a field of a map, or all of it",
-     NULL, 0, 0, 3, 4, cmd_mget},
+     NULL, CLI_BIT(CLI_OPT_AT), 0, 3, 4, cmd_mget},
     {"mdel", "SPACE COLLECTION KEY FIELD[.FIELD...]", "Remove a field of a map and what is below",
-     NULL, WRITE_OPTIONS, CLI_WRITES, 4, 4, cmd_mdel},
+     NULL, REMOVE_OPTIONS, CLI_WRITES, 4, 4, cmd_mdel},
     {"txn", "SPACE", "Apply JSON lines from standard input as one transaction", txn_details,
-     WRITE_OPTIONS | CLI_BIT(CLI_OPT_ENCODING), CLI_WRITES | CLI_STDIN | CLI_STAYS, 1, 1, cmd_txn},
+     REMOVE_OPTIONS | CLI_BIT(CLI_OPT_ENCODING), CLI_WRITES | CLI_STDIN | CLI_STAYS, 1, 1, cmd_txn},
     {"import", "SPACE COLLECTION FILE", "Read rows from a file into a collection", import_details,
-     WRITE_OPTIONS | CLI_BIT(CLI_OPT_FORMAT_IN) | CLI_BIT(CLI_OPT_KEY) | CLI_BIT(CLI_OPT_ENCODING) |
-         CLI_BIT(CLI_OPT_SEPARATOR) | CLI_BIT(CLI_OPT_DECIMAL) | CLI_BIT(CLI_OPT_LIST) |
-         CLI_BIT(CLI_OPT_REPLACE) | CLI_BIT(CLI_OPT_SPREADSHEET) | CLI_BIT(CLI_OPT_VERBOSE),
+     REMOVE_OPTIONS | CLI_BIT(CLI_OPT_FORMAT_IN) | CLI_BIT(CLI_OPT_KEY) |
+         CLI_BIT(CLI_OPT_ENCODING) | CLI_BIT(CLI_OPT_SEPARATOR) | CLI_BIT(CLI_OPT_DECIMAL) |
+         CLI_BIT(CLI_OPT_LIST) | CLI_BIT(CLI_OPT_REPLACE) | CLI_BIT(CLI_OPT_SPREADSHEET) |
+         CLI_BIT(CLI_OPT_VERBOSE),
      CLI_WRITES | CLI_STDIN | CLI_STAYS, 3, 3, cmd_import},
     {"export", "SPACE COLLECTION", "Write a collection so that import can read it", NULL,
      CLI_BIT(CLI_OPT_FORMAT_OUT) | CLI_BIT(CLI_OPT_SPREADSHEET) | CLI_BIT(CLI_OPT_SEPARATOR) |
-         CLI_BIT(CLI_OPT_DECIMAL),
+         CLI_BIT(CLI_OPT_DECIMAL) | CLI_BIT(CLI_OPT_AT),
      CLI_STAYS, 2, 2, cmd_export},
     {"watch", "SPACE", "Follow what is written, here and elsewhere", watch_details,
      CLI_BIT(CLI_OPT_FROM_CURSOR) | CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_LIMIT) |
          CLI_BIT(CLI_OPT_TIMEOUT),
      CLI_STAYS, 1, 1, cmd_watch},
-    {"conflicts", "SPACE", "List every place that holds more than one value", NULL, 0, 0, 1, 1,
-     cmd_conflicts},
+    {"conflicts", "SPACE", "List every place that holds more than one value", NULL,
+     CLI_BIT(CLI_OPT_AT), 0, 1, 1, cmd_conflicts},
+    {"history", "SPACE COLLECTION KEY [FIELD[.FIELD...]]",
+     "Who changed a key, when, what and why, the newest first", NULL, CLI_BIT(CLI_OPT_LIMIT), 0, 3,
+     4, cmd_history},
+    {"diff", "SPACE VERSION [VERSION]", "What changed between two versions, or since one",
+     diff_details, CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX), CLI_STAYS, 2, 3,
+     cmd_diff},
+    {"tag", "SPACE [NAME]", "Give the data of now a name that every node knows, or list the names",
+     tag_details,
+     CLI_BIT(CLI_OPT_OF) | CLI_BIT(CLI_OPT_NOTE) | CLI_BIT(CLI_OPT_AT) | CLI_BIT(CLI_OPT_DELETE) |
+         CLI_BIT(CLI_OPT_CHECK),
+     CLI_WRITES, 1, 2, cmd_tag},
+    {"undo", "SPACE [VERSION]",
+     "Take back a commit, what a device wrote, or everything since a version", undo_details,
+     CLI_BIT(CLI_OPT_BY) | CLI_BIT(CLI_OPT_SINCE_TIME) | CLI_BIT(CLI_OPT_UNTIL) |
+         CLI_BIT(CLI_OPT_TO) | CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX) |
+         CLI_BIT(CLI_OPT_DRY_RUN) | CLI_BIT(CLI_OPT_WHY),
+     CLI_WRITES | CLI_STAYS, 1, 2, cmd_undo},
     {"wait", "SPACE", "Wait until a version is here, or at K peers", NULL,
      CLI_BIT(CLI_OPT_VERSION) | CLI_BIT(CLI_OPT_PEERS) | CLI_BIT(CLI_OPT_TIMEOUT), CLI_STAYS, 1, 1,
      cmd_wait},
@@ -206,6 +294,34 @@ const struct cli_command *cli_find(int argc, char **argv, int *used)
         }
     }
     return NULL;
+}
+
+/* Is anything given but the command, its options and the data folder? */
+static bool table_has_arguments(int argc, char **argv)
+{
+    for (int i = 0; i < argc; i++) {
+        if (strcmp(argv[i], "-d") == 0 || strcmp(argv[i], "--dir") == 0) {
+            i++;
+        } else if (argv[i][0] != '-' || strcmp(argv[i], "--help") == 0 ||
+                   strcmp(argv[i], "-h") == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+const struct cli_command *cli_find_to_run(int argc, char **argv, int *used)
+{
+    const struct cli_command *command = cli_find(argc, argv, used);
+    const bool decides =
+        command != NULL &&
+        (command->handler == cmd_access_grant || command->handler == cmd_access_revoke ||
+         command->handler == cmd_access_replace || command->handler == cmd_access_recover ||
+         command->handler == cmd_access_log);
+    if (decides && !table_has_arguments(argc - *used, argv + *used)) {
+        return cli_find(1, argv, used);
+    }
+    return command;
 }
 
 void cli_second_words(const char *word, char text[CLI_MESSAGE_BYTES_MAX])

@@ -80,7 +80,10 @@ int cmd_txn(struct cli_context *ctx, int argc, char **argv)
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
-    code = txn_read(ctx, encoding, txn, &ops_count);
+    code = write_lineage(ctx, txn);
+    if (code == CLI_EXIT_DONE) {
+        code = txn_read(ctx, encoding, txn, &ops_count);
+    }
     if (code == CLI_EXIT_DONE && !io_alive(&ctx->io)) {
         code = cli_fail(ctx, MESHSYNC_E_CANCELLED, "stopped; nothing was written");
     }

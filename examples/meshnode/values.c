@@ -10,7 +10,8 @@ static const char *const value_type_names[] = {
     [MESHSYNC_VALUE_STRING] = "string", [MESHSYNC_VALUE_INT] = "int",
     [MESHSYNC_VALUE_FLOAT] = "float",   [MESHSYNC_VALUE_BOOL] = "bool",
     [MESHSYNC_VALUE_JSON] = "json",     [MESHSYNC_VALUE_MSGPACK] = "msgpack",
-    [MESHSYNC_VALUE_OPAQUE] = "opaque",
+    [MESHSYNC_VALUE_OPAQUE] = "opaque", [MESHSYNC_VALUE_ARRAY] = "array",
+    [MESHSYNC_VALUE_ROW] = "row",
 };
 
 enum { VALUE_TYPES_COUNT = (int)(sizeof value_type_names / sizeof value_type_names[0]) };
@@ -19,13 +20,15 @@ static const char value_no_memory[] = "out of memory";
 
 const char *value_type_name(int32_t type)
 {
-    return type >= 0 && type < VALUE_TYPES_COUNT ? value_type_names[type] : "opaque";
+    return type >= 0 && type < VALUE_TYPES_COUNT && value_type_names[type] != NULL
+               ? value_type_names[type]
+               : "opaque";
 }
 
 int32_t value_type_by_name(const char *name)
 {
     for (int32_t i = 0; i < VALUE_TYPES_COUNT; i++) {
-        if (strcmp(value_type_names[i], name) == 0) {
+        if (value_type_names[i] != NULL && strcmp(value_type_names[i], name) == 0) {
             return i;
         }
     }
@@ -249,6 +252,8 @@ const char *value_from_json(const json_t *json, const char *type, struct owned_v
     case MESHSYNC_VALUE_BYTES: return value_of_bytes(json, MESHSYNC_VALUE_BYTES, out);
     case MESHSYNC_VALUE_MSGPACK: return value_of_bytes(json, MESHSYNC_VALUE_MSGPACK, out);
     case MESHSYNC_VALUE_STRING: return value_of_text(json, out);
+    case MESHSYNC_VALUE_ARRAY: return value_of_array(json, out);
+    case MESHSYNC_VALUE_ROW: return value_of_row(json, out);
     case MESHSYNC_VALUE_INT: return value_of_number(json, MESHSYNC_VALUE_INT, out);
     case MESHSYNC_VALUE_FLOAT: return value_of_number(json, MESHSYNC_VALUE_FLOAT, out);
     case MESHSYNC_VALUE_BOOL:
@@ -262,16 +267,17 @@ const char *value_from_json(const json_t *json, const char *type, struct owned_v
     return "has a type that cannot be written";
 }
 
-const char *value_from_json_text(const char *text, size_t len, struct owned_value *out,
-                                 struct json_wrong *wrong)
+const char *value_from_json_text(const char *text, size_t len, const char *type,
+                                 struct owned_value *out, struct json_wrong *wrong)
 {
     *out = (struct owned_value){.memory = NULL};
     json_t *json = json_read(text, len, wrong);
     if (json == NULL) {
         return "is no valid JSON";
     }
-    const char *words =
-        json_is_object(json) ? value_of_any_json(json, out) : value_implied(json, out);
+    const char *words = type != NULL           ? value_from_json(json, type, out)
+                        : json_is_object(json) ? value_of_any_json(json, out)
+                                               : value_implied(json, out);
     wrong->words[0] = '\0';
     json_decref(json);
     return words;

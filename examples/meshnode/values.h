@@ -22,7 +22,11 @@ char *base64_text(const void *data, size_t len);
 bool base64_parse(const char *text, size_t text_len, uint8_t **data, size_t *len);
 
 /* to JSON. Each returns a new reference, or NULL: no memory. */
-json_t *json_of_bytes(meshsync_bytes bytes);       /* A string, or {"b64":…}. */
+json_t *json_of_bytes(meshsync_bytes bytes); /* A string, or {"b64":…}. */
+json_t *json_b64_object(meshsync_bytes bytes);
+/* What is packed, with {"b64":…} for bytes and {"ext":…,"b64":…} for extensions. NULL also when
+ * JSON has no form for it. */
+json_t *json_of_msgpack(meshsync_bytes bytes);
 json_t *json_of_b64(const void *data, size_t len); /* Opaque base64url. */
 json_t *json_of_hex(const uint8_t *data, size_t len);
 json_t *json_of_u64(uint64_t number); /* A string beyond 2^53. */
@@ -31,6 +35,9 @@ json_t *json_of_stamp(uint64_t hlc); /* Always a string. */
 json_t *json_of_token(const meshsync_token *token);
 /* *type becomes the name of its type where the JSON does not imply it, else NULL. */
 json_t *json_of_value(const meshsync_value *value, const char **type);
+/* arrays.c: {"array","dtype","shape"}, and {"row","version"}. */
+json_t *json_of_array(const meshsync_value *value);
+json_t *json_of_row(const meshsync_value *value);
 /* Sets "value", and "type" where it is needed. False: no memory. */
 bool json_set_value(json_t *object, const meshsync_value *value);
 /* Parts first to the last of an encoded path, as an array; [] when there are none. */
@@ -57,6 +64,8 @@ void owned_bytes_fini(struct owned_bytes *owned);
 
 /* From JSON. Each returns NULL, or words that say what is wrong; out is to be released anyway. */
 const char *value_from_json(const json_t *json, const char *type, struct owned_value *out);
+const char *value_of_array(const json_t *json, struct owned_value *out);
+const char *value_of_row(const json_t *json, struct owned_value *out);
 const char *bytes_from_json(const json_t *json, struct owned_bytes *out);
 
 /* From text. */
@@ -65,9 +74,9 @@ bool utf8_valid(const void *data, size_t len);
 size_t utf8_prefix(const void *data, size_t len);
 /* STRING where it is valid UTF-8, else BYTES. Lends. */
 meshsync_value value_from_text(const char *text, size_t len);
-/* Words as those above; wrong may have more of them. */
-const char *value_from_json_text(const char *text, size_t len, struct owned_value *out,
-                                 struct json_wrong *wrong);
+/* Words as those above; wrong may have more of them. type: its name, or NULL. */
+const char *value_from_json_text(const char *text, size_t len, const char *type,
+                                 struct owned_value *out, struct json_wrong *wrong);
 const char *value_type_name(int32_t type);
 /* -1: no such type. */
 int32_t value_type_by_name(const char *name);

@@ -4,6 +4,7 @@
 
 #include "commands.h"
 #include "helpers.h"
+#include "ops.h"
 
 enum { WATCH_NAMES_MAX = 16 };
 
@@ -40,58 +41,16 @@ static int32_t watch_type(struct watch_run *run, const char *name)
     return info.type;
 }
 
-/* The word that 'txn' takes for the same op. */
-static const char *watch_word(int32_t event, int32_t type, bool fields)
-{
-    switch (event) {
-    case MESHSYNC_EVENT_PUT: return type == MESHSYNC_MAP ? "mset" : "put";
-    case MESHSYNC_EVENT_ADD: return "incr";
-    case MESHSYNC_EVENT_SET_ADD: return "add";
-    case MESHSYNC_EVENT_TOUCH: return "touch";
-    case MESHSYNC_EVENT_DELETE:
-    case MESHSYNC_EVENT_CLEAR:
-        if (!fields) {
-            return "del";
-        }
-        return type == MESHSYNC_SET ? "remove" : "mdel";
-    case MESHSYNC_EVENT_RESET: return "del";
-    }
-    return "other";
-}
-
-/* What of the line depends on the kind of the op. */
-static bool watch_set_content(json_t *line, const meshsync_event *event, int32_t type)
-{
-    bool element = event->type == MESHSYNC_EVENT_SET_ADD || type == MESHSYNC_SET;
-    json_t *parts = json_of_parts(event->key, 1);
-    bool good = parts != NULL;
-    if (good && json_array_size(parts) > 0) {
-        good = element ? json_object_set(line, "value", json_array_get(parts, 0)) == 0
-                       : json_object_set(line, "field", parts) == 0;
-    }
-    json_decref(parts);
-    if (event->type == MESHSYNC_EVENT_PUT) {
-        return good && json_set_value(line, &event->value);
-    }
-    if (event->type == MESHSYNC_EVENT_ADD) {
-        return good && json_put(line, "delta", json_of_i64(event->value.integer));
-    }
-    return good;
-}
-
 static json_t *watch_json(struct watch_run *run, const meshsync_event *event)
 {
-    uint8_t part[MESHSYNC_PATH_BYTES_MAX];
-    size_t len = 0;
     const char *collection = event->collection != NULL ? event->collection : "";
-    int32_t type = watch_type(run, collection);
-    bool fields = meshsync_entry_part(event->key, 1, part, &len) == MESHSYNC_OK;
+    const struct shown_op op = {.key = event->key,
+                                .value = &event->value,
+                                .event = event->type,
+                                .type = watch_type(run, collection)};
     json_t *line = json_object();
     bool good = json_put(line, "space", json_string(run->space_name)) &&
-                json_put(line, "collection", json_string(collection)) &&
-                json_put(line, "op", json_string(watch_word(event->type, type, fields))) &&
-                json_put(line, "key", json_of_part(event->key, 0)) &&
-                watch_set_content(line, event, type) &&
+                json_put(line, "collection", json_string(collection)) && op_set(line, &op) &&
                 json_put(line, "actor", json_of_hex(event->actor, sizeof event->actor)) &&
                 json_put(line, "hlc", json_of_stamp(event->hlc)) &&
                 json_put(line, "version", json_of_token(&event->version)) &&
@@ -103,9 +62,23 @@ static json_t *watch_json(struct watch_run *run, const meshsync_event *event)
     return line;
 }
 
-static bool watch_is_op(const meshsync_event *event)
+/* Ops that were shown before do not count any more, or count again, or some were missed. */
+static json_t *watch_json_again(const struct watch_run *run, const meshsync_event *event)
 {
-    return event->type >= MESHSYNC_EVENT_PUT && event->type <= MESHSYNC_EVENT_OTHER;
+    json_t *line = json_object();
+    if (!json_put(line, "space", json_string(run->space_name)) ||
+        !json_put(line, "op", json_string("reread")) ||
+        !json_put(line, "cursor", json_of_b64(event->cursor.bytes, event->cursor.len))) {
+        json_decref(line);
+        return NULL;
+    }
+    return line;
+}
+
+static bool watch_is_shown(const meshsync_event *event)
+{
+    return (event->type >= MESHSYNC_EVENT_PUT && event->type <= MESHSYNC_EVENT_OTHER) ||
+           event->type == MESHSYNC_EVENT_OVERFLOW;
 }
 
 static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms)
@@ -130,13 +103,14 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
             status = meshsync_feed_next(
                 run->feed, left_ms < HELPERS_SLICE_MS ? left_ms : HELPERS_SLICE_MS, &event, &error);
         }
-        if (status == MESHSYNC_E_TIMEOUT || (status == MESHSYNC_OK && !watch_is_op(&event))) {
+        if (status == MESHSYNC_E_TIMEOUT || (status == MESHSYNC_OK && !watch_is_shown(&event))) {
             continue;
         }
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
-        if (!json_line(ctx, watch_json(run, &event))) {
+        if (!json_line(ctx, event.type == MESHSYNC_EVENT_OVERFLOW ? watch_json_again(run, &event)
+                                                                  : watch_json(run, &event))) {
             return no_memory(ctx);
         }
         lines++;

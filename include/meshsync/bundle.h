@@ -47,6 +47,8 @@ typedef struct meshsync_bundle_info {
  * @retval MESHSYNC_E_INVALID        The base belongs to another space.
  * @retval MESHSYNC_E_STORE_CORRUPT  The base is damaged or is not a bundle.
  * @retval MESHSYNC_E_STORE_VERSION  A newer version made the base.
+ * @retval MESHSYNC_E_FORGOTTEN      The other node lacks changes that this one has forgotten
+ *                                   (meshsync_space_compact()). Connect the two by a network once.
  * @retval MESHSYNC_E_IO             Or E_DISK_FULL; no file is left behind.
  *
  * @threads Any. Blocks on the disk.

@@ -26,15 +26,17 @@ typedef struct meshsync_merge_out {
 } meshsync_merge_out;
 
 /**
- * Chooses or computes the value that a read shows. There is at least one sibling; siblings ascend
- * by (HLC, actor, seq, index). Returns 0, or anything else to show the last writer's value instead.
+ * Chooses or computes the value that a read shows of concurrent values. It gets two siblings or
+ * more; a single value is shown as it is. Siblings ascend by (HLC, actor, seq, index). Returns 0,
+ * or anything else to show the last writer's value instead.
  */
 typedef int32_t (*meshsync_merge_fn)(void *user, const meshsync_sibling *siblings, uint32_t count,
                                      meshsync_merge_out *out);
 
 /**
  * Register a merge function under the name and version by which collections refer to it. A
- * collection whose function is not registered shows the last writer's value.
+ * collection whose function is not registered shows the last writer's value, with
+ * MESHSYNC_MERGE_MISSING.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXISTS  A function with this name and version is registered already.

@@ -8,7 +8,11 @@
 #ifndef MESHSYNC_MESHSYNC_H
 #define MESHSYNC_MESHSYNC_H
 
+#include <meshsync/access.h>
+#include <meshsync/array.h>
 #include <meshsync/bundle.h>
+#include <meshsync/compact.h>
+#include <meshsync/diff.h>
 #include <meshsync/export.h>
 #include <meshsync/merge.h>
 #include <meshsync/node.h>
@@ -16,9 +20,12 @@
 #include <meshsync/queue.h>
 #include <meshsync/read.h>
 #include <meshsync/space.h>
+#include <meshsync/stats.h>
 #include <meshsync/status.h>
 #include <meshsync/sync.h>
 #include <meshsync/types.h>
+#include <meshsync/undo.h>
+#include <meshsync/version.h>
 #include <meshsync/watch.h>
 #include <meshsync/write.h>
 

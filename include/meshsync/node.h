@@ -14,6 +14,7 @@
 #define MESHSYNC_NODE_H
 
 #include <meshsync/options.h>
+#include <meshsync/stats.h>
 
 MESHSYNC_BEGIN_DECLS
 
@@ -95,6 +96,18 @@ MESHSYNC_API meshsync_status meshsync_node_close_async(meshsync_node *node,
                                                        meshsync_close_fn callback, void *user);
 
 /**
+ * Close what a forked child has inherited of the parent's nodes: their locks and sockets. Call this
+ * in a child that goes on without exec, directly after fork(), before it closes or opens anything.
+ * Else the parent's folder stays locked, and its connections open, until the child ends. The parent
+ * and its nodes notice nothing. Does nothing in a process that has inherited no node, or has opened
+ * one itself.
+ *
+ * @threads Any. Does not block. Also allowed where only async-signal-safe functions are.
+ * @since 0.1
+ */
+MESHSYNC_API void meshsync_process_forked(void);
+
+/**
  * The node's id: the public key of its device.
  *
  * @threads Any. Does not block.
@@ -102,63 +115,6 @@ MESHSYNC_API meshsync_status meshsync_node_close_async(meshsync_node *node,
  */
 MESHSYNC_API meshsync_status meshsync_node_id(const meshsync_node *node,
                                               uint8_t id[MESHSYNC_NODE_ID_BYTES]);
-
-/**
- * Why a node sends no changes now. It still tells peers which changes it holds, and accepts
- * changes.
- */
-typedef enum meshsync_paused {
-    MESHSYNC_PAUSED_NOT = 0,  /**< The node sends changes. */
-    MESHSYNC_PAUSED_HOUR = 1, /**< options.send_hours excludes this hour. */
-    MESHSYNC_PAUSED_DAY = 2   /**< options.send_day_bytes were sent today. */
-} meshsync_paused;
-
-/** Counters since the node was opened, and current values ("now"). Set size first. */
-typedef struct meshsync_stats {
-    size_t size;                 /**< sizeof(meshsync_stats), set by the caller. */
-    uint64_t changes_local;      /**< Changes committed here. */
-    uint64_t changes_in;         /**< Changes accepted from peers. */
-    uint64_t changes_out;        /**< Changes sent to peers. */
-    uint64_t changes_duplicate;  /**< Received changes that this node had already. */
-    uint64_t changes_rejected;   /**< Received changes refused as malformed or forged. */
-    uint64_t changes_pending;    /**< Changes that wait for their causes or a proof, now. */
-    uint64_t changes_held;       /**< Changes held back because their stamp is in the future,
-                                      now. */
-    uint64_t ops_local;          /**< Ops committed here. */
-    uint64_t ops_in;             /**< Ops accepted from peers. */
-    uint64_t conflicts;          /**< Ops that left more than one sibling at their path. */
-    uint64_t commits;            /**< Store transactions. */
-    uint64_t bytes_in;           /**< Bytes received from the network. */
-    uint64_t bytes_out;          /**< Bytes sent to the network. */
-    uint64_t sessions;           /**< Peers in session, now. */
-    uint64_t handshakes_failed;  /**< Connections that did not authenticate. */
-    uint64_t alarms;             /**< Damaged records, and digests that differed at equal
-                                      versions. */
-    uint64_t store_map_bytes;    /**< Address space reserved for the store. */
-    uint64_t store_used_bytes;   /**< Bytes that the store uses on disk. */
-    uint64_t store_bytes_max;    /**< Limit of the store on disk. */
-    uint64_t store_readers;      /**< Reader slots that all processes use. */
-    uint64_t snapshot_oldest_ms; /**< Age of this node's oldest open snapshot. */
-    uint64_t memory_bytes;       /**< Allocated through the node's allocator. */
-    uint64_t lsn;                /**< Number of the last change in the log. */
-    uint64_t day_bytes_out;      /**< Bytes of changes sent on the UTC day on which the last change
-                                      was sent. */
-    uint64_t paused;             /**< enum meshsync_paused: why no changes are sent now. */
-    uint64_t held_until_ms;      /**< Unix ms when the last held change will be accepted; 0: none is
-                                      held. */
-} meshsync_stats;
-
-/**
- * Get the statistics of a node. Its members may be from slightly different moments.
- *
- * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  size is 0.
- *
- * @threads Any. Does not block.
- * @since 0.1
- */
-MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_stats(meshsync_node *node,
-                                                                    meshsync_stats *stats);
 
 /**
  * Write a consistent copy of the whole node, with its identity, to a new file (mode 0600). The node
@@ -216,6 +172,14 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_set_aside(const char *f
  * @since 0.1
  */
 MESHSYNC_API const char *meshsync_version(void);
+
+/**
+ * Version of the loaded library as a number: the MESHSYNC_VERSION_NUMBER that it was built with.
+ *
+ * @threads Any. Does not block.
+ * @since 0.1
+ */
+MESHSYNC_API int32_t meshsync_version_number(void);
 
 /**
  * Versions of the library, store format, change format, protocol and dependencies, as one line of

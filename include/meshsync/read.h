@@ -6,22 +6,25 @@
  * Threads: only one thread at a time may use a snapshot and its scans. A second call meanwhile
  * returns MESHSYNC_E_STATE. A close meanwhile does nothing but write a line to the log; the object
  * then stays until its owner is closed: a scan until its snapshot, a snapshot until its node.
- * Values, keys and contexts that a call returns point into the store. They are valid until the next
- * call on the same snapshot or its scans. The next call on a snapshot older than
- * options.snapshot_ms_max releases the snapshot and returns MESHSYNC_E_EXPIRED, so that no reader
- * keeps old pages of the store for ever.
+ * The next call on a snapshot older than options.snapshot_ms_max releases the snapshot and returns
+ * MESHSYNC_E_EXPIRED, so that no reader keeps old pages of the store for ever.
+ *
+ * Lifetimes: the bytes of a value point into the store. They stay as they are until the snapshot is
+ * closed, or a call on it returns MESHSYNC_E_EXPIRED. Only until the next call on the snapshot or
+ * its scans are valid: keys, contexts, values that a merge function computed, and, in the snapshot
+ * of a transaction, the transaction's own writes.
  */
 #ifndef MESHSYNC_READ_H
 #define MESHSYNC_READ_H
 
+#include <meshsync/space.h>
 #include <meshsync/write.h>
 
 MESHSYNC_BEGIN_DECLS
 
 /** One of the concurrent values of a path. */
 typedef struct meshsync_sibling {
-    meshsync_value value;                   /**< Valid until the next call on the snapshot or its
-                                                 scans. */
+    meshsync_value value;                   /**< Valid as long as the snapshot. */
     uint64_t hlc;                           /**< Stamp of the change that wrote it. */
     uint64_t seq;                           /**< Number of that change in its actor's history. */
     uint64_t lsn;                           /**< Place of that change in this node's log. */
@@ -29,7 +32,14 @@ typedef struct meshsync_sibling {
     uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< Device that wrote it. */
 } meshsync_sibling;
 
-/** The data at a path. Its pointers stay valid until the next call on the snapshot or its scans. */
+/** What meshsync_entry.value.reserved says of the value. */
+typedef enum meshsync_merge_state {
+    MESHSYNC_MERGE_DONE = 0,   /**< It is what the collection's view shows. */
+    MESHSYNC_MERGE_MISSING = 1 /**< It is the last writer's of several values, because the
+                                    collection's merge function is not registered at this node. */
+} meshsync_merge_state;
+
+/** The data at a path. The top of this file says how long its pointers are valid. */
 typedef struct meshsync_entry {
     meshsync_bytes key;      /**< Encoded path, as given or as found by a scan; see
                                   meshsync_entry_part(). */
@@ -61,6 +71,116 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_open(meshsync_
  * @since 0.1
  */
 MESHSYNC_API void meshsync_snapshot_close(meshsync_snapshot *snapshot);
+
+/**
+ * Get another snapshot of exactly the same state, for another thread. Both are used and closed
+ * independently, in any order, and are of the same age.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_EXPIRED
+ * @retval MESHSYNC_E_INVALID      It is the snapshot of a transaction.
+ * @retval MESHSYNC_E_UNSUPPORTED  The store was made on a machine with larger pages of memory.
+ * @threads One at a time per snapshot. Does not block.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_share(meshsync_snapshot *snapshot,
+                                                                        meshsync_snapshot **other,
+                                                                        meshsync_error *error);
+
+/**
+ * Make a snapshot show the current state, also after it has expired. While nothing was committed
+ * this only begins its age anew, and what it lent stays valid. Else it is like closing the snapshot
+ * and opening another one: scans of it return MESHSYNC_E_EXPIRED. A loop that wants the newest
+ * state for each read keeps one snapshot and renews it.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_STATE    It is held, and there is a newer state. Nothing changed.
+ * @retval MESHSYNC_E_INVALID  It is the snapshot of a transaction, or of an earlier version.
+ * @retval MESHSYNC_E_RESOURCE All reader slots are taken. The snapshot has expired.
+ * @threads One at a time per snapshot. Does not block.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_renew(meshsync_snapshot *snapshot,
+                                                                        meshsync_error *error);
+
+/**
+ * Keep a snapshot from expiring, so that values which it lent stay as they are for longer than
+ * options.snapshot_ms_max. The store keeps old pages meanwhile, and grows: meshsync_stats has
+ * snapshots_held and snapshot_oldest_ms. Each successful call needs one meshsync_snapshot_let_go();
+ * closing the snapshot ends all of them.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_EXPIRED
+ * @retval MESHSYNC_E_INVALID  It is the snapshot of a transaction, which ends with that.
+ * @threads One at a time per snapshot. Does not block.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_hold(meshsync_snapshot *snapshot,
+                                                                       meshsync_error *error);
+
+/**
+ * End one meshsync_snapshot_hold(). After the last one the snapshot expires as usual, so its next
+ * call may return MESHSYNC_E_EXPIRED.
+ *
+ * @threads Any, also while another call uses the snapshot, but not while it is being closed. Does
+ *          not block.
+ * @since 0.1
+ */
+MESHSYNC_API void meshsync_snapshot_let_go(meshsync_snapshot *snapshot);
+
+/** What a snapshot shows. Set size first. */
+typedef struct meshsync_snapshot_info {
+    size_t size;                           /**< sizeof, set by the caller. */
+    uint64_t changes;                      /**< Changes accepted. */
+    uint64_t entries;                      /**< Live dots: values, elements, increments. */
+    uint64_t heads;                        /**< Changes that no other change builds on. */
+    uint8_t digest[MESHSYNC_DIGEST_BYTES]; /**< meshsync_digest.digest of this state. */
+    meshsync_token version;                /**< Token for everything that the snapshot has. */
+} meshsync_snapshot_info;
+
+/**
+ * Get the version and the digest of a snapshot: they name what was read, for example in the log of
+ * a training run. meshsync_space_digest() and meshsync_space_version() tell of now instead. The
+ * snapshot of a transaction tells of the state on which the transaction builds, without its writes.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_LIMIT    The snapshot has more than ten concurrent heads, which no token can
+ *                             name. version is empty; all other members are set.
+ * @retval MESHSYNC_E_UNSUPPORTED  It is the snapshot of an earlier version, which has no digest.
+ * @retval MESHSYNC_E_EXPIRED
+ * @threads One at a time per snapshot. Reads the store; the time does not grow with the data.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_get_info(
+    meshsync_snapshot *snapshot, meshsync_snapshot_info *info, meshsync_error *error);
+
+/**
+ * Get facts about a collection as the snapshot shows it. Its digest names its content.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The snapshot has no such collection.
+ * @retval MESHSYNC_E_UNSUPPORTED  It is the snapshot of an earlier version, which has no digest.
+ * @retval MESHSYNC_E_EXPIRED
+ * @threads One at a time per snapshot. Reads the store; the time does not grow with the data.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_snapshot_collection(meshsync_snapshot *snapshot, const char *collection,
+                             meshsync_collection_info *info, meshsync_error *error);
+
+/**
+ * Count the keys of a collection: the entries of a scan without options. Reads all of them.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The snapshot has no such collection.
+ * @retval MESHSYNC_E_EXPIRED
+ * @threads One at a time per snapshot. Reads the store, for a time that grows with the data.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_count(meshsync_snapshot *snapshot,
+                                                                        const char *collection,
+                                                                        uint64_t *keys,
+                                                                        meshsync_error *error);
 
 /**
  * Read a register, a counter or a field of a map, or check whether a set or map exists.
@@ -149,6 +269,30 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_scan_open(
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_scan_next(meshsync_scan *scan,
                                                                    meshsync_entry *entry,
+                                                                   meshsync_error *error);
+
+/**
+ * Get many entries at once, which costs less for each. Their keys are plain: the part directly
+ * after options.below, decoded. They have no context. All of their bytes are valid until the next
+ * call of this function for the scan, whatever else is read meanwhile, or until the scan or its
+ * snapshot is closed.
+ *
+ * @param[out] entries    Room for @p count_max entries.
+ * @param[in]  count_max  At least 1.
+ * @param[out] count      Number of entries, 1 or more after success. It may be less than
+ *                        @p count_max before the end, too. When the call fails, the entries before
+ *                        the failure are valid.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_END      There are no more entries; @p count is 0.
+ * @retval MESHSYNC_E_INVALID  The scan is deep or of conflicts, so its keys have several parts.
+ * @retval MESHSYNC_E_EXPIRED
+ * @threads One at a time per snapshot.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_scan_take(meshsync_scan *scan,
+                                                                   meshsync_entry *entries,
+                                                                   size_t count_max, size_t *count,
                                                                    meshsync_error *error);
 
 /**

@@ -103,6 +103,29 @@ typedef struct meshsync_sim_pair {
     uint32_t to;   /**< Number of another node. */
 } meshsync_sim_pair;
 
+/**
+ * Get a node for the code of an application: put, get, scan, commit, queues and statistics work on
+ * it as on any node, in virtual time.
+ *
+ * Time stands still during a call: a commit returns when it is durable, and what takes longer needs
+ * meshsync_sim_run_for(). Calls that wait, and calls for real peers, disks or threads, are
+ * MESHSYNC_E_UNSUPPORTED and name what to use. When the simulated process ends
+ * (meshsync_sim_crash()), all handles of the node are closed; after the restart get a new one.
+ *
+ * @param[in]  node  Number of the node. Its first space has the name "sim".
+ * @param[out] out   The same node at each call. Owned by the simulation; meshsync_node_close() is
+ *                   allowed, and leaves the simulated node as it is.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  There is no such node.
+ * @retval MESHSYNC_E_STATE    It is down.
+ * @retval MESHSYNC_E_NO_MEMORY
+ * @threads The one, also for all calls on the node.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_node(meshsync_sim *sim, uint32_t node,
+                                                                  meshsync_node **out,
+                                                                  meshsync_error *error);
 /** Number of nodes. Nodes are numbered from 0. @threads The one. @since 0.1 */
 MESHSYNC_API uint32_t meshsync_sim_nodes_count(const meshsync_sim *sim);
 

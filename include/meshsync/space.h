@@ -32,6 +32,8 @@ typedef struct meshsync_space_info {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];  /**< Name at this node, zero-terminated. */
     uint8_t reserved[7];                     /**< 0. */
     uint64_t clashes;                        /**< Collections with a clash; see meshsync_clash. */
+    uint64_t readable_ms;                    /**< Unix milliseconds from which on earlier versions
+                                                  can be read here; 0: all can. See compact.h. */
 } meshsync_space_info;
 
 /**
@@ -74,6 +76,15 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_find(meshsync_nod
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_at(meshsync_node *node,
                                                                   uint32_t index,
                                                                   meshsync_space **space);
+
+/**
+ * Get the name of a space at this node, zero-terminated, without reading the store.
+ *
+ * @return Valid until the node is closed. NULL for a handle that is not, or no longer, valid.
+ * @threads Any. Does not block.
+ * @since 0.1
+ */
+MESHSYNC_API const char *meshsync_space_name(const meshsync_space *space);
 
 /**
  * Get current facts about a space.
@@ -168,6 +179,8 @@ typedef struct meshsync_collection_info {
     uint64_t priority;                            /**< enum meshsync_priority. */
     uint64_t clash;                               /**< Sum of values of enum meshsync_clash; 0:
                                                        none. */
+    uint64_t fields;                              /**< Columns that are set; see
+                                                       meshsync_collection_set_fields(). */
 } meshsync_collection_info;
 
 /**
@@ -191,6 +204,21 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_create(
     meshsync_view view, const char *merge_name, uint32_t merge_version, meshsync_error *error);
 
 /**
+ * Create a collection if it is missing; one that exists with this type stays as it is, whatever its
+ * view. So a program can call this at each start, without changing back what a newer one changed.
+ * In a space that was joined, call it after meshsync_space_wait_synced(): before that the node does
+ * not know which collections exist.
+ *
+ * Takes and returns the same as meshsync_collection_create().
+ *
+ * @threads Any. Blocks on the disk if the collection is missing.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_ensure(
+    meshsync_space *space, const char *collection, meshsync_collection_type type,
+    meshsync_view view, const char *merge_name, uint32_t merge_version, meshsync_error *error);
+
+/**
  * Set how urgent the changes of a collection are. Nodes use the priority when a link, a rate or a
  * budget does not let them send all changes at once. It is part of the collection's schema, which
  * replicates. A change has the priority of the most urgent collection that it touches. All its
@@ -207,6 +235,91 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_create(
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_collection_set_priority(meshsync_space *space, const char *collection,
                                  meshsync_priority priority, meshsync_error *error);
+
+/**
+ * What holds for a collection at all nodes. Set size first; zeros mean nothing special.
+ *
+ * The guard protects from mass deletion by mistake. A node refuses a commit that would remove more
+ * than guard_keys keys of the collection, and more than guard_percent of them, together with what
+ * the same node removed in the last ten minutes. meshsync_commit_options.mass says that it is
+ * meant. Of sets each element counts, and of maps each field. Others apply what such a commit
+ * removed, and give a MESHSYNC_EVENT_GUARD.
+ */
+typedef struct meshsync_policy {
+    size_t size;            /**< sizeof, set by the caller. */
+    uint64_t guard_keys;    /**< So many may always go; 0: there is no guard. */
+    uint64_t guard_percent; /**< And so many of a hundred, up to 99; 0: 50. */
+} meshsync_policy;
+
+/**
+ * Set the policy of a collection. It is a record of its own, which replicates; of policies that two
+ * places set concurrently the last one counts. Versions before this function ignore it.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID    A name or number is out of range.
+ * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
+ * @threads Any. Blocks on the disk if the policy is new.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_collection_set_policy(meshsync_space *space, const char *collection,
+                               const meshsync_policy *policy, meshsync_error *error);
+
+/**
+ * Get the policy of a collection.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
+ * @threads Any. Blocks on reading the store.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_get_policy(
+    meshsync_space *space, const char *collection, meshsync_policy *policy, meshsync_error *error);
+
+/** A column of a collection. Set size first. */
+typedef struct meshsync_field {
+    size_t size;                                  /**< sizeof, set by the caller. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];       /**< Zero-terminated, not empty. */
+    char type[MESHSYNC_FIELD_TYPE_BYTES_MAX + 1]; /**< Zero-terminated. The library does not read
+                                                        it: programs agree on names, as those of
+                                                        meshsync_dtype_name(), "str", "time". */
+} meshsync_field;
+
+/**
+ * Set the columns that the values of a collection have, for programs that store rows in it. They
+ * are part of the schema, which replicates. Rows name columns by place, so columns only grow at
+ * their end. Of columns that two places set concurrently the last set counts.
+ *
+ * The library does not hold values to them. Nodes of versions before this function drop the columns
+ * when they change the collection's view or priority: set them when a program starts.
+ *
+ * @param[in] fields  All columns, those that are there already first, all with the same size.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID    A name is malformed or there twice, or a column that the collection
+ *                               has is missing or changed; @p error names it.
+ * @retval MESHSYNC_E_LIMIT      There are more than MESHSYNC_FIELDS_MAX.
+ * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
+ * @threads Any. Blocks on the disk if the columns are new.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_set_fields(
+    meshsync_space *space, const char *collection, const meshsync_field *fields,
+    size_t fields_count, meshsync_error *error);
+
+/**
+ * Get a column of a collection by its index, from 0. Returns MESHSYNC_E_END after the last column.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
+ * @threads Any. Blocks on reading the store.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_field_at(meshsync_space *space,
+                                                                             const char *collection,
+                                                                             uint32_t index,
+                                                                             meshsync_field *field,
+                                                                             meshsync_error *error);
 
 /**
  * Get a collection by its index, from 0, in order of names. Returns MESHSYNC_E_END after the last

@@ -40,6 +40,7 @@ typedef int32_t meshsync_status;
     X(MESHSYNC_E_TYPE, -14, "wrong type for this collection")                                      \
     X(MESHSYNC_E_END, -15, "no more items")                                                        \
     X(MESHSYNC_E_READ_ONLY, -16, "opened for reading only")                                        \
+    X(MESHSYNC_E_FORGOTTEN, -17, "no longer kept here")                                            \
     X(MESHSYNC_E_NO_MEMORY, -100, "out of memory")                                                 \
     X(MESHSYNC_E_IO, -101, "input or output error")                                                \
     X(MESHSYNC_E_DISK_FULL, -102, "disk full")                                                     \

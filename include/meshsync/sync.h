@@ -275,19 +275,61 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_version(meshsync_
  * Wait until this node holds a version durably. With k of 1 or more, also wait until k peers hold
  * each change of the version durably.
  *
- * @param[in] token  NULL or empty: the current version.
+ * @param[in] token       NULL or empty: the current version.
+ * @param[in] timeout_ms  0: answer at once.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_TIMEOUT      The time is up; the token stays valid.
  * @retval MESHSYNC_E_UNREACHABLE  k is 1 or more, and the node is not started.
  * @retval MESHSYNC_E_INVALID      Not a token of this space.
- * @threads Any but the network thread. Blocks up to timeout_ms.
+ * @threads Any but the network thread; with timeout_ms 0 any, also in callbacks. Blocks up to
+ * timeout_ms.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait(meshsync_space *space,
                                                               const meshsync_token *token,
                                                               uint32_t k, uint64_t timeout_ms,
                                                               meshsync_error *error);
+
+/**
+ * Wait until this node and one particular peer hold a version durably. With timeout_ms 0 this
+ * answers at once whether they do.
+ *
+ * Only the peer's own word counts, which it gives in a session with this node. Its last
+ * word stays valid after the session, until this node closes.
+ *
+ * @param[in] token       NULL or empty: the current version.
+ * @param[in] peer        Its node id, as in meshsync_peer_info and meshsync_member_info. This
+ *                        node's own id is allowed.
+ * @param[in] timeout_ms  0: answer at once.
+ *
+ * @retval MESHSYNC_OK             Both hold it.
+ * @retval MESHSYNC_E_TIMEOUT      Not in time, or not as far as this node knows; the token stays
+ *                                 valid.
+ * @retval MESHSYNC_E_UNREACHABLE  The node is not started.
+ * @retval MESHSYNC_E_INVALID      Not a token of this space.
+ * @threads Any but the network thread; with timeout_ms 0 any, also in callbacks. Blocks up to
+ * timeout_ms.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_peer(
+    meshsync_space *space, const meshsync_token *token, const uint8_t peer[MESHSYNC_NODE_ID_BYTES],
+    uint64_t timeout_ms, meshsync_error *error);
+
+/**
+ * Wait until a space that was joined has its first data: all that one peer had, with the
+ * collections. Returns at once for a space that was created here, or joined in an earlier run. On a
+ * loop, MESHSYNC_EVENT_SYNCED of a queue tells the same.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_TIMEOUT      No peer gave it in time.
+ * @retval MESHSYNC_E_UNREACHABLE  There is no data yet, and the node is not started.
+ * @threads Any but the network thread. Blocks up to timeout_ms.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_wait_synced(meshsync_space *space,
+                                                                           uint64_t timeout_ms,
+                                                                           meshsync_error *error);
 
 /**
  * Write a token as base64url text. @p out must have room for 2 * MESHSYNC_TOKEN_BYTES_MAX bytes.

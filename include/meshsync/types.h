@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file types.h
- * @brief The handles, byte views, values and documented limits that the other headers share.
+ * @brief The handles, byte views, values, text forms of ids and documented limits that the other
+ * headers share.
  *
- * Threads: nothing here has state.
+ * Threads: any thread may call these functions. Nothing here has state.
  */
 #ifndef MESHSYNC_TYPES_H
 #define MESHSYNC_TYPES_H
@@ -39,6 +40,10 @@ typedef struct meshsync_feed meshsync_feed;
 typedef struct meshsync_watch meshsync_watch;
 /** A bounded queue of events with a file descriptor. */
 typedef struct meshsync_queue meshsync_queue;
+/** The changes that touched a path, newest first. */
+typedef struct meshsync_history meshsync_history;
+/** What changed between two versions. */
+typedef struct meshsync_diff meshsync_diff;
 
 /** Bytes that somebody else owns. This struct is frozen: it never gets more members. */
 typedef struct meshsync_bytes {
@@ -52,12 +57,20 @@ typedef struct meshsync_bytes {
 #define MESHSYNC_PATH_BYTES_MAX 480
 /** Most parts of a path: the key and the fields below it. */
 #define MESHSYNC_PATH_PARTS_MAX 32
+/** Most columns of a collection. */
+#define MESHSYNC_FIELDS_MAX 4096
+/** Longest name of a column's type, in bytes of UTF-8. */
+#define MESHSYNC_FIELD_TYPE_BYTES_MAX 30
 /** Largest single value, in bytes. */
 #define MESHSYNC_VALUE_BYTES_MAX (4u << 20)
 /** Most ops in one transaction. */
 #define MESHSYNC_TXN_OPS_MAX 65536
 /** Largest transaction, in encoded bytes. */
 #define MESHSYNC_TXN_BYTES_MAX (8u << 20)
+/** Largest lineage of one commit, in encoded bytes: all texts of a meshsync_lineage together. */
+#define MESHSYNC_LINEAGE_BYTES_MAX 4096
+/** Longest note of a tag, in bytes of UTF-8. */
+#define MESHSYNC_TAG_NOTE_BYTES_MAX 1024
 /** Bytes of a space id, an actor id, a node id, a digest. */
 #define MESHSYNC_SPACE_ID_BYTES 16
 #define MESHSYNC_ACTOR_ID_BYTES 16
@@ -74,17 +87,19 @@ typedef enum meshsync_value_type {
     MESHSYNC_VALUE_BOOL = 5,    /**< 0 or 1 in `integer`. */
     MESHSYNC_VALUE_JSON = 6,    /**< JSON text, UTF-8. */
     MESHSYNC_VALUE_MSGPACK = 7, /**< One canonical msgpack value. */
-    MESHSYNC_VALUE_OPAQUE = 8   /**< A type of a later version: the bytes as received. Such values
+    MESHSYNC_VALUE_OPAQUE = 8,  /**< A type of a later version: the bytes as received. Such values
                                      can be read, not written. */
+    MESHSYNC_VALUE_ARRAY = 10,  /**< Numbers with a shape; see meshsync/array.h. */
+    MESHSYNC_VALUE_ROW = 11     /**< The columns of a table's row; see meshsync/array.h. */
 } meshsync_value_type;
 
-/** A value: its tag and its content. `bytes` is set for BYTES, STRING, JSON, MSGPACK, OPAQUE. */
+/** A value: its tag and its content. `bytes` is set for all types but NIL, INT, FLOAT and BOOL. */
 typedef struct meshsync_value {
     meshsync_bytes bytes; /**< The function that takes or gives the value says who owns them. */
     int64_t integer;      /**< INT and BOOL. */
     double real;          /**< FLOAT. */
     int32_t type;         /**< enum meshsync_value_type. */
-    int32_t reserved;     /**< 0. */
+    int32_t reserved;     /**< 0, or MESHSYNC_MERGE_MISSING in what a read shows. */
 } meshsync_value;
 
 /** Type of a collection. */
@@ -126,6 +141,27 @@ typedef struct meshsync_token {
     uint32_t len;                            /**< Used bytes; 0 names the empty version. */
     uint8_t bytes[MESHSYNC_TOKEN_BYTES_MAX]; /**< Opaque. */
 } meshsync_token;
+
+/**
+ * Write an id or a digest as lower-case hex text. @p out must have room for 2 * len + 1 bytes.
+ *
+ * @threads Any. Does not block.
+ * @since 0.1
+ */
+MESHSYNC_API void meshsync_hex_format(const uint8_t *data, size_t len, char *out);
+/**
+ * Read an id or a digest of exactly len bytes from its hex text. Capital letters are accepted.
+ *
+ * @param[out] data  The caller gives len bytes. They are zeros after a failure.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The text has another length, or is not hex.
+ * @threads Any. Does not block.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_hex_parse(const char *text, uint8_t *data,
+                                                                   size_t len,
+                                                                   meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

@@ -44,7 +44,31 @@ typedef struct meshsync_commit_options {
     uint64_t timeout_ms; /**< Longest time to wait for peers; 0: 30000. */
     int32_t ack;         /**< enum meshsync_ack, or k >= 1 peers. */
     int32_t reserved;    /**< 0. */
+    uint64_t mass;       /**< 1: whatever the transaction removes is meant: no guard refuses it. */
 } meshsync_commit_options;
+
+/** A text of the application's own about a commit. */
+typedef struct meshsync_note {
+    const char *name; /**< UTF-8; not "why", "job", "run" or "in". */
+    const char *text; /**< UTF-8. */
+} meshsync_note;
+
+/**
+ * Why a commit was made, and from what. It stands in the signed change and reaches every replica;
+ * meshsync_history_next() shows it. Set size first; NULL and 0 mean: not said. All texts are UTF-8,
+ * and together at most MESHSYNC_LINEAGE_BYTES_MAX encoded bytes.
+ */
+typedef struct meshsync_lineage {
+    size_t size;                /**< sizeof, set by the caller. */
+    const char *why;            /**< A sentence for people. */
+    const char *job;            /**< The program or pipeline that writes. */
+    const char *run;            /**< Which run of the job. */
+    const char *const *inputs;  /**< What the data was made from: each
+                                    "space/collection/key@version" or a URI. */
+    size_t inputs_count;        /**< Number of inputs. */
+    const meshsync_note *notes; /**< Further texts, with names of your own. */
+    size_t notes_count;         /**< Number of notes. */
+} meshsync_lineage;
 
 /**
  * Begin a transaction on the current state of a space.
@@ -137,6 +161,23 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_touch(meshsync_txn 
                                                                    meshsync_error *error);
 
 /**
+ * Say why this transaction is committed, and from what its data was made. The last call counts. The
+ * commit then gets a change of its own instead of sharing one with other commits, which costs some
+ * speed when many threads commit.
+ *
+ * @param[in] lineage  Copied. NULL: say nothing.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  A text is not UTF-8, an input is empty, or a note's name is reserved
+ *                             or there twice.
+ * @retval MESHSYNC_E_LIMIT    It is over MESHSYNC_LINEAGE_BYTES_MAX.
+ * @threads One at a time per transaction. Does not block.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage, meshsync_error *error);
+
+/**
  * Get a snapshot of the space that includes the writes of this transaction, also later ones. All
  * functions of read.h accept it. The transaction owns the snapshot: do not close it.
  *
@@ -160,6 +201,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_snapshot(meshsync_t
  * @retval MESHSYNC_E_TIMEOUT     The commit is durable at this node, but fewer than k peers
  *                                confirmed it in time. @p token is set and stays valid.
  * @retval MESHSYNC_E_UNREACHABLE The options ask for k peers, and the node is not started.
+ * @retval MESHSYNC_E_REFUSED     Nothing was written: a collection's guard does not let so much go
+ *                                (meshsync_policy). If it is meant, commit with options.mass.
  * @retval MESHSYNC_E_STORE_FULL  Or MESHSYNC_E_DISK_FULL: nothing was written. Deletes still work.
  * @retval MESHSYNC_E_CLOCK       Nothing was written: this machine's clock is more than
  *                                options.clock_ahead_ms_max ahead of the median of its peers'
@@ -206,7 +249,11 @@ MESHSYNC_API void meshsync_txn_abort(meshsync_txn *txn);
 
 /**
  * Set one register durably, in a transaction of its own. Such calls from several threads share one
- * change and one sync to disk.
+ * change and one sync to disk. This is also true of the five functions below it, which copy what
+ * they are given and fail like the function of a transaction that they are named after, or like
+ * meshsync_txn_commit().
+ *
+ * @param[out] token  May be NULL. The version that the write made; empty if it failed.
  *
  * @threads Any but the network thread. Blocks on the disk.
  * @since 0.1
@@ -214,6 +261,51 @@ MESHSYNC_API void meshsync_txn_abort(meshsync_txn *txn);
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_put(meshsync_space *space, const char *collection, meshsync_bytes key,
              const meshsync_value *value, meshsync_token *token, meshsync_error *error);
+
+/**
+ * Set one field of a map durably. For fields below fields use meshsync_txn_put().
+ *
+ * @threads Any but the network thread. Blocks on the disk.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_put_field(
+    meshsync_space *space, const char *collection, meshsync_bytes key, meshsync_bytes field,
+    const meshsync_value *value, meshsync_token *token, meshsync_error *error);
+
+/**
+ * Remove all that a key holds, durably: a register, a counter, a whole set or map. Concurrent
+ * writes survive. A key that holds nothing is not an error, and makes no version.
+ *
+ * @threads Any but the network thread. Blocks on the disk.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_delete(meshsync_space *space,
+                                                                const char *collection,
+                                                                meshsync_bytes key,
+                                                                meshsync_token *token,
+                                                                meshsync_error *error);
+
+/**
+ * Add to one counter durably; delta may be negative. After an error that leaves the outcome
+ * unknown, such as MESHSYNC_E_IO, read the counter before you add again.
+ *
+ * @threads Any but the network thread. Blocks on the disk.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_add(meshsync_space *space,
+                                                             const char *collection,
+                                                             meshsync_bytes key, int64_t delta,
+                                                             meshsync_token *token,
+                                                             meshsync_error *error);
+
+/** Put one element into a set durably. @threads Any but the network thread. @since 0.1 */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_set_add(meshsync_space *space, const char *collection, meshsync_bytes key,
+                 meshsync_bytes element, meshsync_token *token, meshsync_error *error);
+/** Take one element out of a set durably. @threads Any but the network thread. @since 0.1 */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_set_remove(meshsync_space *space, const char *collection, meshsync_bytes key,
+                    meshsync_bytes element, meshsync_token *token, meshsync_error *error);
 
 /**
  * The bytes of a zero-terminated text. They are not copied.
@@ -228,6 +320,35 @@ MESHSYNC_API meshsync_value meshsync_value_string(const char *text);
 MESHSYNC_API meshsync_value meshsync_value_bytes(const void *data, size_t len);
 /** An INT value. @threads Any. @since 0.1 */
 MESHSYNC_API meshsync_value meshsync_value_int(int64_t number);
+/** A FLOAT value. @threads Any. @since 0.1 */
+MESHSYNC_API meshsync_value meshsync_value_float(double number);
+/** A BOOL value: 0 is false, all else is true. @threads Any. @since 0.1 */
+MESHSYNC_API meshsync_value meshsync_value_bool(int32_t truth);
+/** A NIL value. @threads Any. @since 0.1 */
+MESHSYNC_API meshsync_value meshsync_value_nil(void);
+/** A JSON value. The text is not copied, and its syntax not checked. @threads Any. @since 0.1 */
+MESHSYNC_API meshsync_value meshsync_value_json(const char *text);
+/** A MSGPACK value of canonical bytes. They are not copied. @threads Any. @since 0.1 */
+MESHSYNC_API meshsync_value meshsync_value_msgpack(const void *data, size_t len);
+/**
+ * Make a MSGPACK value of msgpack as other libraries write it. Stored values are canonical, so that
+ * equal values have equal bytes: this sorts the keys of maps, shortens numbers and lengths, and
+ * widens floats.
+ *
+ * @param[out] out    Memory for the canonical form; the caller gives 2 * len bytes.
+ * @param[out] value  Its bytes are in @p out.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The data is not one msgpack value, or has no canonical form: a text
+ *                             is not UTF-8, or a key of a map is no text or is there twice.
+ * @retval MESHSYNC_E_LIMIT    The data is over MESHSYNC_VALUE_BYTES_MAX.
+ * @threads Any. Does not block.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_value_pack(const void *data, size_t len,
+                                                                    uint8_t *out,
+                                                                    meshsync_value *value,
+                                                                    meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

@@ -1,28 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Backups: checks the arguments; node/backup.c does the work. */
-#include "node/backup.h"
-#include "node/place.h"
-
 #include "api/check.h"
-#include "node/thread.h"
+#include "system/thread.h"
 
 meshsync_status meshsync_node_backup(meshsync_node *node, const char *file, meshsync_error *error)
 {
     meshsync_error words;
     meshsync_status status = msy_check_node(node, &node, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_given(file, "file", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_node_may_write(node, error); /* A reader does not hold the identity. */
+    status = msy_check_given(file, "file", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        struct msy_thread_guard guard;
-        msy_thread_guard_files(&guard);
-        status = msy_backup_write(node, file, msy_check_words(&words));
-        msy_thread_unguard(&guard);
-        status = msy_check_said(status, &words, "backup", error);
+    status = msy_node_may_write(node, error); /* A reader does not hold the identity. */
+    if (status != MESHSYNC_OK) {
+        return status;
     }
+    status = msy_node_not_simulated(node, "meshsync_sim_backup()", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct msy_thread_guard guard;
+    msy_thread_guard_files(&guard);
+    status = msy_backup_write(node, file, msy_check_words(&words));
+    msy_thread_unguard(&guard);
+    status = msy_check_said(status, &words, "backup", error);
     return status;
 }
 

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Bundles: checks the arguments; node/bundle.c does the work. */
-#include "node/bundle.h"
-
 #include "api/check.h"
-#include "node/thread.h"
+#include "system/thread.h"
 
 static meshsync_status bundle_write(meshsync_space *space, const char *file, const char *base,
                                     enum msy_bundle_content content, meshsync_bundle_info *info,
@@ -12,20 +10,28 @@ static meshsync_status bundle_write(meshsync_space *space, const char *file, con
     meshsync_error words;
     meshsync_bundle_info full = {.size = sizeof full};
     meshsync_status status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_given(file, "file", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && info != NULL) {
+    status = msy_check_given(file, "file", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (info != NULL) {
         status = msy_check_write_sized(info, &full, sizeof full, "info", error);
     }
-    if (status == MESHSYNC_OK) {
-        struct msy_thread_guard guard;
-        msy_thread_guard_files(&guard);
-        status = msy_bundle_write(space, file, base, content, &full, msy_check_words(&words));
-        msy_thread_unguard(&guard);
-        status = msy_check_said(status, &words, "bundle", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && info != NULL) {
+    struct msy_thread_guard guard;
+    msy_thread_guard_files(&guard);
+    status = msy_bundle_write(space, file, base, content, &full, msy_check_words(&words));
+    msy_thread_unguard(&guard);
+    status = msy_check_said(status, &words, "bundle", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (info != NULL) {
         status = msy_check_write_sized(info, &full, sizeof full, "info", error);
     }
     return status;
@@ -49,18 +55,24 @@ meshsync_status meshsync_bundle_apply(meshsync_node *node, const char *file,
     meshsync_error words;
     meshsync_bundle_info full = {.size = sizeof full};
     meshsync_status status = msy_check_node(node, &node, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_given(file, "file", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && info != NULL) {
+    status = msy_check_given(file, "file", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (info != NULL) {
         status = msy_check_write_sized(info, &full, sizeof full, "info", error);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_node_may_write(node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_node_may_block(node, false, error);
+    status = msy_node_may_write(node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
+    status = msy_node_may_block(node, false, error);
     if (status != MESHSYNC_OK) {
         return status;
     }

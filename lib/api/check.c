@@ -104,45 +104,67 @@ meshsync_status msy_check_path(const meshsync_path *path, uint8_t *encoded, mesh
                                meshsync_error *error)
 {
     size_t len = 0;
+    *out = (meshsync_bytes){NULL, 0};
     meshsync_status status = msy_check_given(path, "path", error);
-    if (status == MESHSYNC_OK && path->parts_count == 0) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "path: it has no parts");
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && path->parts_count > MESHSYNC_PATH_PARTS_MAX) {
-        status = msy_fail(error, MESHSYNC_E_LIMIT, "path: it has %zu parts, at most are %d",
-                          path->parts_count, MESHSYNC_PATH_PARTS_MAX);
+    if (path->parts_count == 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "path: it has no parts");
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_check_given(path->parts, "path: parts", error);
+    if (path->parts_count > MESHSYNC_PATH_PARTS_MAX) {
+        return msy_fail(error, MESHSYNC_E_LIMIT, "path: it has %zu parts, at most are %d",
+                        path->parts_count, MESHSYNC_PATH_PARTS_MAX);
     }
-    for (size_t i = 0; status == MESHSYNC_OK && i < path->parts_count; i++) {
+    status = msy_check_given(path->parts, "path: parts", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    for (size_t i = 0; i < path->parts_count; i++) {
         status = msy_check_bytes(path->parts[i], "path: a part", error);
-        if (status == MESHSYNC_OK &&
-            !msy_path_append(encoded, &len, MESHSYNC_PATH_BYTES_MAX, path->parts[i])) {
-            status = msy_fail(error, MESHSYNC_E_LIMIT,
-                              "path: part %zu of %zu bytes takes it over %d encoded bytes", i,
-                              path->parts[i].len, MESHSYNC_PATH_BYTES_MAX);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (!msy_path_append(encoded, &len, MESHSYNC_PATH_BYTES_MAX, path->parts[i])) {
+            return msy_fail(error, MESHSYNC_E_LIMIT,
+                            "path: part %zu of %zu bytes takes it over %d encoded bytes", i,
+                            path->parts[i].len, MESHSYNC_PATH_BYTES_MAX);
         }
     }
     *out = (meshsync_bytes){encoded, len};
-    return status;
+    return MESHSYNC_OK;
 }
 
-meshsync_error *msy_check_words(meshsync_error *words)
+meshsync_status msy_check_token(const meshsync_token *token, struct msy_tip *tips, uint32_t *count,
+                                meshsync_error *error)
 {
-    words->status = MESHSYNC_OK;
-    return words;
+    *count = 0;
+    return token == NULL || token->len == 0 || msy_token_read(token, tips, count) == MESHSYNC_OK
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_INVALID, "token: it is malformed");
 }
 
-meshsync_status msy_check_said(meshsync_status status, const meshsync_error *words,
-                               const char *what, meshsync_error *error)
+meshsync_status msy_check_failed(meshsync_status status, const meshsync_error *words,
+                                 const char *what, meshsync_error *error)
 {
-    if (status == MESHSYNC_OK || error == NULL) {
+    if (error == NULL) {
         return status;
     }
     if (words->status != status) {
         return msy_fail(error, status, "%s: %s", what, meshsync_strerror(status));
     }
     *error = *words;
+    return status;
+}
+
+meshsync_status msy_check_enter(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_status status = msy_node_may_write(node, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_node_may_block(node, false, error);
+    }
+    if (status == MESHSYNC_OK && msy_news_enter(&node->news) != MESHSYNC_OK) {
+        status = msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
+    }
     return status;
 }

@@ -6,6 +6,9 @@
 #include "base/error.h"
 #include "node/node.h"
 
+/* Most changes that a token names. */
+enum { MSY_TOKEN_TIPS_MAX = 10 };
+
 /* Copies a sized struct of the application over full. Both begin with a size_t size; full holds the
  * defaults. E_INVALID: size is 0; E_UNSUPPORTED: a member is set that only later versions know. */
 meshsync_status msy_check_read_sized(const void *given, void *full, size_t full_size,
@@ -34,11 +37,26 @@ meshsync_status msy_check_space_here(const meshsync_space *space, meshsync_error
 /* Encodes a path into encoded, which has MESHSYNC_PATH_BYTES_MAX bytes. E_INVALID, E_LIMIT. */
 meshsync_status msy_check_path(const meshsync_path *path, uint8_t *encoded, meshsync_bytes *out,
                                meshsync_error *error);
+/* Reads the tips of a token; none: it is NULL or empty. tips has MSY_TOKEN_TIPS_MAX. E_INVALID. */
+meshsync_status msy_check_token(const meshsync_token *token, struct msy_tip *tips, uint32_t *count,
+                                meshsync_error *error);
 /* Not every inner function writes words for every failure. This prepares *words for them;
  * msy_check_said() then gives the application words in any case. */
-meshsync_error *msy_check_words(meshsync_error *words);
-meshsync_status msy_check_said(meshsync_status status, const meshsync_error *words,
-                               const char *what, meshsync_error *error);
+static inline meshsync_error *msy_check_words(meshsync_error *words)
+{
+    words->status = MESHSYNC_OK;
+    return words;
+}
+meshsync_status msy_check_failed(meshsync_status status, const meshsync_error *words,
+                                 const char *what, meshsync_error *error);
+static inline meshsync_status msy_check_said(meshsync_status status, const meshsync_error *words,
+                                             const char *what, meshsync_error *error)
+{
+    return status == MESHSYNC_OK ? status : msy_check_failed(status, words, what, error);
+}
+/* Begins every call that writes and waits: checks that the call is allowed, and keeps the node from
+ * being freed until msy_news_leave(). */
+meshsync_status msy_check_enter(meshsync_node *node, meshsync_error *error);
 /* E_INVALID for bytes that have a length but no data. */
 meshsync_status msy_check_bytes(meshsync_bytes bytes, const char *what, meshsync_error *error);
 

@@ -6,7 +6,8 @@
 
 #include "api/check.h"
 #include "api/options.h"
-#include "node/thread.h"
+#include "base/inherit.h"
+#include "system/thread.h"
 
 meshsync_status meshsync_node_open(const meshsync_options *options, meshsync_node **node,
                                    meshsync_error *error)
@@ -63,32 +64,33 @@ meshsync_status meshsync_node_start_external(meshsync_node *node, meshsync_error
 int meshsync_node_fd(const meshsync_node *node)
 {
     meshsync_node *own = NULL;
-    return msy_check_node(node, &own, NULL) == MESHSYNC_OK ? msy_network_fd(&own->network) : -1;
+    return msy_check_node(node, &own, NULL) == MESHSYNC_OK ? msy_network_fd(own->network) : -1;
 }
 
 int meshsync_node_timeout_ms(const meshsync_node *node)
 {
     meshsync_node *own = NULL;
-    return msy_check_node(node, &own, NULL) == MESHSYNC_OK ? msy_network_timeout_ms(&own->network)
+    return msy_check_node(node, &own, NULL) == MESHSYNC_OK ? msy_network_timeout_ms(own->network)
                                                            : -1;
 }
 
 meshsync_status meshsync_node_process(meshsync_node *node)
 {
     meshsync_status status = msy_check_node(node, &node, NULL);
-    if (status == MESHSYNC_OK && node->network.mode != MSY_NET_EXTERNAL) {
-        status = MESHSYNC_E_STATE;
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && !msy_network_here(&node->network)) {
-        status = MESHSYNC_E_STATE; /* Two threads that run one loop would break it. */
+    if (msy_network_mode(node->network) != MSY_NET_EXTERNAL) {
+        return MESHSYNC_E_STATE;
     }
-    if (status == MESHSYNC_OK && node->network.in_callback) {
-        status = MESHSYNC_E_IN_CALLBACK;
+    if (!msy_network_here(node->network)) {
+        return MESHSYNC_E_STATE; /* Two threads that run one loop would break it. */
     }
-    if (status == MESHSYNC_OK) {
-        msy_network_process(&node->network); /* This may free the node. */
+    if (node->in_callback) {
+        return MESHSYNC_E_IN_CALLBACK;
     }
-    return status;
+    msy_network_process(node->network); /* This may free the node. */
+    return MESHSYNC_OK;
 }
 
 meshsync_status meshsync_node_close(meshsync_node *node)
@@ -111,6 +113,11 @@ meshsync_status meshsync_node_close_async(meshsync_node *node, meshsync_close_fn
 {
     meshsync_status status = msy_check_node(node, &node, NULL);
     return status == MESHSYNC_OK ? msy_node_close_async(node, callback, user) : status;
+}
+
+void meshsync_process_forked(void)
+{
+    msy_inherit_drop_all();
 }
 
 meshsync_status meshsync_node_id(const meshsync_node *node, uint8_t id[MESHSYNC_NODE_ID_BYTES])

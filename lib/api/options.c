@@ -12,7 +12,8 @@
 #define OPTION_TIB ((uint64_t)1 << 40)
 #define OPTION_DAY_MS ((uint64_t)24 * 3600 * 1000)
 
-_Static_assert(sizeof(meshsync_options) == offsetof(meshsync_options, remember) + sizeof(uint64_t),
+_Static_assert(sizeof(meshsync_options) ==
+                   offsetof(meshsync_options, history_ms) + sizeof(uint64_t),
                "meshsync_options ends in padding");
 
 static const struct msy_option option_table[] = {
@@ -55,6 +56,8 @@ static const struct msy_option option_table[] = {
     {"exchange", MSY_OPTION_U64, offsetof(meshsync_options, exchange), MESHSYNC_EXCHANGE_ALL,
      MESHSYNC_EXCHANGE_ALL, MESHSYNC_EXCHANGE_NONE, false},
     {"remember", MSY_OPTION_U64, offsetof(meshsync_options, remember), 1, 0, 1, false},
+    {"history_ms", MSY_OPTION_U64, offsetof(meshsync_options, history_ms), 0, 1000,
+     36525 * OPTION_DAY_MS, true},
 };
 
 const struct msy_option *msy_options_table(size_t *count)
@@ -196,14 +199,19 @@ meshsync_status msy_options_complete(const meshsync_options *given, meshsync_opt
 {
     meshsync_options_init(full, sizeof *full);
     meshsync_status status = msy_check_given(given, "options", error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_read_sized(given, full, sizeof *full, "options", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_check_given(full->path, "option path", error);
+    status = msy_check_read_sized(given, full, sizeof *full, "options", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && full->path[0] == '\0') {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "option path is empty");
+    status = msy_check_given(full->path, "option path", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (full->path[0] == '\0') {
+        return msy_fail(error, MESHSYNC_E_INVALID, "option path is empty");
     }
     for (size_t i = 0; i < sizeof option_table / sizeof option_table[0]; i++) {
         const struct msy_option *option = &option_table[i];
@@ -211,13 +219,16 @@ meshsync_status msy_options_complete(const meshsync_options *given, meshsync_opt
             status = option_check(option, option_get(full, option), error);
         }
     }
-    if (status == MESHSYNC_OK && full->store_bytes_max > full->store_map_bytes) {
-        status = msy_fail(
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (full->store_bytes_max > full->store_map_bytes) {
+        return msy_fail(
             error, MESHSYNC_E_INVALID, "option store_bytes_max: %llu is over store_map_bytes, %llu",
             (unsigned long long)full->store_bytes_max, (unsigned long long)full->store_map_bytes);
     }
-    if (status == MESHSYNC_OK && full->store_bytes_max == 0) {
+    if (full->store_bytes_max == 0) {
         full->store_bytes_max = full->store_map_bytes;
     }
-    return status;
+    return MESHSYNC_OK;
 }

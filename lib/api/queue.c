@@ -11,18 +11,16 @@
 
 #include "api/check.h"
 #include "api/feed.h"
-#include "node/clock.h"
-#include "node/exclusive.h"
+#include "system/clock.h"
 
 struct meshsync_queue {
     struct msy_owned owned; /* Must be the first member. */
     void *handle;           /* The handle that the application has. */
     meshsync_node *node;
     meshsync_space *space; /* NULL: node events only. */
-    struct msy_exclusive single;
+    struct msy_exclusive exclusive;
     struct msy_feed_reader reader;
-    struct msy_mailbox mailbox;
-    struct msy_notice notice; /* The last returned event points into it. */
+    struct msy_mailbox *mailbox; /* Owned. */
 };
 
 static void queue_release(struct msy_owned *owned)
@@ -30,11 +28,28 @@ static void queue_release(struct msy_owned *owned)
     meshsync_queue *queue = (meshsync_queue *)(void *)owned;
     meshsync_node *node = queue->node;
     msy_handle_end(queue->handle, node->finishing);
-    msy_mailbox_close(&queue->mailbox, &node->notices);
+    msy_mailbox_close(queue->mailbox);
     if (queue->space != NULL) {
         msy_feed_fini(&queue->reader);
     }
     msy_free(&node->alloc, queue, sizeof *queue);
+}
+
+static meshsync_status queue_open_mailbox(meshsync_queue *queue,
+                                          const meshsync_feed_options *options,
+                                          meshsync_error *error)
+{
+    meshsync_node *node = queue->node;
+    meshsync_feed_options full;
+    meshsync_status status = msy_feed_options(options, &full, error);
+    /* Without a space only `log` has a meaning. */
+    if (status != MESHSYNC_OK && (queue->space != NULL || full.log != 0)) {
+        return status;
+    }
+    uint32_t flags = (queue->space != NULL ? MSY_MAILBOX_COMMITS : 0u) |
+                     (full.log != 0 ? MSY_MAILBOX_LOGS : 0u) |
+                     (node->read_only ? MSY_MAILBOX_POLLING : 0u);
+    return msy_mailbox_open(&node->notices, &node->alloc, flags, &queue->mailbox, error);
 }
 
 static meshsync_status queue_open(meshsync_node *node, meshsync_space *space,
@@ -48,8 +63,7 @@ static meshsync_status queue_open(meshsync_node *node, meshsync_space *space,
     queue->node = node;
     queue->space = space;
     queue->owned.release = queue_release;
-    meshsync_status status = msy_mailbox_open(&queue->mailbox, &node->notices, &node->alloc,
-                                              space != NULL, node->read_only, error);
+    meshsync_status status = queue_open_mailbox(queue, options, error);
     if (status != MESHSYNC_OK) {
         msy_free(&node->alloc, queue, sizeof *queue);
         return status;
@@ -63,11 +77,11 @@ static meshsync_status queue_open(meshsync_node *node, meshsync_space *space,
         status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "queue: no memory");
     }
     if (status != MESHSYNC_OK) {
-        msy_mailbox_close(&queue->mailbox, &node->notices);
+        msy_mailbox_close(queue->mailbox);
         msy_free(&node->alloc, queue, sizeof *queue);
         return status;
     }
-    msy_mailbox_wake(&queue->mailbox); /* Events may wait already. */
+    msy_mailbox_wake(queue->mailbox); /* Events may wait already. */
     msy_node_own(node, &queue->owned);
     *out = (meshsync_queue *)queue->handle;
     return MESHSYNC_OK;
@@ -97,12 +111,12 @@ int meshsync_queue_fd(const meshsync_queue *queue)
 {
     meshsync_status status = MESHSYNC_OK;
     const meshsync_queue *own = msy_handle_get(queue, MSY_HANDLE_QUEUE, &status, NULL);
-    return own != NULL && msy_node_check(own->node, NULL) == MESHSYNC_OK ? own->mailbox.fd : -1;
+    return own != NULL && msy_node_check(own->node, NULL) == MESHSYNC_OK ? own->mailbox->fd : -1;
 }
 
-static void queue_event(meshsync_queue *queue, meshsync_event *event)
+static void queue_event(const meshsync_queue *queue, const struct msy_notice *notice,
+                        meshsync_event *event)
 {
-    const struct msy_notice *notice = &queue->notice;
     memset(event, 0, sizeof *event);
     event->size = sizeof *event;
     event->type = notice->type;
@@ -114,8 +128,25 @@ static void queue_event(meshsync_queue *queue, meshsync_event *event)
         /* NULL if this node left the space meanwhile. */
         event->space = found == MESHSYNC_OK ? (meshsync_space *)event->space->handle : NULL;
     }
-    if (notice->words[0] != '\0') {
+    if (notice->words != NULL) {
         event->value = meshsync_value_string(notice->words);
+    }
+    if (notice->type == MESHSYNC_EVENT_LOG) {
+        event->collection = notice->component;
+        event->value.integer = notice->code;
+    }
+    if (notice->type == MESHSYNC_EVENT_GUARD) {
+        event->collection = notice->component;
+        event->value.integer = (int64_t)notice->number;
+        event->version.len = notice->version_len;
+        memcpy(event->version.bytes, notice->version, notice->version_len);
+    }
+    if (notice->type == MESHSYNC_EVENT_COMMITTED || notice->type == MESHSYNC_EVENT_REACHED) {
+        event->lsn = notice->number;
+        event->value.type = MESHSYNC_VALUE_INT;
+        event->value.integer = notice->code;
+        event->version.len = notice->version_len;
+        memcpy(event->version.bytes, notice->version, notice->version_len);
     }
 }
 
@@ -124,20 +155,21 @@ static meshsync_status queue_take(meshsync_queue *queue, meshsync_event *event,
                                   meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_E_END;
+    struct msy_notice notice;
     for (int look = 0; look < 2 && status == MESHSYNC_E_END; look++) {
         if (look == 1) {
             /* Make the descriptor unreadable before the last look. An event that comes after that
              * look makes it readable again. */
-            msy_mailbox_calm(&queue->mailbox);
+            msy_mailbox_calm(queue->mailbox);
         }
-        if (msy_mailbox_take(&queue->mailbox, &queue->node->notices, &queue->notice)) {
-            queue_event(queue, event);
+        if (msy_mailbox_take(queue->mailbox, &notice)) {
+            queue_event(queue, &notice, event);
             status = MESHSYNC_OK;
         } else if (queue->space != NULL && !atomic_load(&queue->space->gone)) {
             status = msy_feed_step(&queue->reader, queue->space, event, error);
         }
         if (status == MESHSYNC_OK && look == 1) {
-            msy_mailbox_wake(&queue->mailbox); /* More events may wait. */
+            msy_mailbox_wake(queue->mailbox); /* More events may wait. */
         }
     }
     return status;
@@ -147,7 +179,7 @@ static meshsync_status queue_take(meshsync_queue *queue, meshsync_event *event,
 static meshsync_status queue_wait(const meshsync_queue *queue, uint64_t deadline_ms,
                                   meshsync_error *error)
 {
-    struct pollfd polled = {.fd = queue->mailbox.fd, .events = POLLIN};
+    struct pollfd polled = {.fd = queue->mailbox->fd, .events = POLLIN};
     uint64_t now_ms = msy_clock_mono_ms();
     uint64_t left_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 0;
     /* Wait in short slices, to notice soon that the node is closing. */
@@ -158,7 +190,7 @@ static meshsync_status queue_wait(const meshsync_queue *queue, uint64_t deadline
     if (poll(&polled, 1, slice_ms) < 0 && errno != EINTR) {
         return msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "queue: poll");
     }
-    return msy_news_closing(&queue->node->board)
+    return msy_news_closing(&queue->node->news)
                ? msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing")
                : MESHSYNC_OK;
 }
@@ -182,30 +214,166 @@ meshsync_status meshsync_queue_next(meshsync_queue *queue, uint64_t timeout_ms,
 {
     meshsync_status status = MESHSYNC_OK;
     queue = (meshsync_queue *)msy_handle_get(queue, MSY_HANDLE_QUEUE, &status, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_node_check(queue->node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_check_given(event, "event", error);
+    status = msy_node_check(queue->node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && timeout_ms > 0) {
-        status = msy_node_may_block(queue->node, false, error);
+    status = msy_check_given(event, "event", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && msy_news_enter(&queue->node->board) != MESHSYNC_OK) {
-        status = msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
+    if (timeout_ms > 0) {
+        status = msy_node_may_wait(queue->node, false, error);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (msy_news_enter(&queue->node->news) != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
+    }
     meshsync_node *node = queue->node;
-    status = msy_exclusive_take(&queue->single, "queue", error);
+    status = msy_exclusive_take(&queue->exclusive, "queue", error);
     if (status == MESHSYNC_OK) {
         status = queue_next(queue, timeout_ms, event, error);
         /* Give the queue back first: a closing node may free it after msy_news_leave(). */
-        msy_exclusive_give(&queue->single);
+        msy_exclusive_give(&queue->exclusive);
     }
-    msy_news_leave(&node->board);
+    msy_news_leave(&node->news);
     return status;
+}
+
+/* Gets a queue for a call that does not take events from it. */
+static meshsync_status queue_enter(meshsync_queue **queue, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    *queue = (meshsync_queue *)msy_handle_get(*queue, MSY_HANDLE_QUEUE, &status, error);
+    return status == MESHSYNC_OK ? msy_node_check((*queue)->node, error) : status;
+}
+
+meshsync_status meshsync_queue_wake(meshsync_queue *queue)
+{
+    meshsync_status status = queue_enter(&queue, NULL);
+    if (status == MESHSYNC_OK) {
+        msy_mailbox_interrupt(queue->mailbox);
+    }
+    return status;
+}
+
+/* ---- Commits and waits whose result is an event ---- */
+
+static void queue_result(void *user, meshsync_status status, const meshsync_token *token,
+                         const meshsync_error *error)
+{
+    struct msy_mail *mail = (struct msy_mail *)user;
+    msy_mail_arrive(mail, status, token, error != NULL ? error->message : NULL);
+}
+
+static meshsync_status queue_expect(const meshsync_txn *handle, const meshsync_queue *queue,
+                                    uint64_t number, struct msy_mail **mail, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    const meshsync_txn *txn = msy_handle_get(handle, MSY_HANDLE_TXN, &status, error);
+    if (status == MESHSYNC_OK && txn->work.node != queue->node) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "the queue is of another node");
+    }
+    return status == MESHSYNC_OK ? msy_mail_expect(queue->mailbox, MESHSYNC_EVENT_COMMITTED, number,
+                                                   txn->space->number, mail, error)
+                                 : status;
+}
+
+meshsync_status meshsync_txn_commit_queued(meshsync_txn *txn,
+                                           const meshsync_commit_options *options,
+                                           meshsync_queue *queue, uint64_t number,
+                                           meshsync_error *error)
+{
+    struct msy_mail *mail = NULL;
+    meshsync_status status = queue_enter(&queue, error);
+    if (status == MESHSYNC_OK) {
+        status = queue_expect(txn, queue, number, &mail, error);
+    }
+    if (status != MESHSYNC_OK) {
+        meshsync_txn_abort(txn);
+        return status;
+    }
+    status = meshsync_txn_commit_async(txn, options, queue_result, mail, error);
+    if (status != MESHSYNC_OK) {
+        msy_mail_forgo(mail);
+    }
+    return status;
+}
+
+/* Gets what a wait is for. An empty token names the current version. */
+static meshsync_status queue_tips(meshsync_space *space, const meshsync_token *token,
+                                  struct msy_tip *tips, uint32_t *count, meshsync_error *error)
+{
+    meshsync_token now;
+    meshsync_status status = msy_check_token(token, tips, count, error);
+    if (status == MESHSYNC_OK && *count == 0) {
+        status = meshsync_space_version((meshsync_space *)space->handle, &now, error);
+        status = status == MESHSYNC_OK ? msy_check_token(&now, tips, count, error) : status;
+    }
+    return status == MESHSYNC_OK && *count == 0
+               ? msy_fail(error, MESHSYNC_E_STATE, "\"%s\" has no version yet", space->name)
+               : status;
+}
+
+/* Waits for what is in wait; its tips come from the token. */
+static meshsync_status queue_expect_version(meshsync_space *space, const meshsync_token *token,
+                                            struct msy_wait wait, meshsync_queue *queue,
+                                            uint64_t number, meshsync_error *error)
+{
+    struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
+    struct msy_mail *mail = NULL;
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = queue_enter(&queue, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (space->node != queue->node) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "the queue is of another node");
+    }
+    status = queue_tips(space, token, tips, &wait.count, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_mail_expect(queue->mailbox, MESHSYNC_EVENT_REACHED, number, space->number, &mail,
+                             error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    wait.tips = tips;
+    status = msy_wait_later(space, &wait, queue_result, mail, error);
+    if (status != MESHSYNC_OK) {
+        msy_mail_forgo(mail);
+    }
+    return status;
+}
+
+meshsync_status meshsync_wait_queued(meshsync_space *space, const meshsync_token *token, uint32_t k,
+                                     uint64_t timeout_ms, meshsync_queue *queue, uint64_t number,
+                                     meshsync_error *error)
+{
+    const struct msy_wait wait = {.k = k,
+                                  .deadline_ms = msy_clock_after(msy_clock_mono_ms(), timeout_ms)};
+    return queue_expect_version(space, token, wait, queue, number, error);
+}
+
+meshsync_status meshsync_wait_peer_queued(meshsync_space *space, const meshsync_token *token,
+                                          const uint8_t peer[MESHSYNC_NODE_ID_BYTES],
+                                          uint64_t timeout_ms, meshsync_queue *queue,
+                                          uint64_t number, meshsync_error *error)
+{
+    const struct msy_wait wait = {
+        .k = 1, .peer = peer, .deadline_ms = msy_clock_after(msy_clock_mono_ms(), timeout_ms)};
+    meshsync_status status = msy_check_given(peer, "peer", error);
+    return status == MESHSYNC_OK ? queue_expect_version(space, token, wait, queue, number, error)
+                                 : status;
 }
 
 void meshsync_queue_close(meshsync_queue *queue)
@@ -214,7 +382,7 @@ void meshsync_queue_close(meshsync_queue *queue)
     queue = (meshsync_queue *)msy_handle_get(queue, MSY_HANDLE_QUEUE, &status, NULL);
     /* A queue that another call still uses stays until the node closes. */
     if (queue != NULL && msy_node_check(queue->node, NULL) == MESHSYNC_OK &&
-        msy_exclusive_take(&queue->single, "queue", NULL) == MESHSYNC_OK) {
+        msy_exclusive_take(&queue->exclusive, "queue", NULL) == MESHSYNC_OK) {
         msy_node_disown(queue->node, &queue->owned);
         queue_release(&queue->owned);
     }

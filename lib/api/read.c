@@ -1,24 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reading: snapshots, entries, siblings, scans, on the caller's thread. */
+#include "api/read.h"
+
 #include <string.h>
 
-#include "api/check.h"
 #include "base/path.h"
-#include "node/snapshot.h"
-
-/* ---- Snapshots ---- */
 
 enum { SCAN_STEPS_PER_LOOK = 64 };
 
-/* Begins every call on a snapshot; read_give() ends it. */
-static meshsync_status read_enter_own(meshsync_snapshot *snapshot, meshsync_error *error)
+static inline meshsync_status read_enter_own(meshsync_snapshot *snapshot, meshsync_error *error)
 {
     meshsync_status status = msy_node_check(snapshot->space->node, error);
     return status == MESHSYNC_OK ? msy_exclusive_take(snapshot->user, "snapshot", error) : status;
 }
 
-static meshsync_status read_take(const meshsync_snapshot *handle, meshsync_snapshot **snapshot,
-                                 meshsync_error *error)
+meshsync_status msy_read_take(const meshsync_snapshot *handle, meshsync_snapshot **snapshot,
+                              meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
     *snapshot = (meshsync_snapshot *)msy_handle_get(handle, MSY_HANDLE_SNAPSHOT, &status, error);
@@ -31,14 +28,13 @@ static meshsync_scan *read_scan(const meshsync_scan *handle, meshsync_status *st
     return (meshsync_scan *)msy_handle_get(handle, MSY_HANDLE_SCAN, status, error);
 }
 
-static meshsync_status read_give(meshsync_snapshot *snapshot, meshsync_status status)
+meshsync_status msy_read_give(meshsync_snapshot *snapshot, meshsync_status status)
 {
     msy_exclusive_give(snapshot->user);
     return status;
 }
 
-/* For functions that return no error: a refusal goes to the log. */
-static bool read_take_quietly(meshsync_snapshot *snapshot, const char *what)
+bool msy_read_take_quietly(meshsync_snapshot *snapshot, const char *what)
 {
     meshsync_error error;
     meshsync_status status = read_enter_own(snapshot, &error);
@@ -50,38 +46,16 @@ static bool read_take_quietly(meshsync_snapshot *snapshot, const char *what)
     return status == MESHSYNC_OK;
 }
 
-meshsync_status meshsync_snapshot_open(meshsync_space *space, meshsync_snapshot **snapshot,
-                                       meshsync_error *error)
+/* NULL when the caller wants no words: making them costs more than a read. */
+static meshsync_error *read_words(meshsync_error *words, const meshsync_error *error)
 {
-    meshsync_status status = msy_check_given(snapshot, "snapshot", error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    *snapshot = NULL;
-    status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK) {
-        meshsync_snapshot *made = NULL;
-        status = msy_snapshot_new(space, &made, error);
-        *snapshot = status == MESHSYNC_OK ? (meshsync_snapshot *)made->handle : NULL;
-    }
-    return status;
-}
-
-void meshsync_snapshot_close(meshsync_snapshot *snapshot)
-{
-    meshsync_status status = MESHSYNC_OK;
-    meshsync_snapshot *own =
-        (meshsync_snapshot *)msy_handle_get(snapshot, MSY_HANDLE_SNAPSHOT, &status, NULL);
-    if (own != NULL && !own->of_txn && read_take_quietly(own, "a snapshot")) {
-        msy_snapshot_free(own);
-    }
+    return error == NULL ? NULL : msy_check_words(words);
 }
 
 /* ---- Entries ---- */
 
-/* Begins a call with a collection: checks its name and the age of the snapshot. */
-static meshsync_status read_enter(meshsync_snapshot *snapshot, const char *collection,
-                                  meshsync_bytes *name, meshsync_error *error)
+meshsync_status msy_read_enter(meshsync_snapshot *snapshot, const char *collection,
+                               meshsync_bytes *name, meshsync_error *error)
 {
     meshsync_status status = msy_snapshot_check(snapshot, error);
     if (status == MESHSYNC_OK) {
@@ -101,7 +75,7 @@ static meshsync_status read_get(meshsync_snapshot *snapshot, const char *collect
     meshsync_bytes at;
     meshsync_bytes name;
     meshsync_error words;
-    meshsync_status status = read_enter(snapshot, collection, &name, error);
+    meshsync_status status = msy_read_enter(snapshot, collection, &name, error);
     if (status == MESHSYNC_OK) {
         status = msy_check_path(path, encoded, &at, error);
     }
@@ -109,7 +83,7 @@ static meshsync_status read_get(meshsync_snapshot *snapshot, const char *collect
         status = msy_check_given(entry, "entry", error);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_view_get(&snapshot->view, name, at, entry, msy_check_words(&words));
+        status = msy_view_get(&snapshot->view, name, at, entry, read_words(&words, error));
         status = msy_check_said(status, &words, "get", error);
     }
     return status;
@@ -119,9 +93,9 @@ meshsync_status meshsync_get(meshsync_snapshot *snapshot, const char *collection
                              const meshsync_path *path, meshsync_entry *entry,
                              meshsync_error *error)
 {
-    meshsync_status status = read_take(snapshot, &snapshot, error);
+    meshsync_status status = msy_read_take(snapshot, &snapshot, error);
     return status == MESHSYNC_OK
-               ? read_give(snapshot, read_get(snapshot, collection, path, entry, error))
+               ? msy_read_give(snapshot, read_get(snapshot, collection, path, entry, error))
                : status;
 }
 
@@ -134,7 +108,7 @@ static meshsync_status read_sibling(meshsync_snapshot *snapshot, uint32_t index,
         status = msy_check_given(sibling, "sibling", error);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_view_sibling(&snapshot->view, index, sibling, msy_check_words(&words));
+        status = msy_view_sibling(&snapshot->view, index, sibling, read_words(&words, error));
         status = msy_check_said(status, &words, "sibling", error);
     }
     return status;
@@ -143,9 +117,9 @@ static meshsync_status read_sibling(meshsync_snapshot *snapshot, uint32_t index,
 meshsync_status meshsync_sibling_at(meshsync_snapshot *snapshot, uint32_t index,
                                     meshsync_sibling *sibling, meshsync_error *error)
 {
-    meshsync_status status = read_take(snapshot, &snapshot, error);
+    meshsync_status status = msy_read_take(snapshot, &snapshot, error);
     return status == MESHSYNC_OK
-               ? read_give(snapshot, read_sibling(snapshot, index, sibling, error))
+               ? msy_read_give(snapshot, read_sibling(snapshot, index, sibling, error))
                : status;
 }
 
@@ -159,12 +133,12 @@ static meshsync_status read_contains(meshsync_snapshot *snapshot, const char *co
     meshsync_bytes at;
     meshsync_bytes name;
     meshsync_error words;
-    meshsync_status status = read_enter(snapshot, collection, &name, error);
+    meshsync_status status = msy_read_enter(snapshot, collection, &name, error);
     if (status == MESHSYNC_OK) {
         status = msy_check_path(&path, encoded, &at, error);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_view_contains(&snapshot->view, name, at, msy_check_words(&words));
+        status = msy_view_contains(&snapshot->view, name, at, read_words(&words, error));
         status = msy_check_said(status, &words, "element", error);
     }
     return status;
@@ -174,9 +148,9 @@ meshsync_status meshsync_set_contains(meshsync_snapshot *snapshot, const char *c
                                       meshsync_bytes key, meshsync_bytes element,
                                       meshsync_error *error)
 {
-    meshsync_status status = read_take(snapshot, &snapshot, error);
+    meshsync_status status = msy_read_take(snapshot, &snapshot, error);
     return status == MESHSYNC_OK
-               ? read_give(snapshot, read_contains(snapshot, collection, key, element, error))
+               ? msy_read_give(snapshot, read_contains(snapshot, collection, key, element, error))
                : status;
 }
 
@@ -215,25 +189,30 @@ static meshsync_status scan_options(const meshsync_scan_options *given, meshsync
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_check_read_sized(given, full, sizeof *full, "scan options", error);
-    if (status == MESHSYNC_OK && full->direction != MESHSYNC_ASCENDING &&
-        full->direction != MESHSYNC_DESCENDING) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "scan options: direction %d is neither",
-                          (int)full->direction);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && full->deep != 0 && full->deep != 1) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "scan options: deep is %d, not 0 or 1",
-                          (int)full->deep);
+    if (full->direction != MESHSYNC_ASCENDING && full->direction != MESHSYNC_DESCENDING) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "scan options: direction %d is neither",
+                        (int)full->direction);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_check_bytes(full->prefix, "scan options: prefix", error);
+    if (full->deep != 0 && full->deep != 1) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "scan options: deep is %d, not 0 or 1",
+                        (int)full->deep);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_check_bytes(full->from, "scan options: from", error);
+    status = msy_check_bytes(full->prefix, "scan options: prefix", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_check_bytes(full->until, "scan options: until", error);
+    status = msy_check_bytes(full->from, "scan options: from", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && full->below.parts_count > 0) {
+    status = msy_check_bytes(full->until, "scan options: until", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (full->below.parts_count > 0) {
         uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
         meshsync_bytes path;
         status = msy_check_path(&full->below, encoded, &path, error);
@@ -276,18 +255,18 @@ meshsync_status meshsync_scan_open(meshsync_snapshot *snapshot, const char *coll
         return status;
     }
     *scan = NULL;
-    status = read_take(snapshot, &snapshot, error);
+    status = msy_read_take(snapshot, &snapshot, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = read_enter(snapshot, collection, &name, error);
+    status = msy_read_enter(snapshot, collection, &name, error);
     if (status == MESHSYNC_OK) {
         status = scan_options(options, &full, error);
     }
     if (status == MESHSYNC_OK) {
         status = scan_open(snapshot, &name, &full, scan, error);
     }
-    return read_give(snapshot, status);
+    return msy_read_give(snapshot, status);
 }
 
 meshsync_status meshsync_conflicts_open(meshsync_snapshot *snapshot, meshsync_scan **scan,
@@ -298,7 +277,7 @@ meshsync_status meshsync_conflicts_open(meshsync_snapshot *snapshot, meshsync_sc
         return status;
     }
     *scan = NULL;
-    status = read_take(snapshot, &snapshot, error);
+    status = msy_read_take(snapshot, &snapshot, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -306,15 +285,19 @@ meshsync_status meshsync_conflicts_open(meshsync_snapshot *snapshot, meshsync_sc
     if (status == MESHSYNC_OK) {
         status = scan_open(snapshot, NULL, NULL, scan, error);
     }
-    return read_give(snapshot, status);
+    return msy_read_give(snapshot, status);
 }
 
 /* Reading the clock costs a fifth of a step, so only some steps check the age of the snapshot. */
-static meshsync_status scan_check(meshsync_scan *scan, meshsync_error *error)
+static inline meshsync_status scan_check(meshsync_scan *scan, meshsync_error *error)
 {
-    return scan->open && scan->snapshot->open && scan->steps++ % SCAN_STEPS_PER_LOOK != 0
-               ? MESHSYNC_OK
-               : msy_snapshot_check(scan->snapshot, error);
+    if (scan->open && scan->snapshot->open && scan->steps++ % SCAN_STEPS_PER_LOOK != 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_snapshot_check(scan->snapshot, error);
+    return status != MESHSYNC_OK || scan->open
+               ? status
+               : msy_fail(error, MESHSYNC_E_EXPIRED, "the scan's snapshot was renewed");
 }
 
 meshsync_status meshsync_scan_next(meshsync_scan *scan, meshsync_entry *entry,
@@ -334,17 +317,50 @@ meshsync_status meshsync_scan_next(meshsync_scan *scan, meshsync_entry *entry,
     }
     status = scan_check(scan, error);
     if (status == MESHSYNC_OK) {
-        status = msy_walk_next(&scan->walk, entry, msy_check_words(&words));
+        status = msy_walk_next(&scan->walk, entry, read_words(&words, error));
         status = msy_check_said(status, &words, "scan", error);
     }
-    return read_give(scan->snapshot, status);
+    return msy_read_give(scan->snapshot, status);
+}
+
+meshsync_status meshsync_scan_take(meshsync_scan *scan, meshsync_entry *entries, size_t count_max,
+                                   size_t *count, meshsync_error *error)
+{
+    meshsync_error words;
+    meshsync_status status = msy_check_given(count, "count", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *count = 0;
+    scan = read_scan(scan, &status, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_given(entries, "entries", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (count_max == 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "count_max is 0");
+    }
+    status = read_enter_own(scan->snapshot, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    scan->steps = 0; /* A batch is worth a look at the clock. */
+    status = scan_check(scan, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_walk_take(&scan->walk, entries, count_max, count, read_words(&words, error));
+        status = msy_check_said(status, &words, "scan", error);
+    }
+    return msy_read_give(scan->snapshot, status);
 }
 
 void meshsync_scan_close(meshsync_scan *scan)
 {
     meshsync_status status = MESHSYNC_OK;
     meshsync_scan *own = read_scan(scan, &status, NULL);
-    if (own != NULL && read_take_quietly(own->snapshot, "a scan")) {
+    if (own != NULL && msy_read_take_quietly(own->snapshot, "a scan")) {
         meshsync_snapshot *snapshot = own->snapshot;
         msy_scan_free(own);
         msy_exclusive_give(snapshot->user);

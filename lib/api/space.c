@@ -3,23 +3,8 @@
 #include <string.h>
 
 #include "api/check.h"
-#include "node/admin.h"
-#include "node/thread.h"
-#include "replica/verify.h"
-
-/* Begins every call that writes and waits: checks that the call is allowed, and keeps the node from
- * being freed until the call ends. */
-static meshsync_status space_enter(meshsync_node *node, meshsync_error *error)
-{
-    meshsync_status status = msy_node_may_write(node, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_node_may_block(node, false, error);
-    }
-    if (status == MESHSYNC_OK && msy_news_enter(&node->board) != MESHSYNC_OK) {
-        status = msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
-    }
-    return status;
-}
+#include "replica/replica.h"
+#include "system/thread.h"
 
 /* The application's handle of a space; NULL for NULL. */
 static meshsync_space *space_give(const meshsync_space *found)
@@ -41,14 +26,14 @@ meshsync_status meshsync_space_create(meshsync_node *node, const char *name, mes
         status = msy_check_name(name, "name of the space", error);
     }
     if (status == MESHSYNC_OK) {
-        status = space_enter(node, error);
+        status = msy_check_enter(node, error);
     }
     if (status == MESHSYNC_OK) {
         meshsync_space *made = NULL;
-        status = msy_control_create(node, name, &made, msy_check_words(&words));
+        status = msy_admin_create(node, name, 1, NULL, &made, msy_check_words(&words));
         *space = space_give(made);
         status = msy_check_said(status, &words, "making the space", error);
-        msy_news_leave(&node->board);
+        msy_news_leave(&node->news);
     }
     return status;
 }
@@ -89,6 +74,13 @@ meshsync_status meshsync_space_at(meshsync_node *node, uint32_t index, meshsync_
     return status;
 }
 
+const char *meshsync_space_name(const meshsync_space *space)
+{
+    meshsync_status status = MESHSYNC_OK;
+    const meshsync_space *own = msy_handle_get(space, MSY_HANDLE_SPACE, &status, NULL);
+    return own != NULL ? own->name : NULL; /* Names never change. */
+}
+
 meshsync_status meshsync_space_get_info(meshsync_space *space, meshsync_space_info *info,
                                         meshsync_error *error)
 {
@@ -102,7 +94,7 @@ meshsync_status meshsync_space_get_info(meshsync_space *space, meshsync_space_in
         return status;
     }
     memset(&full, 0, sizeof full);
-    status = msy_control_info(space, &full, msy_check_words(&words));
+    status = msy_admin_info(space, &full, msy_check_words(&words));
     status = msy_check_said(status, &words, "looking at the space", error);
     return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", error)
                                  : status;
@@ -111,18 +103,19 @@ meshsync_status meshsync_space_get_info(meshsync_space *space, meshsync_space_in
 meshsync_status meshsync_space_invite(meshsync_space *space, uint64_t expires_ms, char *text,
                                       meshsync_error *error)
 {
+    const struct msy_invite_wish wish = {.expires_ms = expires_ms, .actions = MSY_ACTIONS_ALL};
     meshsync_error words;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
         status = msy_check_given(text, "text", error);
     }
     if (status == MESHSYNC_OK) {
-        status = space_enter(space->node, error);
+        status = msy_check_enter(space->node, error);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_control_invite(space, expires_ms, text, msy_check_words(&words));
+        status = msy_invites_make(space, &wish, text, msy_check_words(&words));
         status = msy_check_said(status, &words, "inviting", error);
-        msy_news_leave(&space->node->board);
+        msy_news_leave(&space->node->news);
     }
     return status;
 }
@@ -137,31 +130,35 @@ meshsync_status meshsync_space_join(meshsync_node *node, const char *ticket, con
     }
     *space = NULL;
     status = msy_check_node(node, &node, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_given(ticket, "ticket", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK &&
-        strnlen(ticket, MESHSYNC_TICKET_TEXT_BYTES_MAX) == MESHSYNC_TICKET_TEXT_BYTES_MAX) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "ticket: it has over %d bytes",
-                          MESHSYNC_TICKET_TEXT_BYTES_MAX - 1);
+    status = msy_check_given(ticket, "ticket", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && name != NULL) {
+    if (strnlen(ticket, MESHSYNC_TICKET_TEXT_BYTES_MAX) == MESHSYNC_TICKET_TEXT_BYTES_MAX) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "ticket: it has over %d bytes",
+                        MESHSYNC_TICKET_TEXT_BYTES_MAX - 1);
+    }
+    if (name != NULL) {
         status = msy_check_name(name, "name of the space", error);
     }
-    if (status == MESHSYNC_OK) {
-        status = space_enter(node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        meshsync_space *made = NULL;
-        struct msy_thread_guard guard;
-        msy_thread_guard_files(&guard);
-        status = msy_control_join(node, ticket, name == NULL ? "" : name, &made,
-                                  msy_check_words(&words));
-        msy_thread_unguard(&guard);
-        *space = space_give(made);
-        status = msy_check_said(status, &words, "joining", error);
-        msy_news_leave(&node->board);
+    status = msy_check_enter(node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
+    meshsync_space *made = NULL;
+    struct msy_thread_guard guard;
+    msy_thread_guard_files(&guard);
+    status = msy_admin_join(node, ticket, name == NULL ? "" : name, &made, msy_check_words(&words));
+    msy_thread_unguard(&guard);
+    *space = space_give(made);
+    status = msy_check_said(status, &words, "joining", error);
+    msy_news_leave(&node->news);
     return status;
 }
 
@@ -175,48 +172,81 @@ meshsync_status meshsync_space_leave(meshsync_space *space, meshsync_leave what,
             msy_fail(error, MESHSYNC_E_INVALID, "what: %d is neither KEEP nor ERASE", (int)what);
     }
     if (status == MESHSYNC_OK) {
-        status = space_enter(space->node, error);
+        status = msy_check_enter(space->node, error);
     }
     if (status == MESHSYNC_OK) {
         meshsync_node *node = space->node;
-        status = msy_control_leave(space, what == MESHSYNC_LEAVE_ERASE, msy_check_words(&words));
+        status = msy_admin_leave(space, what == MESHSYNC_LEAVE_ERASE, msy_check_words(&words));
         status = msy_check_said(status, &words, "leaving", error);
-        msy_news_leave(&node->board);
+        msy_news_leave(&node->news);
     }
     return status;
 }
 
 /* ---- Collections ---- */
 
-static meshsync_status collection_check(const char *collection, meshsync_collection_type type,
-                                        meshsync_view view, const char *merge_name,
+static meshsync_status collection_check(const struct msy_collection_wish *wish,
                                         meshsync_error *error)
 {
-    meshsync_status status = msy_check_name(collection, "name of the collection", error);
+    int type = wish->type;
+    int view = wish->view;
+    meshsync_status status = msy_check_name(wish->name, "name of the collection", error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (type < MESHSYNC_REGISTER || type > MESHSYNC_MAP) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "type: %d is not %d to %d", (int)type,
+        return msy_fail(error, MESHSYNC_E_INVALID, "type: %d is not %d to %d", type,
                         (int)MESHSYNC_REGISTER, (int)MESHSYNC_MAP);
     }
     if (view < MESHSYNC_VIEW_LWW || view > MESHSYNC_VIEW_CUSTOM) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "view: %d is not %d to %d", (int)view,
+        return msy_fail(error, MESHSYNC_E_INVALID, "view: %d is not %d to %d", view,
                         (int)MESHSYNC_VIEW_LWW, (int)MESHSYNC_VIEW_CUSTOM);
     }
     if (view != MESHSYNC_VIEW_LWW && type != MESHSYNC_REGISTER && type != MESHSYNC_MAP) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "view: %d is for registers and maps, not for type %d", (int)view,
-                        (int)type);
+                        "view: %d is for registers and maps, not for type %d", view, type);
     }
     if (view == MESHSYNC_VIEW_CUSTOM) {
-        return msy_check_name(merge_name, "name of the merge function", error);
+        return msy_check_name(wish->merge_name, "name of the merge function", error);
     }
-    if (merge_name != NULL && merge_name[0] != '\0') {
+    if (wish->merge_name[0] != '\0') {
         return msy_fail(error, MESHSYNC_E_INVALID, "a merge function is named, but the view is %d",
-                        (int)view);
+                        view);
     }
     return MESHSYNC_OK;
+}
+
+/* Creates the collection of the wish. */
+static meshsync_status collection_make(meshsync_space *space,
+                                       const struct msy_collection_wish *wish,
+                                       meshsync_error *error)
+{
+    meshsync_error words;
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = collection_check(wish, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_enter(space->node, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_admin_collection(space, wish, msy_check_words(&words));
+        status = msy_check_said(status, &words, "making the collection", error);
+        msy_news_leave(&space->node->news);
+    }
+    return status;
+}
+
+static struct msy_collection_wish collection_wish(const char *collection,
+                                                  meshsync_collection_type type, meshsync_view view,
+                                                  const char *merge_name, uint32_t merge_version)
+{
+    return (struct msy_collection_wish){.name = collection,
+                                        .merge_name = merge_name == NULL ? "" : merge_name,
+                                        .type = (int32_t)type,
+                                        .view = (int32_t)view,
+                                        .merge_version = merge_version,
+                                        .priority = -1};
 }
 
 meshsync_status meshsync_collection_create(meshsync_space *space, const char *collection,
@@ -224,26 +254,20 @@ meshsync_status meshsync_collection_create(meshsync_space *space, const char *co
                                            const char *merge_name, uint32_t merge_version,
                                            meshsync_error *error)
 {
-    meshsync_error words;
-    const struct msy_collection_wish wish = {.name = collection,
-                                             .merge_name = merge_name == NULL ? "" : merge_name,
-                                             .type = (int32_t)type,
-                                             .view = (int32_t)view,
-                                             .merge_version = merge_version,
-                                             .priority = -1};
-    meshsync_status status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK) {
-        status = collection_check(collection, type, view, merge_name, error);
-    }
-    if (status == MESHSYNC_OK) {
-        status = space_enter(space->node, error);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_control_collection(space, &wish, msy_check_words(&words));
-        status = msy_check_said(status, &words, "making the collection", error);
-        msy_news_leave(&space->node->board);
-    }
-    return status;
+    struct msy_collection_wish wish =
+        collection_wish(collection, type, view, merge_name, merge_version);
+    return collection_make(space, &wish, error);
+}
+
+meshsync_status meshsync_collection_ensure(meshsync_space *space, const char *collection,
+                                           meshsync_collection_type type, meshsync_view view,
+                                           const char *merge_name, uint32_t merge_version,
+                                           meshsync_error *error)
+{
+    struct msy_collection_wish wish =
+        collection_wish(collection, type, view, merge_name, merge_version);
+    wish.keep = true;
+    return collection_make(space, &wish, error);
 }
 
 meshsync_status meshsync_collection_set_priority(meshsync_space *space, const char *collection,
@@ -251,22 +275,24 @@ meshsync_status meshsync_collection_set_priority(meshsync_space *space, const ch
 {
     meshsync_error words;
     meshsync_status status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_name(collection, "name of the collection", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && (unsigned)priority > MESHSYNC_PRIORITY_BULK) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "priority: %d is not %d to %d", (int)priority,
-                          (int)MESHSYNC_PRIORITY_NORMAL, (int)MESHSYNC_PRIORITY_BULK);
+    status = msy_check_name(collection, "name of the collection", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = space_enter(space->node, error);
+    if ((unsigned)priority > MESHSYNC_PRIORITY_BULK) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "priority: %d is not %d to %d", (int)priority,
+                        (int)MESHSYNC_PRIORITY_NORMAL, (int)MESHSYNC_PRIORITY_BULK);
     }
-    if (status == MESHSYNC_OK) {
-        status =
-            msy_control_priority(space, collection, (int32_t)priority, msy_check_words(&words));
-        status = msy_check_said(status, &words, "changing the priority", error);
-        msy_news_leave(&space->node->board);
+    status = msy_check_enter(space->node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
+    status = msy_admin_priority(space, collection, (int32_t)priority, msy_check_words(&words));
+    status = msy_check_said(status, &words, "changing the priority", error);
+    msy_news_leave(&space->node->news);
     return status;
 }
 
@@ -307,22 +333,6 @@ static meshsync_status collection_find(meshsync_space *space, struct msy_store_t
     return status;
 }
 
-static meshsync_status collection_tell(const meshsync_space *space, struct msy_store_txn *txn,
-                                       const struct msy_schema *schema,
-                                       meshsync_collection_info *info)
-{
-    memset(info, 0, sizeof *info);
-    info->type = schema->type;
-    info->view = schema->view;
-    info->merge_version = schema->merge_version;
-    info->priority = (uint64_t)schema->priority;
-    info->clash = msy_schema_clash(schema);
-    memcpy(info->name, schema->name, sizeof info->name);
-    memcpy(info->merge_name, schema->merge_name, sizeof info->merge_name);
-    return msy_collection_digest(txn, space->number, schema->collection, &info->entries,
-                                 info->digest);
-}
-
 meshsync_status meshsync_collection_at(meshsync_space *space, uint32_t index,
                                        meshsync_collection_info *info, meshsync_error *error)
 {
@@ -343,7 +353,7 @@ meshsync_status meshsync_collection_at(meshsync_space *space, uint32_t index,
     }
     status = collection_find(space, txn, index, moment, &schema);
     if (status == MESHSYNC_OK) {
-        status = collection_tell(space, txn, &schema, &full);
+        status = msy_collection_tell(txn, space->number, &schema, &full);
     }
     msy_node_end_read(txn);
     if (status == MESHSYNC_OK) {
@@ -361,21 +371,24 @@ meshsync_status meshsync_collection_find(meshsync_space *space, const char *coll
     struct msy_schema schema;
     struct msy_store_txn *txn = NULL;
     meshsync_status status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_name(collection, "name of the collection", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_check_given(info, "info", error);
+    status = msy_check_name(collection, "name of the collection", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_node_begin_read(space->node, &txn, error);
+    status = msy_check_given(info, "info", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
+    status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_schema_find(txn, space->number, msy_key_name(collection), &schema);
     if (status == MESHSYNC_OK) {
-        status = collection_tell(space, txn, &schema, &full);
+        status = msy_collection_tell(txn, space->number, &schema, &full);
     }
     msy_node_end_read(txn);
     if (status == MESHSYNC_OK) {

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "api/check.h"
-#include "node/build.h"
 
 meshsync_status meshsync_node_stats(meshsync_node *node, meshsync_stats *stats)
 {
@@ -24,6 +23,11 @@ meshsync_status meshsync_node_stats(meshsync_node *node, meshsync_stats *stats)
 const char *meshsync_version(void)
 {
     return MESHSYNC_VERSION_STRING;
+}
+
+int32_t meshsync_version_number(void)
+{
+    return MESHSYNC_VERSION_NUMBER;
 }
 
 const char *meshsync_build_info(void)

@@ -6,11 +6,9 @@
 
 #include "api/check.h"
 #include "base/buf.h"
-#include "net/round.h"
-#include "node/clock.h"
-#include "node/wait.h"
+#include "system/clock.h"
 
-enum { SYNC_TOKEN_TIPS_MAX = 10, SYNC_ROUND_MS_MAX = 24 * 3600 * 1000 };
+enum { SYNC_ROUND_MS_MAX = 24 * 3600 * 1000 };
 
 meshsync_status meshsync_node_listen(meshsync_node *node, const char *address, char *bound,
                                      meshsync_error *error)
@@ -19,7 +17,10 @@ meshsync_status meshsync_node_listen(meshsync_node *node, const char *address, c
     if (status == MESHSYNC_OK) {
         status = msy_check_given(address, "address", error);
     }
-    return status == MESHSYNC_OK ? msy_network_listen(&node->network, address, bound, error)
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_simulated(node, "meshsync_sim_dial()", error);
+    }
+    return status == MESHSYNC_OK ? msy_network_listen(node->network, address, bound, error)
                                  : status;
 }
 
@@ -27,15 +28,20 @@ meshsync_status meshsync_node_lan(meshsync_node *node, const char *group, const 
                                   meshsync_error *error)
 {
     meshsync_status status = msy_check_node(node, &node, error);
-    return status == MESHSYNC_OK ? msy_network_lan(&node->network, group, interface, error)
-                                 : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_simulated(node, "meshsync_sim_lan()", error);
+    }
+    return status == MESHSYNC_OK ? msy_network_lan(node->network, group, interface, error) : status;
 }
 
 meshsync_status meshsync_node_map_ports(meshsync_node *node, const char *gateway,
                                         meshsync_error *error)
 {
     meshsync_status status = msy_check_node(node, &node, error);
-    return status == MESHSYNC_OK ? msy_network_map_ports(&node->network, gateway, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_simulated(node, "meshsync_sim_dial()", error);
+    }
+    return status == MESHSYNC_OK ? msy_network_map_ports(node->network, gateway, error) : status;
 }
 
 static meshsync_status peer_check(meshsync_node **node, const char *address, meshsync_error *error)
@@ -44,20 +50,23 @@ static meshsync_status peer_check(meshsync_node **node, const char *address, mes
     if (status == MESHSYNC_OK) {
         status = msy_check_given(address, "address", error);
     }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_simulated(*node, "meshsync_sim_dial()", error);
+    }
     return status == MESHSYNC_OK ? msy_node_may_write(*node, error) : status;
 }
 
 meshsync_status meshsync_peer_add(meshsync_node *node, const char *address, meshsync_error *error)
 {
     meshsync_status status = peer_check(&node, address, error);
-    return status == MESHSYNC_OK ? msy_network_dial(&node->network, address, error) : status;
+    return status == MESHSYNC_OK ? msy_network_dial(node->network, address, error) : status;
 }
 
 meshsync_status meshsync_peer_remove(meshsync_node *node, const char *address,
                                      meshsync_error *error)
 {
     meshsync_status status = peer_check(&node, address, error);
-    return status == MESHSYNC_OK ? msy_network_undial(&node->network, address, error) : status;
+    return status == MESHSYNC_OK ? msy_network_undial(node->network, address, error) : status;
 }
 
 static meshsync_status sync_check_info(meshsync_node **node, const void *info)
@@ -75,7 +84,7 @@ meshsync_status meshsync_peer_at(meshsync_node *node, uint32_t index, meshsync_p
     }
     memset(&full, 0, sizeof full);
     full.size = sizeof full;
-    status = msy_network_peer_at(&node->network, index, &full);
+    status = msy_network_peer_at(node->network, index, &full);
     return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", NULL)
                                  : status;
 }
@@ -89,7 +98,10 @@ meshsync_status meshsync_node_meter(meshsync_node *node, meshsync_metered metere
                           (int)MESHSYNC_METERED_NOT, (int)MESHSYNC_METERED_NOTES);
     }
     if (status == MESHSYNC_OK) {
-        msy_pace_round_meter(node, metered);
+        status = msy_node_not_simulated(node, "meshsync_sim_meter()", error);
+    }
+    if (status == MESHSYNC_OK) {
+        msy_network_meter(node->network, metered);
     }
     return status;
 }
@@ -106,10 +118,10 @@ meshsync_status meshsync_node_sync(meshsync_node *node, uint64_t bytes_max, uint
                                                          : "timeout_ms: more than a day");
     }
     if (status == MESHSYNC_OK) {
-        status = msy_node_may_block(node, true, error);
+        status = msy_node_may_wait(node, true, error);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_pace_round_run(node, bytes_max, timeout_ms, &full, error);
+        status = msy_round_run(node, bytes_max, timeout_ms, &full, error);
     }
     return status == MESHSYNC_OK && report != NULL
                ? msy_check_write_sized(report, &full, sizeof full, "report", error)
@@ -125,7 +137,7 @@ meshsync_status meshsync_member_at(meshsync_node *node, uint32_t index, meshsync
     }
     memset(&full, 0, sizeof full);
     full.size = sizeof full;
-    status = msy_network_member_at(&node->network, index, &full);
+    status = msy_network_member_at(node->network, index, &full);
     return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", NULL)
                                  : status;
 }
@@ -144,10 +156,10 @@ meshsync_status meshsync_space_version(meshsync_space *space, meshsync_token *to
     token->len = 0;
     msy_vector_init(&heads, &space->node->alloc);
     status = msy_wait_heads(space, &heads, error);
-    if (status == MESHSYNC_OK && heads.count > SYNC_TOKEN_TIPS_MAX) {
+    if (status == MESHSYNC_OK && heads.count > MSY_TOKEN_TIPS_MAX) {
         status = msy_fail(error, MESHSYNC_E_LIMIT,
                           "\"%s\" has %u concurrent heads, a token names at most %d", space->name,
-                          (unsigned)heads.count, SYNC_TOKEN_TIPS_MAX);
+                          (unsigned)heads.count, MSY_TOKEN_TIPS_MAX);
     }
     if (status == MESHSYNC_OK && heads.count > 0 &&
         msy_token_make(heads.tips, heads.count, token) != MESHSYNC_OK) {
@@ -158,22 +170,48 @@ meshsync_status meshsync_space_version(meshsync_space *space, meshsync_token *to
     return status;
 }
 
+/* Waits for k peers, or for the one of wait. */
+static meshsync_status sync_wait(meshsync_space *space, const meshsync_token *token,
+                                 struct msy_wait wait, uint64_t timeout_ms, meshsync_error *error)
+{
+    struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_token(token, tips, &wait.count, error);
+    }
+    if (status == MESHSYNC_OK && timeout_ms > 0) { /* Else it only looks. */
+        status = msy_node_may_wait(space->node, true, error);
+    }
+    wait.tips = tips;
+    wait.deadline_ms = msy_clock_after(msy_clock_mono_ms(), timeout_ms);
+    return status == MESHSYNC_OK ? msy_wait_for(space, &wait, error) : status;
+}
+
 meshsync_status meshsync_wait(meshsync_space *space, const meshsync_token *token, uint32_t k,
                               uint64_t timeout_ms, meshsync_error *error)
 {
-    struct msy_tip tips[SYNC_TOKEN_TIPS_MAX];
-    uint32_t count = 0;
+    return sync_wait(space, token, (struct msy_wait){.k = k}, timeout_ms, error);
+}
+
+meshsync_status meshsync_wait_peer(meshsync_space *space, const meshsync_token *token,
+                                   const uint8_t peer[MESHSYNC_NODE_ID_BYTES], uint64_t timeout_ms,
+                                   meshsync_error *error)
+{
+    meshsync_status status = msy_check_given(peer, "peer", error);
+    return status == MESHSYNC_OK
+               ? sync_wait(space, token, (struct msy_wait){.k = 1, .peer = peer}, timeout_ms, error)
+               : status;
+}
+
+meshsync_status meshsync_space_wait_synced(meshsync_space *space, uint64_t timeout_ms,
+                                           meshsync_error *error)
+{
     meshsync_status status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK && token != NULL && token->len > 0 &&
-        (token->len > MESHSYNC_TOKEN_BYTES_MAX ||
-         msy_token_read(token, tips, &count) != MESHSYNC_OK)) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "token: it is malformed");
-    }
     if (status == MESHSYNC_OK) {
-        status = msy_node_may_block(space->node, true, error);
+        status = msy_node_may_wait(space->node, true, error);
     }
     uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), timeout_ms);
-    return status == MESHSYNC_OK ? msy_wait_for(space, tips, count, k, deadline_ms, error) : status;
+    return status == MESHSYNC_OK ? msy_wait_synced(space, deadline_ms, error) : status;
 }
 
 void meshsync_token_format(const meshsync_token *token, char *out)
@@ -187,7 +225,7 @@ void meshsync_token_format(const meshsync_token *token, char *out)
 
 meshsync_status meshsync_token_parse(const char *text, meshsync_token *token, meshsync_error *error)
 {
-    struct msy_tip tips[SYNC_TOKEN_TIPS_MAX];
+    struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
     uint32_t count = 0;
     size_t len = 0;
     meshsync_status status = msy_check_given(text, "text", error);

@@ -1,13 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Transactions: the caller's thread checks and collects the intents; the writer does the rest. */
-#include "node/txn.h"
-
 #include <stdio.h>
 #include <string.h>
 
 #include "api/check.h"
-#include "node/clock.h"
-#include "node/wait.h"
+#include "system/clock.h"
 
 enum { TXN_TIMEOUT_MS = 30000 };
 
@@ -23,13 +20,13 @@ static meshsync_status txn_take(const meshsync_txn *handle, meshsync_txn **txn,
     if (status == MESHSYNC_OK) {
         status = msy_node_check((*txn)->work.node, error);
     }
-    return status == MESHSYNC_OK ? msy_exclusive_take(&(*txn)->single, "transaction", error)
+    return status == MESHSYNC_OK ? msy_exclusive_take(&(*txn)->exclusive, "transaction", error)
                                  : status;
 }
 
 static meshsync_status txn_give(meshsync_txn *txn, meshsync_status status)
 {
-    msy_exclusive_give(&txn->single);
+    msy_exclusive_give(&txn->exclusive);
     return status;
 }
 
@@ -161,6 +158,15 @@ static meshsync_status txn_check_depth(const char *collection, int32_t type,
     return MESHSYNC_OK;
 }
 
+/* Encodes a path, if it can be one of the collection. */
+static meshsync_status txn_check_path(const char *collection, int32_t type,
+                                      const meshsync_path *path, uint8_t *encoded,
+                                      meshsync_bytes *key, meshsync_error *error)
+{
+    meshsync_status status = msy_check_path(path, encoded, key, error);
+    return status == MESHSYNC_OK ? txn_check_depth(collection, type, path, error) : status;
+}
+
 static meshsync_status txn_put(meshsync_txn *txn, const char *collection, const meshsync_path *path,
                                const meshsync_value *value, const meshsync_condition *condition,
                                meshsync_error *error)
@@ -169,31 +175,36 @@ static meshsync_status txn_put(meshsync_txn *txn, const char *collection, const 
     uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
     int32_t type = 0;
     meshsync_status status = txn_enter(txn, collection, &intent, &type, error);
-    if (status == MESHSYNC_OK && type != MESHSYNC_REGISTER && type != MESHSYNC_MAP) {
-        status = txn_wrong_type(collection, type, "values are put into registers and maps", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_check_path(path, encoded, &intent.path, error);
+    if (type != MESHSYNC_REGISTER && type != MESHSYNC_MAP) {
+        return txn_wrong_type(collection, type, "values are put into registers and maps", error);
     }
-    if (status == MESHSYNC_OK) {
-        status = txn_check_depth(collection, type, path, error);
+    status = txn_check_path(collection, type, path, encoded, &intent.path, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && type == MESHSYNC_MAP && path->parts_count < 2) {
-        status = txn_wrong_type(collection, type, "a value needs a key and a field", error);
+    if (type == MESHSYNC_MAP && path->parts_count < 2) {
+        return txn_wrong_type(collection, type, "a value needs a key and a field", error);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_check_given(value, "value", error);
+    status = msy_check_given(value, "value", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_check_bytes(value->bytes, "value", error);
+    status = msy_check_bytes(value->bytes, "value", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = txn_condition(condition, &intent, error);
+    status = txn_condition(condition, &intent, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = txn_encode(txn, value, &intent.payload, error);
+    status = txn_encode(txn, value, &intent.payload, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    return status == MESHSYNC_OK ? txn_add(txn, &intent, error) : status;
+    return txn_add(txn, &intent, error);
 }
 
 meshsync_status meshsync_txn_put(meshsync_txn *txn, const char *collection,
@@ -214,16 +225,18 @@ static meshsync_status txn_delete(meshsync_txn *txn, const char *collection,
     uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
     int32_t type = 0;
     meshsync_status status = txn_enter(txn, collection, &intent, &type, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_path(path, encoded, &intent.path, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = txn_check_depth(collection, type, path, error);
+    status = txn_check_path(collection, type, path, encoded, &intent.path, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = txn_condition(condition, &intent, error);
+    status = txn_condition(condition, &intent, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    return status == MESHSYNC_OK ? txn_add(txn, &intent, error) : status;
+    return txn_add(txn, &intent, error);
 }
 
 meshsync_status meshsync_txn_delete(meshsync_txn *txn, const char *collection,
@@ -244,23 +257,25 @@ static meshsync_status txn_add_number(meshsync_txn *txn, const char *collection,
     uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
     int32_t type = 0;
     meshsync_status status = txn_enter(txn, collection, &intent, &type, error);
-    if (status == MESHSYNC_OK && type != MESHSYNC_COUNTER && type != MESHSYNC_MAP) {
-        status = txn_wrong_type(collection, type, "numbers are added to counters and maps", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_check_path(path, encoded, &intent.path, error);
+    if (type != MESHSYNC_COUNTER && type != MESHSYNC_MAP) {
+        return txn_wrong_type(collection, type, "numbers are added to counters and maps", error);
     }
-    if (status == MESHSYNC_OK) {
-        status = txn_check_depth(collection, type, path, error);
+    status = txn_check_path(collection, type, path, encoded, &intent.path, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && type == MESHSYNC_MAP && path->parts_count < 2) {
-        status = txn_wrong_type(collection, type, "a counter needs a key and a field", error);
+    if (type == MESHSYNC_MAP && path->parts_count < 2) {
+        return txn_wrong_type(collection, type, "a counter needs a key and a field", error);
     }
-    if (status == MESHSYNC_OK) {
-        const meshsync_value number = meshsync_value_int(delta);
-        status = txn_encode(txn, &number, &intent.payload, error);
+    const meshsync_value number = meshsync_value_int(delta);
+    status = txn_encode(txn, &number, &intent.payload, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    return status == MESHSYNC_OK ? txn_add(txn, &intent, error) : status;
+    return txn_add(txn, &intent, error);
 }
 
 meshsync_status meshsync_txn_add(meshsync_txn *txn, const char *collection,
@@ -319,16 +334,17 @@ static meshsync_status txn_touch(meshsync_txn *txn, const char *collection,
     uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
     int32_t type = 0;
     meshsync_status status = txn_enter(txn, collection, &intent, &type, error);
-    if (status == MESHSYNC_OK && type != MESHSYNC_SET && type != MESHSYNC_MAP) {
-        status = txn_wrong_type(collection, type, "only sets and maps exist while empty", error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_check_path(path, encoded, &intent.path, error);
+    if (type != MESHSYNC_SET && type != MESHSYNC_MAP) {
+        return txn_wrong_type(collection, type, "only sets and maps exist while empty", error);
     }
-    if (status == MESHSYNC_OK) {
-        status = txn_check_depth(collection, type, path, error);
+    status = txn_check_path(collection, type, path, encoded, &intent.path, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    return status == MESHSYNC_OK ? txn_add(txn, &intent, error) : status;
+    return txn_add(txn, &intent, error);
 }
 
 meshsync_status meshsync_txn_touch(meshsync_txn *txn, const char *collection,
@@ -339,6 +355,23 @@ meshsync_status meshsync_txn_touch(meshsync_txn *txn, const char *collection,
 }
 
 /* ---- Committing ---- */
+
+static meshsync_status txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage,
+                                   meshsync_error *error)
+{
+    meshsync_lineage full = {.size = sizeof full};
+    meshsync_status status =
+        lineage == NULL ? MESHSYNC_OK
+                        : msy_check_read_sized(lineage, &full, sizeof full, "lineage", error);
+    return status == MESHSYNC_OK ? msy_txn_explain(txn, &full, error) : status;
+}
+
+meshsync_status meshsync_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage,
+                                     meshsync_error *error)
+{
+    meshsync_status status = txn_take(txn, &txn, error);
+    return status == MESHSYNC_OK ? txn_give(txn, txn_explain(txn, lineage, error)) : status;
+}
 
 static meshsync_status txn_options(const meshsync_node *node, const meshsync_commit_options *given,
                                    meshsync_commit_options *full, meshsync_error *error)
@@ -356,12 +389,20 @@ static meshsync_status txn_options(const meshsync_node *node, const meshsync_com
         return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "commit options: reserved is %d, not 0",
                         (int)full->reserved);
     }
+    if (full->mass > 1) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "commit options: mass is %llu, not 0 or 1",
+                        (unsigned long long)full->mass);
+    }
     if (full->ack < MESHSYNC_ACK_QUEUED) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "commit options: ack %d is neither DURABLE, QUEUED nor a number of peers",
                         (int)full->ack);
     }
-    if (full->ack >= 1 && !atomic_load(&node->network.started)) {
+    if (full->ack >= 1 && node->simulation != NULL) {
+        return msy_node_not_simulated(node, "MESHSYNC_ACK_DURABLE, then meshsync_sim_run_for()",
+                                      error);
+    }
+    if (full->ack >= 1 && !msy_network_started(node->network)) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE,
                         "%d peers were asked for, and the node is not started", (int)full->ack);
     }
@@ -379,6 +420,7 @@ static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options
     struct msy_answer answer;
     uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), options->timeout_ms);
     txn->work.ack = options->ack;
+    txn->work.request.mass = options->mass != 0;
     msy_txn_prepare(txn);
     meshsync_status status = msy_writer_call(&space->node->writer, &txn->work, &answer);
     if (status != MESHSYNC_OK) {
@@ -391,7 +433,11 @@ static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options
         (void)msy_token_make(&answer.tip, 1, token); /* One tip always fits. */
     }
     if (options->ack >= 1 && answer.tip.seq > 0) {
-        status = msy_wait_for(space, &answer.tip, 1, (uint32_t)options->ack, deadline_ms, error);
+        const struct msy_wait wait = {.tips = &answer.tip,
+                                      .count = 1,
+                                      .k = (uint32_t)options->ack,
+                                      .deadline_ms = deadline_ms};
+        status = msy_wait_for(space, &wait, error);
     }
     return status;
 }
@@ -412,7 +458,7 @@ meshsync_status meshsync_txn_commit(meshsync_txn *txn, const meshsync_commit_opt
     if (status == MESHSYNC_OK) {
         status = msy_node_may_block(node, full.ack >= 1, error);
     }
-    if (status == MESHSYNC_OK && msy_news_enter(&node->board) != MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && msy_news_enter(&node->news) != MESHSYNC_OK) {
         status = msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
     }
     if (status != MESHSYNC_OK) {
@@ -424,7 +470,7 @@ meshsync_status meshsync_txn_commit(meshsync_txn *txn, const meshsync_commit_opt
     } else {
         status = txn_call(txn, &full, token, error);
     }
-    msy_news_leave(&node->board);
+    msy_news_leave(&node->news);
     return status;
 }
 
@@ -449,6 +495,7 @@ meshsync_status meshsync_txn_commit_async(meshsync_txn *txn, const meshsync_comm
         return status;
     }
     txn->work.ack = full.ack;
+    txn->work.request.mass = full.mass != 0;
     txn->work.callback = callback;
     txn->work.user = user;
     txn->work.deadline_ms = msy_clock_after(msy_clock_mono_ms(), full.timeout_ms);
@@ -461,43 +508,4 @@ meshsync_status meshsync_txn_commit_async(meshsync_txn *txn, const meshsync_comm
         (void)msy_fail(error, status, "the writer: %s", meshsync_strerror(status));
     }
     return status;
-}
-
-meshsync_status meshsync_put(meshsync_space *space, const char *collection, meshsync_bytes key,
-                             const meshsync_value *value, meshsync_token *token,
-                             meshsync_error *error)
-{
-    const meshsync_path path = {&key, 1};
-    meshsync_txn *txn = NULL;
-    meshsync_status status = meshsync_txn_begin(space, &txn, error);
-    if (status == MESHSYNC_OK) {
-        status = meshsync_txn_put(txn, collection, &path, value, NULL, error);
-    }
-    if (status == MESHSYNC_OK) {
-        return meshsync_txn_commit(txn, NULL, token, error);
-    }
-    meshsync_txn_abort(txn);
-    return status;
-}
-
-/* ---- Helpers ---- */
-
-meshsync_bytes meshsync_bytes_of(const char *text)
-{
-    return (meshsync_bytes){(const uint8_t *)text, text == NULL ? 0 : strlen(text)};
-}
-
-meshsync_value meshsync_value_string(const char *text)
-{
-    return (meshsync_value){.bytes = meshsync_bytes_of(text), .type = MESHSYNC_VALUE_STRING};
-}
-
-meshsync_value meshsync_value_bytes(const void *data, size_t len)
-{
-    return (meshsync_value){.bytes = {(const uint8_t *)data, len}, .type = MESHSYNC_VALUE_BYTES};
-}
-
-meshsync_value meshsync_value_int(int64_t number)
-{
-    return (meshsync_value){.integer = number, .type = MESHSYNC_VALUE_INT};
 }

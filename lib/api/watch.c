@@ -1,14 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The change feed: the caller pulls events, or the network thread passes them to a callback. */
-#include "node/watch.h"
-
 #include <string.h>
 
 #include "api/check.h"
 #include "api/feed.h"
-#include "node/clock.h"
-#include "node/exclusive.h"
-#include "node/wait.h"
+#include "api/read.h"
+#include "system/clock.h"
 
 /* ---- Opening a reader ---- */
 
@@ -21,22 +18,40 @@ meshsync_status msy_feed_options(const meshsync_feed_options *given, meshsync_fe
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_check_read_sized(given, full, sizeof *full, "feed options", error);
-    if (status == MESHSYNC_OK && full->from.len > MESHSYNC_CURSOR_BYTES_MAX) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "feed options: a cursor of %u bytes",
-                          (unsigned)full->from.len);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && full->collection != NULL) {
+    if (full->from.len > MESHSYNC_CURSOR_BYTES_MAX) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "feed options: a cursor of %u bytes",
+                        (unsigned)full->from.len);
+    }
+    if (full->collection != NULL) {
         status = msy_check_name(full->collection, "name of the collection", error);
     }
-    if (status == MESHSYNC_OK && (full->from_now < 0 || full->from_now > 1)) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "feed options: from_now is %d, not 0 or 1",
-                          (int)full->from_now);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && (full->control < 0 || full->control > 1)) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "feed options: control is %d, not 0 or 1",
-                          (int)full->control);
+    if (full->from_now < 0 || full->from_now > 1) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "feed options: from_now is %d, not 0 or 1",
+                        (int)full->from_now);
     }
-    return status;
+    if (full->control < 0 || full->control > 1) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "feed options: control is %d, not 0 or 1",
+                        (int)full->control);
+    }
+    if (full->log < 0 || full->log > 1) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "feed options: log is %d, not 0 or 1",
+                        (int)full->log);
+    }
+    if (full->must_exist < 0 || full->must_exist > 1) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "feed options: must_exist is %d, not 0 or 1",
+                        (int)full->must_exist);
+    }
+    if (full->must_exist == 1 && full->collection == NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "feed options: must_exist is set, but no collection");
+    }
+    return msy_check_bytes(full->prefix, "feed options: prefix", error);
 }
 
 meshsync_status msy_feed_start(struct msy_feed_reader *reader, meshsync_space *space,
@@ -79,13 +94,54 @@ meshsync_status msy_feed_step(struct msy_feed_reader *reader, meshsync_space *sp
     return status;
 }
 
+/* ---- Cursors ---- */
+
+meshsync_status meshsync_space_cursor(meshsync_space *space, meshsync_cursor *cursor,
+                                      meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(cursor, "cursor", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_begin_read(space->node, &txn, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_feed_end(txn, space->number, cursor);
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
+}
+
+meshsync_status meshsync_snapshot_cursor(meshsync_snapshot *snapshot, meshsync_cursor *cursor,
+                                         meshsync_error *error)
+{
+    meshsync_status status = msy_read_take(snapshot, &snapshot, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_snapshot_check(snapshot, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(cursor, "cursor", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = snapshot->past ? msy_feed_after(snapshot->txn, snapshot->space->number,
+                                                 snapshot->cut.from - 1, cursor)
+                                : msy_feed_end(snapshot->txn, snapshot->space->number, cursor);
+        status = status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
+    }
+    return msy_read_give(snapshot, status);
+}
+
 /* ---- Feeds ---- */
 
 struct meshsync_feed {
     struct msy_owned owned; /* Must be the first member. */
     void *handle;           /* The handle that the application has. */
     meshsync_space *space;
-    struct msy_exclusive single;
+    struct msy_exclusive exclusive;
     struct msy_feed_reader reader;
 };
 
@@ -135,7 +191,7 @@ static meshsync_status feed_wait(meshsync_feed *feed, uint64_t deadline_ms, mesh
 {
     meshsync_node *node = feed->space->node;
     for (;;) {
-        uint64_t version = msy_news_version(&node->board);
+        uint64_t version = msy_news_version(&node->news);
         meshsync_status status = msy_feed_step(&feed->reader, feed->space, event, error);
         if (status != MESHSYNC_E_END) {
             return status;
@@ -151,10 +207,10 @@ static meshsync_status feed_wait(meshsync_feed *feed, uint64_t deadline_ms, mesh
 
 static meshsync_status feed_now(meshsync_feed *feed, meshsync_event *event, meshsync_error *error)
 {
-    meshsync_status status = msy_exclusive_take(&feed->single, "feed", error);
+    meshsync_status status = msy_exclusive_take(&feed->exclusive, "feed", error);
     if (status == MESHSYNC_OK) {
         status = msy_feed_step(&feed->reader, feed->space, event, error);
-        msy_exclusive_give(&feed->single);
+        msy_exclusive_give(&feed->exclusive);
     }
     return status == MESHSYNC_E_END ? msy_fail(error, MESHSYNC_E_TIMEOUT, "there is no event now")
                                     : status;
@@ -166,20 +222,20 @@ static meshsync_status feed_within(meshsync_feed *feed, uint64_t timeout_ms, mes
                                    meshsync_error *error)
 {
     meshsync_node *node = feed->space->node;
-    meshsync_status status = msy_node_may_block(node, false, error);
-    if (status == MESHSYNC_OK && msy_news_enter(&node->board) != MESHSYNC_OK) {
+    meshsync_status status = msy_node_may_wait(node, false, error);
+    if (status == MESHSYNC_OK && msy_news_enter(&node->news) != MESHSYNC_OK) {
         status = msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_exclusive_take(&feed->single, "feed", error);
+    status = msy_exclusive_take(&feed->exclusive, "feed", error);
     if (status == MESHSYNC_OK) {
         uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), timeout_ms);
         status = feed_wait(feed, deadline_ms, event, error);
-        msy_exclusive_give(&feed->single);
+        msy_exclusive_give(&feed->exclusive);
     }
-    msy_news_leave(&node->board);
+    msy_news_leave(&node->news);
     return status;
 }
 
@@ -207,7 +263,7 @@ void meshsync_feed_close(meshsync_feed *feed)
     feed = (meshsync_feed *)msy_handle_get(feed, MSY_HANDLE_FEED, &status, NULL);
     /* A feed that another call still uses stays until the node closes. */
     if (feed != NULL && msy_node_check(feed->space->node, NULL) == MESHSYNC_OK &&
-        msy_exclusive_take(&feed->single, "feed", NULL) == MESHSYNC_OK) {
+        msy_exclusive_take(&feed->exclusive, "feed", NULL) == MESHSYNC_OK) {
         msy_node_disown(feed->space->node, &feed->owned);
         feed_release(&feed->owned);
     }
@@ -227,6 +283,9 @@ meshsync_status meshsync_watch_start(meshsync_space *space, const meshsync_feed_
     status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK && callback == NULL) {
         status = msy_fail(error, MESHSYNC_E_INVALID, "callback is NULL");
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_not_simulated(space->node, "meshsync_queue_open()", error);
     }
     if (status == MESHSYNC_OK && space->node->read_only) {
         status = msy_fail(error, MESHSYNC_E_READ_ONLY,
@@ -252,7 +311,7 @@ meshsync_status meshsync_watch_start(meshsync_space *space, const meshsync_feed_
     }
     /* Set this before the network thread gets the watch, because that thread may free it. */
     *watch = (meshsync_watch *)made->handle;
-    msy_watch_add(&space->node->network, made);
+    msy_watch_start(space->node, made);
     return MESHSYNC_OK;
 }
 

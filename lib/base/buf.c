@@ -26,13 +26,19 @@ void msy_buf_reset(struct msy_buf *buf)
     buf->len = 0;
 }
 
+static meshsync_status buf_failed(struct msy_buf *buf, meshsync_status status)
+{
+    buf->failed = buf->failed == MESHSYNC_OK ? status : buf->failed;
+    return status;
+}
+
 meshsync_status msy_buf_reserve(struct msy_buf *buf, size_t n)
 {
     if (n <= buf->cap - buf->len) {
         return MESHSYNC_OK;
     }
     if (buf->len > buf->max || n > buf->max - buf->len) {
-        return MESHSYNC_E_LIMIT;
+        return buf_failed(buf, MESHSYNC_E_LIMIT);
     }
     size_t need = buf->len + n;
     size_t cap = buf->cap < BUF_CAP_MIN / 2 ? BUF_CAP_MIN : buf->cap;
@@ -46,7 +52,7 @@ meshsync_status msy_buf_reserve(struct msy_buf *buf, size_t n)
     }
     uint8_t *data = msy_resize(buf->alloc, buf->data, buf->cap, cap);
     if (data == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
+        return buf_failed(buf, MESHSYNC_E_NO_MEMORY);
     }
     buf->data = data;
     buf->cap = cap;

@@ -19,6 +19,7 @@ struct msy_buf {
     size_t cap;
     size_t max; /* Growing beyond this gives MESHSYNC_E_LIMIT. */
     struct msy_alloc *alloc;
+    meshsync_status failed; /* Of the record since msy_buf_begin(): its first failure. */
 };
 
 void msy_buf_init(struct msy_buf *buf, struct msy_alloc *alloc, size_t max);
@@ -34,6 +35,20 @@ meshsync_status msy_buf_append_be16(struct msy_buf *buf, uint16_t value);
 meshsync_status msy_buf_append_be32(struct msy_buf *buf, uint32_t value);
 meshsync_status msy_buf_append_be64(struct msy_buf *buf, uint64_t value);
 meshsync_status msy_buf_append_varint(struct msy_buf *buf, uint64_t value);
+/*
+ * A record is appended whole or not at all: what is appended between its begin, which returns where
+ * it starts, and its end needs no checks. Records do not nest.
+ */
+static inline size_t msy_buf_begin(struct msy_buf *buf)
+{
+    buf->failed = MESHSYNC_OK;
+    return buf->len;
+}
+static inline meshsync_status msy_buf_end(struct msy_buf *buf, size_t start)
+{
+    buf->len = buf->failed == MESHSYNC_OK ? buf->len : start;
+    return buf->failed;
+}
 /* Drops the first n bytes, n <= len. */
 void msy_buf_consume(struct msy_buf *buf, size_t n);
 meshsync_bytes msy_buf_bytes(const struct msy_buf *buf);

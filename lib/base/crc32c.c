@@ -92,8 +92,8 @@ uint32_t msy_crc32c_portable(uint32_t crc, const void *data, size_t n)
 }
 
 #if defined(__x86_64__)
-__attribute__((target("sse4.2"))) static uint32_t crc32c_sse42(uint32_t crc, const uint8_t *at,
-                                                               size_t n)
+__attribute__((target("sse4.2,crc32"))) static uint32_t crc32c_sse42(uint32_t crc,
+                                                                     const uint8_t *at, size_t n)
 {
     uint64_t sum = ~crc;
     for (; n >= 8; n -= 8, at += 8) {

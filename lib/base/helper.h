@@ -22,11 +22,11 @@ struct msy_helper {
     void *self;
 };
 
-static inline void msy_helper_start(const struct msy_helper *crew, msy_helper_fn run, void *user,
+static inline void msy_helper_start(const struct msy_helper *helper, msy_helper_fn run, void *user,
                                     uint32_t chunks)
 {
-    if (crew != NULL && chunks > 1) {
-        crew->start(crew->self, run, user, chunks);
+    if (helper != NULL && chunks > 1) {
+        helper->start(helper->self, run, user, chunks);
         return;
     }
     for (uint32_t chunk = 0; chunk < chunks; chunk++) {
@@ -35,10 +35,10 @@ static inline void msy_helper_start(const struct msy_helper *crew, msy_helper_fn
 }
 
 /* Must follow each start, even if start did the whole job. */
-static inline void msy_helper_finish(const struct msy_helper *crew)
+static inline void msy_helper_finish(const struct msy_helper *helper)
 {
-    if (crew != NULL) {
-        crew->finish(crew->self);
+    if (helper != NULL) {
+        helper->finish(helper->self);
     }
 }
 

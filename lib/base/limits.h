@@ -28,23 +28,47 @@
 /* Wire: nesting of msgpack values, empty ones included. */
 #define MSY_MSGPACK_DEPTH_MAX 32
 /* Wire: lineage carried by one change, in bytes. */
-#define MSY_CHANGE_META_BYTES_MAX 4096
+#define MSY_CHANGE_META_BYTES_MAX MESHSYNC_LINEAGE_BYTES_MAX
+/* Wire: last changes that a decision about a device names, its parts of collections, and labels. */
+#define MSY_DECISION_TIPS_MAX 65536
+#define MSY_DECISION_PARTS_MAX 64
+#define MSY_DECISION_LABELS_MAX 16
+/* Tag: last changes that name a version: one for each device of the space, and for each fork. */
+#define MSY_CUT_TIPS_MAX 65536
+/* Tag: aliases that lead to one another before a tag comes. */
+#define MSY_TAG_ALIASES_MAX 8
 /* Commit: plain commits that wait together become one change up to these. */
 #define MSY_GROUP_OPS_MAX 4096
 #define MSY_GROUP_BYTES_MAX 65536
 /* Commit: ops that one LMDB transaction takes in, so that its dirty pages stay bounded. */
 #define MSY_BATCH_OPS_MAX 131072
+/* Commit: ops of a path that are looked at for dead values that a write names, too. */
+#define MSY_DEAD_OPS_MAX 64
 /* Clock: stamps further ahead than this are held, in ms. */
 #define MSY_HLC_AHEAD_MS_MAX 60000
+/* Fork: changes whose paths are made anew at once; for more the whole state is compared. */
+#define MSY_FORKED_CHANGES_MAX 4096
 /* Pending: changes that wait for causes or proof, bytes in all and per actor. */
 #define MSY_PENDING_BYTES_MAX (32u << 20)
 #define MSY_PENDING_ACTOR_BYTES_MAX (8u << 20)
+/* Access: changes of one member record or invitation that are looked at, the newest first. */
+#define MSY_ACCESS_PAST_MAX 1024
+/* Access: devices that are noted to be let in; others are looked for when these are in. */
+#define MSY_GUESTS_MAX 64
 /* Leaf: siblings of one path; concurrent writers beyond it are an alarm, not a loss. */
 #define MSY_LEAF_ENTRIES_WARN 1000
 /* Leaf: payloads up to this many bytes live in the leaf, larger ones in the log only. */
 #define MSY_LEAF_INLINE_BYTES_MAX 256
+/* Store: large payloads remembered as those whose checksums were right, 16 bytes each. */
+#define MSY_SOUND_PARTS_MAX 16384
+/* Diff: paths in memory at once, 24 bytes each; for more the changes are read again. */
+#define MSY_DIFF_PATHS_MAX (1u << 20)
+/* Undo: paths that are listed at once; for more, whole collections are looked through. */
+#define MSY_UNDO_PATHS_MAX (1u << 18)
 /* Handles of one process that are open at once: nodes, spaces, transactions and the like. */
 #define MSY_HANDLES_MAX (1u << 20)
+/* Descriptors from this number on stay open in a forked child; systems rarely allow as many. */
+#define MSY_DESCRIPTORS_MAX (1 << 20)
 
 /* Network: one message, and what one session may hold of outgoing bytes. */
 #define MSY_MESSAGE_BYTES_MAX (MSY_CHANGE_BYTES_MAX + 64u)

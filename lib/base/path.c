@@ -8,15 +8,20 @@ enum { PATH_ESCAPE = 0x00, PATH_ESCAPED_ZERO = 0xFF, PATH_END = 0x01 };
 bool msy_path_append(uint8_t *out, size_t *len, size_t max, meshsync_bytes part)
 {
     size_t at = *len;
-    for (size_t i = 0; i < part.len; i++) {
-        size_t need = part.data[i] == PATH_ESCAPE ? 2 : 1;
-        if (at > max || max - at < need) {
+    while (part.len > 0) {
+        /* Most parts have no zero, and are copied whole. */
+        const uint8_t *zero = memchr(part.data, PATH_ESCAPE, part.len);
+        size_t run = zero == NULL ? part.len : (size_t)(zero - part.data) + 1;
+        if (at > max || max - at < run + (zero == NULL ? 0 : 1)) {
             return false;
         }
-        out[at++] = part.data[i];
-        if (part.data[i] == PATH_ESCAPE) {
+        memcpy(out + at, part.data, run);
+        at += run;
+        if (zero != NULL) {
             out[at++] = PATH_ESCAPED_ZERO;
         }
+        part.data += run;
+        part.len -= run;
     }
     if (at > max || max - at < 2) {
         return false;
@@ -24,6 +29,15 @@ bool msy_path_append(uint8_t *out, size_t *len, size_t max, meshsync_bytes part)
     out[at++] = PATH_ESCAPE;
     out[at++] = PATH_END;
     *len = at;
+    return true;
+}
+
+bool msy_path_append_prefix(uint8_t *out, size_t *len, size_t max, meshsync_bytes part)
+{
+    if (!msy_path_append(out, len, max, part)) {
+        return false;
+    }
+    *len -= 2;
     return true;
 }
 

@@ -14,6 +14,8 @@
 /* Appends one part at out + *len. False when the path would be longer than max; *len is then
  * unchanged. */
 bool msy_path_append(uint8_t *out, size_t *len, size_t max, meshsync_bytes part);
+/* The same without the end mark: all paths whose part begins with these bytes begin with out. */
+bool msy_path_append_prefix(uint8_t *out, size_t *len, size_t max, meshsync_bytes part);
 /* Checks that a path is well formed, with 1 to MESHSYNC_PATH_PARTS_MAX parts and at most
  * MESHSYNC_PATH_BYTES_MAX bytes. */
 bool msy_path_valid(meshsync_bytes path);

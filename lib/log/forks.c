@@ -13,6 +13,8 @@
  */
 #include "log/history.h"
 
+#include "wire/change.h"
+
 static const uint8_t forks_zero[8];
 
 static meshsync_status forks_get_path(meshsync_bytes value, struct msy_actor *path)
@@ -24,8 +26,8 @@ static meshsync_status forks_get_path(meshsync_bytes value, struct msy_actor *pa
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_history_branch(struct msy_store_txn *txn, uint32_t space,
-                                   const struct msy_actor *id, struct msy_fork_line *branch)
+meshsync_status msy_history_fork_line(struct msy_store_txn *txn, uint32_t space,
+                                      const struct msy_actor *id, struct msy_fork_line *fork_line)
 {
     uint8_t key[MSY_FORK_LINE_KEY_BYTES];
     meshsync_bytes value;
@@ -33,27 +35,27 @@ meshsync_status msy_history_branch(struct msy_store_txn *txn, uint32_t space,
         return MESHSYNC_E_NOT_FOUND;
     }
     meshsync_status status =
-        msy_store_get(txn, MSY_TABLE_NAMES, msy_key_branch(key, space, id), &value);
+        msy_store_get(txn, MSY_TABLE_NAMES, msy_key_fork_line(key, space, id), &value);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (value.len != MSY_FORK_LINE_VALUE_BYTES) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
-    memcpy(branch->actor.id, value.data, 16);
-    memcpy(branch->path.id, value.data + 16, 16);
-    branch->seq = msy_get_be64(value.data + 32);
-    memcpy(branch->hash, value.data + 40, 32);
-    memcpy(branch->before, value.data + 72, 32);
+    memcpy(fork_line->actor.id, value.data, 16);
+    memcpy(fork_line->path.id, value.data + 16, 16);
+    fork_line->seq = msy_get_be64(value.data + 32);
+    memcpy(fork_line->hash, value.data + 40, 32);
+    memcpy(fork_line->before, value.data + 72, 32);
     return MESHSYNC_OK;
 }
 
 meshsync_status msy_history_actor(struct msy_store_txn *txn, uint32_t space,
                                   const struct msy_actor *id, struct msy_actor *actor)
 {
-    struct msy_fork_line branch;
-    meshsync_status status = msy_history_branch(txn, space, id, &branch);
-    *actor = status == MESHSYNC_OK ? branch.actor : *id;
+    struct msy_fork_line fork_line;
+    meshsync_status status = msy_history_fork_line(txn, space, id, &fork_line);
+    *actor = status == MESHSYNC_OK ? fork_line.actor : *id;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
@@ -74,19 +76,15 @@ static meshsync_status forks_has_stray(struct msy_store_txn *txn, uint32_t space
                                        const struct msy_actor *actor, uint64_t seq, bool *has)
 {
     uint8_t key[MSY_STRAY_KEY_BYTES];
-    meshsync_bytes found;
-    meshsync_bytes value;
-    struct msy_store_iter *iter = NULL;
-    meshsync_status status = msy_store_iter_open(txn, MSY_TABLE_NAMES, &iter);
-    if (status != MESHSYNC_OK) {
-        return status;
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_NAMES};
+    row.prefix = msy_key_stray(key, space, actor, seq, forks_zero);
+    row.prefix.len -= sizeof forks_zero;
+    *has = false;
+    while (msy_store_each(&row)) {
+        *has = row.key.len == MSY_STRAY_KEY_BYTES;
+        row.status = MESHSYNC_E_END;
     }
-    status =
-        msy_store_seek(iter, msy_key_stray(key, space, actor, seq, forks_zero), &found, &value);
-    *has = status == MESHSYNC_OK && found.len == MSY_STRAY_KEY_BYTES &&
-           memcmp(found.data, key, MSY_STRAY_KEY_BYTES - sizeof forks_zero) == 0;
-    msy_store_iter_close(iter);
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    return row.status;
 }
 
 meshsync_status msy_history_has(struct msy_store_txn *txn, uint32_t space,
@@ -126,7 +124,7 @@ meshsync_status msy_history_find_forked(struct msy_store_txn *txn, uint32_t spac
                                         const struct msy_actor *actor, uint64_t seq,
                                         const uint8_t *hash_prefix, uint64_t *lsn)
 {
-    struct msy_fork_line branch;
+    struct msy_fork_line fork_line;
     struct msy_actor path;
     meshsync_status status = MESHSYNC_OK;
     if (hash_prefix != NULL) {
@@ -134,11 +132,11 @@ meshsync_status msy_history_find_forked(struct msy_store_txn *txn, uint32_t spac
         memcpy(tip.hash, hash_prefix, sizeof forks_zero);
         status = msy_history_path(txn, space, &tip, &path);
     } else {
-        status = msy_history_branch(txn, space, actor, &branch);
+        status = msy_history_fork_line(txn, space, actor, &fork_line);
         if (status == MESHSYNC_OK) {
-            path = branch.path;
-            status = seq < branch.seq || msy_actor_equal(&path, actor) ? MESHSYNC_E_NOT_FOUND
-                                                                       : MESHSYNC_OK;
+            path = fork_line.path;
+            status = seq < fork_line.seq || msy_actor_equal(&path, actor) ? MESHSYNC_E_NOT_FOUND
+                                                                          : MESHSYNC_OK;
         }
     }
     return status == MESHSYNC_OK ? msy_history_indexed(txn, space, &path, seq, hash_prefix, lsn)
@@ -186,12 +184,12 @@ meshsync_status msy_history_name(struct msy_store_txn *txn, uint32_t space, stru
 
 meshsync_status msy_history_place(struct msy_store_txn *txn, uint32_t space, struct msy_tip *tip)
 {
-    struct msy_fork_line branch;
+    struct msy_fork_line fork_line;
     if (!msy_store_forked(txn)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_history_branch(txn, space, &tip->actor, &branch);
-    const struct msy_actor path = status == MESHSYNC_OK ? branch.path : tip->actor;
+    meshsync_status status = msy_history_fork_line(txn, space, &tip->actor, &fork_line);
+    const struct msy_actor path = status == MESHSYNC_OK ? fork_line.path : tip->actor;
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? msy_history_chain(txn, space, &path, tip->seq, &tip->actor)
                : status;
@@ -218,4 +216,43 @@ meshsync_status msy_history_name_vector(struct msy_store_txn *txn, uint32_t spac
     }
     msy_vector_fini(&named);
     return status;
+}
+
+meshsync_status msy_history_expect(struct msy_store_txn *txn, uint32_t space,
+                                   const struct msy_change_header *header, struct msy_tip *tip)
+{
+    struct msy_tip before = {.actor = header->actor, .seq = header->seq - 1};
+    struct msy_actor path;
+    uint64_t lsn = 0;
+    if (!msy_store_forked(txn)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_history_name(txn, space, tip);
+    if (status != MESHSYNC_OK || header->seq == 1 ||
+        !msy_actor_equal(&tip->actor, &header->actor)) {
+        return status;
+    }
+    memcpy(before.hash, header->prev, sizeof before.hash);
+    status = msy_history_path(txn, space, &before, &path);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_indexed(txn, space, &path, tip->seq, NULL, &lsn);
+        if (status == MESHSYNC_E_NOT_FOUND) { /* The change continues that chain. */
+            return msy_history_chain(txn, space, &path, tip->seq, &tip->actor);
+        }
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_history_twin(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_fork_line *fork_line, struct msy_actor *twin)
+{
+    struct msy_tip before = {.actor = fork_line->actor, .seq = fork_line->seq - 1};
+    struct msy_actor path = fork_line->actor;
+    meshsync_status status = MESHSYNC_OK;
+    memcpy(before.hash, fork_line->before, sizeof before.hash);
+    if (fork_line->seq > 1) {
+        status = msy_history_path(txn, space, &before, &path);
+    }
+    return status == MESHSYNC_OK ? msy_history_chain(txn, space, &path, fork_line->seq, twin)
+                                 : status;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "log/history.h"
 
+#include "log/called.h"
 #include "wire/change.h"
 
 meshsync_status msy_history_next_space(struct msy_store_txn *txn, uint32_t *space,
@@ -37,33 +38,26 @@ meshsync_status msy_history_tips(struct msy_store_txn *txn, enum msy_table table
                                  struct msy_vector *vector)
 {
     uint8_t prefix[4];
-    meshsync_bytes key;
-    meshsync_bytes value;
-    struct msy_store_iter *iter = NULL;
+    struct msy_store_each row = {.txn = txn, .table = table, .prefix = msy_bytes(prefix, 4)};
     msy_vector_reset(vector);
     msy_put_be32(prefix, space);
-    meshsync_status status = msy_store_iter_open(txn, table, &iter);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_store_seek(iter, msy_bytes(prefix, 4), &key, &value);
-    while (status == MESHSYNC_OK && key.len == MSY_CLOCK_KEY_BYTES &&
-           memcmp(key.data, prefix, 4) == 0) {
+    while (msy_store_each(&row)) {
         struct msy_tip tip;
-        if (value.len != MSY_TIP_VALUE_BYTES || msy_get_be64(value.data) - 1 >= MSY_SEQ_MAX) {
-            status = MESHSYNC_E_STORE_CORRUPT;
-            break;
+        if (row.key.len != MSY_CLOCK_KEY_BYTES) {
+            row.status = MESHSYNC_E_END;
+            continue;
         }
-        memcpy(tip.actor.id, key.data + 4, sizeof tip.actor.id);
-        tip.seq = msy_get_be64(value.data);
-        memcpy(tip.hash, value.data + 8, sizeof tip.hash);
-        status = msy_vector_raise(vector, &tip);
-        if (status == MESHSYNC_OK) {
-            status = msy_store_next(iter, &key, &value);
+        if (row.value.len != MSY_TIP_VALUE_BYTES ||
+            msy_get_be64(row.value.data) - 1 >= MSY_SEQ_MAX) {
+            row.status = MESHSYNC_E_STORE_CORRUPT;
+            continue;
         }
+        memcpy(tip.actor.id, row.key.data + 4, sizeof tip.actor.id);
+        tip.seq = msy_get_be64(row.value.data);
+        memcpy(tip.hash, row.value.data + 8, sizeof tip.hash);
+        row.status = msy_vector_raise(vector, &tip);
     }
-    msy_store_iter_close(iter);
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    return row.status;
 }
 
 /* Renames the tips of vector from paths to chains. */
@@ -121,7 +115,27 @@ meshsync_status msy_history_last_lsn(struct msy_store_txn *txn, uint64_t *lsn)
         }
     }
     msy_store_iter_close(iter);
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+        return status;
+    }
+    uint64_t called = 0;
+    status = msy_called_last(txn, &called);
+    *lsn = called > *lsn ? called : *lsn;
+    /* Names that are damaged are told by whoever needs them: the rest can be read. */
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}
+
+/* A damaged row of names does not say which LSNs it had. Those that were never given it had not. */
+static meshsync_status history_given(struct msy_store_txn *txn, uint64_t lsn,
+                                     meshsync_status status)
+{
+    meshsync_bytes value;
+    return status == MESHSYNC_E_STORE_CORRUPT &&
+                   msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_LSN), &value) ==
+                       MESHSYNC_OK &&
+                   value.len == 8 && lsn > msy_get_be64(value.data)
+               ? MESHSYNC_E_NOT_FOUND
+               : status;
 }
 
 meshsync_status msy_history_record_raw(struct msy_store_txn *txn, uint64_t lsn,
@@ -130,6 +144,10 @@ meshsync_status msy_history_record_raw(struct msy_store_txn *txn, uint64_t lsn,
     uint8_t key[8];
     meshsync_bytes value;
     meshsync_status status = msy_store_get(txn, MSY_TABLE_LOG, msy_key_log(key, lsn), &value);
+    if (status == MESHSYNC_E_NOT_FOUND && msy_store_forgot(txn)) {
+        return msy_store_suspect(txn, lsn,
+                                 history_given(txn, lsn, msy_called_get(txn, lsn, record)));
+    }
     return status == MESHSYNC_OK ? msy_store_suspect(txn, lsn, msy_record_read(value, record))
                                  : status;
 }
@@ -144,19 +162,15 @@ meshsync_status msy_history_record(struct msy_store_txn *txn, uint64_t lsn,
     return status;
 }
 
-meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn,
-                                        struct msy_record *record)
+/* The next whole record. E_END. */
+static meshsync_status history_whole_from(struct msy_store_txn *txn, uint64_t *lsn,
+                                          struct msy_record *record)
 {
     uint8_t key[8];
     meshsync_bytes found;
     meshsync_bytes value;
     struct msy_store_iter *iter = NULL;
-    /* Try the next number first, because it almost always exists. */
-    meshsync_status status = msy_history_record(txn, *lsn, record);
-    if (status != MESHSYNC_E_NOT_FOUND) {
-        return status;
-    }
-    status = msy_store_iter_open(txn, MSY_TABLE_LOG, &iter);
+    meshsync_status status = msy_store_iter_open(txn, MSY_TABLE_LOG, &iter);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -175,6 +189,29 @@ meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn
     }
     msy_store_iter_close(iter);
     return status;
+}
+
+meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn,
+                                        struct msy_record *record)
+{
+    uint64_t called = *lsn;
+    /* Try the next number first, because it almost always exists. */
+    meshsync_status status = msy_history_record(txn, *lsn, record);
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    status = history_whole_from(txn, lsn, record);
+    if (!msy_store_forgot(txn) || (status != MESHSYNC_OK && status != MESHSYNC_E_END)) {
+        return status;
+    }
+    /* Is there a name before it? */
+    meshsync_status next = msy_called_next(txn, &called, status == MESHSYNC_OK ? *lsn : UINT64_MAX);
+    if (next == MESHSYNC_OK) {
+        *lsn = called;
+        return msy_history_record(txn, called, record);
+    }
+    next = history_given(txn, called, next);
+    return next == MESHSYNC_E_END || next == MESHSYNC_E_NOT_FOUND ? status : next;
 }
 
 meshsync_status msy_history_indexed(struct msy_store_txn *txn, uint32_t space,
@@ -259,19 +296,19 @@ static meshsync_status history_first(struct msy_store_txn *txn, uint32_t space,
 meshsync_status msy_history_epoch(struct msy_store_txn *txn, uint32_t space,
                                   const struct msy_actor *chain, struct msy_epoch *epoch)
 {
-    struct msy_fork_line branch;
-    meshsync_status status = msy_history_branch(txn, space, chain, &branch);
+    struct msy_fork_line fork_line;
+    meshsync_status status = msy_history_fork_line(txn, space, chain, &fork_line);
     if (status == MESHSYNC_E_NOT_FOUND) {
         status = history_first(txn, space, chain, epoch);
     } else if (status == MESHSYNC_OK) {
-        status = history_first(txn, space, &branch.actor, epoch);
-        epoch->branch = true;
-        epoch->first_seq = branch.seq;
-        if (status == MESHSYNC_OK && branch.seq > 1) {
+        status = history_first(txn, space, &fork_line.actor, epoch);
+        epoch->fork_line = true;
+        epoch->first_seq = fork_line.seq;
+        if (status == MESHSYNC_OK && fork_line.seq > 1) {
             epoch->has_predecessor = true;
-            epoch->predecessor.actor = branch.actor;
-            epoch->predecessor.seq = branch.seq - 1;
-            memcpy(epoch->predecessor.hash, branch.before, sizeof branch.before);
+            epoch->predecessor.actor = fork_line.actor;
+            epoch->predecessor.seq = fork_line.seq - 1;
+            memcpy(epoch->predecessor.hash, fork_line.before, sizeof fork_line.before);
         }
     }
     return status == MESHSYNC_OK && epoch->has_predecessor
@@ -340,7 +377,7 @@ static meshsync_status history_leads(struct msy_store_txn *txn, uint32_t space, 
     while (status == MESHSYNC_OK && !msy_actor_equal(&tip.actor, &at->actor)) {
         /* Fork lines have the ordinal of their actor. */
         bool later =
-            epoch.ordinal > floor->ordinal || (epoch.ordinal == floor->ordinal && epoch.branch);
+            epoch.ordinal > floor->ordinal || (epoch.ordinal == floor->ordinal && epoch.fork_line);
         if (memcmp(floor->device, epoch.device, sizeof epoch.device) != 0 || !later ||
             !epoch.has_predecessor) {
             return MESHSYNC_OK;

@@ -10,6 +10,8 @@
 #include "clock/vector.h"
 #include "log/schema.h"
 
+struct msy_change_header; /* wire/change.h */
+
 /* A device's claim to join a space: its invitation, its proof and the time. Owns nothing. */
 struct msy_join_claim {
     const uint8_t *device; /* 32 bytes. */
@@ -54,7 +56,7 @@ struct msy_epoch {
     uint8_t device[32];
     uint64_t ordinal;
     uint64_t first_seq;
-    bool branch;
+    bool fork_line;
     bool has_predecessor; /* False for a root. */
     struct msy_tip predecessor;
 };
@@ -74,8 +76,8 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
 /* Forks (forks.c). In a store without forks each of these functions costs only one test. */
 
 /* Finds a fork line by its id. E_NOT_FOUND: the id belongs to an actor, or is unknown. */
-meshsync_status msy_history_branch(struct msy_store_txn *txn, uint32_t space,
-                                   const struct msy_actor *id, struct msy_fork_line *branch);
+meshsync_status msy_history_fork_line(struct msy_store_txn *txn, uint32_t space,
+                                      const struct msy_actor *id, struct msy_fork_line *fork_line);
 /* Gets the actor of a chain or path. Changes name only actors. */
 meshsync_status msy_history_actor(struct msy_store_txn *txn, uint32_t space,
                                   const struct msy_actor *id, struct msy_actor *actor);
@@ -94,6 +96,12 @@ meshsync_status msy_history_place(struct msy_store_txn *txn, uint32_t space, str
 /* The same for all tips of a vector from another node. */
 meshsync_status msy_history_name_vector(struct msy_store_txn *txn, uint32_t space,
                                         struct msy_vector *vector);
+/* The same for a tip whose change a peer sent, and which need not be here yet. */
+meshsync_status msy_history_expect(struct msy_store_txn *txn, uint32_t space,
+                                   const struct msy_change_header *header, struct msy_tip *tip);
+/* Gets the name that the sibling which came first has from the fork on. */
+meshsync_status msy_history_twin(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_fork_line *fork_line, struct msy_actor *twin);
 /* Finds a change by its path, in the table BY_ACTOR only. hash_prefix NULL: any hash. */
 meshsync_status msy_history_indexed(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_actor *path, uint64_t seq,
@@ -152,10 +160,12 @@ void msy_stream_lift(struct msy_stream *stream, const struct msy_vector lifted[M
 /* Rank of the next record. Without msy_stream_lift() all changes are bulk. */
 enum msy_rank msy_stream_rank(const struct msy_stream *stream);
 /* Reads the next record but leaves it in the stream. The record is valid until the transaction
- * ends. E_END at the end. */
+ * ends, and may be a name (msy_record_forgotten()). E_END at the end. */
 meshsync_status msy_stream_peek(struct msy_stream *stream, struct msy_store_txn *txn, uint64_t *lsn,
                                 struct msy_record *record);
 /* Removes the record that msy_stream_peek() returned from the stream. */
 meshsync_status msy_stream_advance(struct msy_stream *stream, struct msy_store_txn *txn);
+/* Removes the record and all that follow it in its segment. */
+void msy_stream_cut(struct msy_stream *stream);
 
 #endif

@@ -5,6 +5,7 @@ enum {
     DESCRIPTOR_VERSION = 1,
     DESCRIPTOR_JOINING = 1,
     DESCRIPTOR_LEFT = 2,
+    DESCRIPTOR_SECOND = 4, /* The space has version 2. */
     RECORD_VERSION_MIN = 1
 };
 
@@ -12,7 +13,8 @@ void msy_space_row_write(const struct msy_space_row_descriptor *row, struct msy_
 {
     /* The buffer was made with room for the largest row, so no step can fail. */
     uint8_t flags =
-        (uint8_t)((row->joining ? DESCRIPTOR_JOINING : 0) | (row->left ? DESCRIPTOR_LEFT : 0));
+        (uint8_t)((row->joining ? DESCRIPTOR_JOINING : 0) | (row->left ? DESCRIPTOR_LEFT : 0) |
+                  (row->version == 2 ? DESCRIPTOR_SECOND : 0));
     size_t name_len = strlen(row->name);
     (void)msy_buf_append_u8(out, DESCRIPTOR_VERSION);
     (void)msy_buf_append_u8(out, flags);
@@ -49,6 +51,7 @@ meshsync_status msy_space_row_read(meshsync_bytes value, struct msy_space_row_de
     (void)msy_cursor_copy(&cursor, row->name, name_len);
     row->joining = (flags & DESCRIPTOR_JOINING) != 0;
     row->left = (flags & DESCRIPTOR_LEFT) != 0;
+    row->version = (flags & DESCRIPTOR_SECOND) != 0 ? 2 : 1;
     return cursor.failed ? MESHSYNC_E_STORE_CORRUPT : MESHSYNC_OK;
 }
 
@@ -90,6 +93,6 @@ meshsync_status msy_record_seal(struct msy_buf *value, uint64_t lsn)
 bool msy_record_sound(const struct msy_record *record, uint64_t lsn)
 {
     const size_t len = record->all.len - MSY_RECORD_SEAL_BYTES;
-    return !msy_record_sealed(record) ||
+    return msy_record_forgotten(record) || !msy_record_sealed(record) ||
            msy_get_be32(record->all.data + len) == record_crc(lsn, record->all.data, len);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keys and records of the tables: the disk format, version 4 (docs/storage.md). Numbers in keys are
+ * Keys and records of the tables: the disk format (docs/storage.md). Numbers in keys are
  * big endian, so that their order is the tables' order. Spaces and collections have local numbers.
  */
 #ifndef MSY_LOG_SCHEMA_H
@@ -21,6 +21,8 @@ enum {
     MSY_FORK_LINE_KEY_BYTES = 21,
     MSY_POINT_KEY_BYTES = 29,
     MSY_STRAY_KEY_BYTES = 37,
+    MSY_HOLE_KEY_BYTES = 13,
+    MSY_DEAD_KEY_BYTES = 17,
     MSY_FORK_LINE_VALUE_BYTES = 104,
     MSY_KILL_KEY_BYTES = 44,
     MSY_RECORD_VERSION = 2,
@@ -35,26 +37,39 @@ enum {
 #define MSY_META_SPACE_NEXT "space-next"           /* be64 */
 #define MSY_META_COLLECTION_NEXT "collection-next" /* be64 */
 #define MSY_META_IDENTITY "identity"               /* Public key of the device that writes here. */
-#define MSY_META_ERASED "erased"                   /* With be32 of a space being erased: 1. */
+#define MSY_META_REMOVED "removed" /* With be32 of space and collection: replica/guard.c. */
+#define MSY_META_ERASED "erased"   /* With be32 of a space being erased: 1. */
 
 /* Rows of the spaces table: be32 space, then one of these. */
 enum msy_space_row {
     MSY_SPACE_ROW_DESCRIPTOR = 0,
-    MSY_SPACE_ROW_OWN = 1,    /* Last change of this device: struct msy_own_row. */
-    MSY_SPACE_ROW_CHANGES = 2 /* be64: number of the space's changes in the log. */
+    MSY_SPACE_ROW_OWN = 1,     /* Last change of this device: struct msy_own_row. */
+    MSY_SPACE_ROW_CHANGES = 2, /* be64: number of the space's changes in the log. */
+    MSY_SPACE_ROW_FLOOR = 3,   /* struct msy_floor (log/floor.h); none: nothing was forgotten. */
+    MSY_SPACE_ROW_DEAD = 4,    /* be64: how many ops are noted as dead. */
+    MSY_SPACE_ROW_ACCESS = 6   /* be64: last LSN when records about who may do what changed; only
+                                  in version 2. */
 };
 
 /* Rows of the names table: be32 space, then one of these. */
 enum msy_name_row {
     MSY_NAME_ROW_COLLECTION = 0, /* name -> be32 number */
     MSY_NAME_ROW_NUMBER = 1,     /* be32 number -> name */
-    MSY_NAME_ROW_BRANCH = 2,     /* branch id -> struct msy_fork_line */
-    MSY_NAME_ROW_POINT = 3,      /* path, be64 seq -> id of the branch that begins there */
-    MSY_NAME_ROW_STRAY = 4       /* actor, be64 seq, hash prefix -> path, when not the actor's */
+    MSY_NAME_ROW_FORK_LINE = 2,  /* fork line id -> struct msy_fork_line */
+    MSY_NAME_ROW_POINT = 3,      /* path, be64 seq -> id of the fork line that begins there */
+    MSY_NAME_ROW_STRAY = 4,      /* actor, be64 seq, hash prefix -> path, when not the actor's */
+    MSY_NAME_ROW_HOLE = 5,       /* be64 LSN of a change that does not count -> u8 1 */
+    MSY_NAME_ROW_MARKED = 6,     /* -> struct msy_marked */
+    MSY_NAME_ROW_DEAD = 7,       /* be64 LSN, be32 part -> which ops are dead (log/floor.h) */
+    MSY_NAME_ROW_OWED = 8,       /* actor -> be64 seq (log/floor.h) */
+    MSY_NAME_ROW_SPARED = 9,     /* actor -> be64 LSN of a change that was spared (log/floor.h) */
+    MSY_NAME_ROW_CALLED = 10     /* be64 LSN / 32 -> names of forgotten changes (log/called.h) */
 };
 
 enum msy_record_flag {
-    MSY_RECORD_LOCAL = 1 /* Committed by this store. */
+    MSY_RECORD_LOCAL = 1, /* Committed by this store. */
+    MSY_RECORD_EXACT = 2, /* And its ops kill just what they were meant to take away. */
+    MSY_RECORD_STAYS = 4  /* It is not forgotten: something else needs its ops. */
 };
 
 /* LOG: be64 LSN. */
@@ -92,12 +107,12 @@ static inline meshsync_bytes msy_key_by_actor(uint8_t key[MSY_BY_ACTOR_KEY_BYTES
     return msy_bytes(key, MSY_BY_ACTOR_KEY_BYTES);
 }
 
-/* NAMES: be32 space, u8 row, id of a branch. */
-static inline meshsync_bytes msy_key_branch(uint8_t key[MSY_FORK_LINE_KEY_BYTES], uint32_t space,
-                                            const struct msy_actor *id)
+/* NAMES: be32 space, u8 row, id of a fork line. */
+static inline meshsync_bytes msy_key_fork_line(uint8_t key[MSY_FORK_LINE_KEY_BYTES], uint32_t space,
+                                               const struct msy_actor *id)
 {
     msy_put_be32(key, space);
-    key[4] = MSY_NAME_ROW_BRANCH;
+    key[4] = MSY_NAME_ROW_FORK_LINE;
     memcpy(key + 5, id->id, sizeof id->id);
     return msy_bytes(key, MSY_FORK_LINE_KEY_BYTES);
 }
@@ -124,6 +139,16 @@ static inline meshsync_bytes msy_key_stray(uint8_t key[MSY_STRAY_KEY_BYTES], uin
     msy_put_be64(key + 21, seq);
     memcpy(key + 29, hash_prefix, 8);
     return msy_bytes(key, MSY_STRAY_KEY_BYTES);
+}
+
+/* NAMES: be32 space, u8 row, be64 LSN. */
+static inline meshsync_bytes msy_key_hole(uint8_t key[MSY_HOLE_KEY_BYTES], uint32_t space,
+                                          uint64_t lsn)
+{
+    msy_put_be32(key, space);
+    key[4] = MSY_NAME_ROW_HOLE;
+    msy_put_be64(key + 5, lsn);
+    return msy_bytes(key, MSY_HOLE_KEY_BYTES);
 }
 
 /* STATE: be32 space, be32 collection, encoded path. */
@@ -167,7 +192,7 @@ static inline void msy_tip_value(uint8_t value[MSY_TIP_VALUE_BYTES], const struc
     memcpy(value + 8, tip->hash, sizeof tip->hash);
 }
 
-/* NAMES branch value: actor 16, path 16, be64 seq, hash 32, hash 32 of the change before. */
+/* NAMES fork line value: actor 16, path 16, be64 seq, hash 32, hash 32 of the change before. */
 struct msy_fork_line {
     struct msy_actor actor; /* Actor that forked. */
     struct msy_actor path;  /* Path of its changes in BY_ACTOR. */
@@ -178,6 +203,7 @@ struct msy_fork_line {
 
 /* SPACES descriptor. */
 struct msy_space_row_descriptor {
+    uint32_t version; /* 1, or 2: administrators decide who may do what. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     uint8_t founder[32];
     uint8_t nonce[16];
@@ -200,7 +226,8 @@ struct msy_own_row {
 
 /* LOG value: u8 version, u8 flags, be32 space, hash 32, be32 length of the change, the change, then
  * the trailer: per op a varint, the LSN that wrote the path before (0: none). Since version 2 a
- * CRC32C over the key and all before it follows. */
+ * CRC32C over the key and all before it follows. The name that a forgotten change leaves is
+ * elsewhere (log/called.h). */
 struct msy_record {
     meshsync_bytes all; /* The value. */
     uint32_t space;
@@ -217,7 +244,12 @@ meshsync_status msy_record_seal(struct msy_buf *value, uint64_t lsn);
  * them. */
 static inline bool msy_record_sealed(const struct msy_record *record)
 {
-    return record->all.data[0] == MSY_RECORD_VERSION;
+    return record->all.data[0] >= MSY_RECORD_VERSION;
+}
+/* True if only the name of the change is left: change and trailer are empty. */
+static inline bool msy_record_forgotten(const struct msy_record *record)
+{
+    return record->all.data[0] > MSY_RECORD_VERSION;
 }
 /* True if the record has no checksum or the right one. */
 bool msy_record_sound(const struct msy_record *record, uint64_t lsn);

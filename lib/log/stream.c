@@ -3,6 +3,7 @@
  * log/history.h. */
 #include "log/history.h"
 
+#include "base/array.h"
 #include "base/error.h"
 
 void msy_stream_init(struct msy_stream *stream, struct msy_alloc *alloc)
@@ -86,15 +87,9 @@ static struct msy_stream_segment *stream_segment(struct msy_stream *stream,
 static meshsync_status stream_push(struct msy_stream *stream,
                                    const struct msy_stream_segment *segment)
 {
-    if (stream->count == stream->cap) {
-        uint32_t cap = stream->cap == 0 ? 4 : stream->cap * 2;
-        struct msy_stream_segment *grown = (struct msy_stream_segment *)msy_resize(
-            stream->alloc, stream->segments, stream->cap * sizeof *grown, cap * sizeof *grown);
-        if (grown == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        stream->segments = grown;
-        stream->cap = cap;
+    if (!msy_array_grow(stream->alloc, &stream->segments, &stream->cap, stream->count + 1,
+                        sizeof *stream->segments)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     stream->segments[stream->count] = *segment;
     stream->count += 1;
@@ -172,7 +167,7 @@ static meshsync_status stream_add_chain(struct msy_stream *stream, struct msy_st
                                         const struct msy_vector *theirs, const struct msy_tip *tip,
                                         bool *whole)
 {
-    struct msy_fork_line branch = {.seq = 1};
+    struct msy_fork_line fork_line = {.seq = 1};
     uint64_t known = 0;
     *whole = false;
     struct msy_stream_segment *going_on = stream_segment(stream, tip);
@@ -183,9 +178,9 @@ static meshsync_status stream_add_chain(struct msy_stream *stream, struct msy_st
         }
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_history_branch(txn, stream->space, &tip->actor, &branch);
+    meshsync_status status = msy_history_fork_line(txn, stream->space, &tip->actor, &fork_line);
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
-        status = stream_known(stream, txn, theirs, tip, branch.seq, &known);
+        status = stream_known(stream, txn, theirs, tip, fork_line.seq, &known);
     }
     if (status != MESHSYNC_OK || known >= tip->seq) {
         return status;
@@ -197,7 +192,7 @@ static meshsync_status stream_add_chain(struct msy_stream *stream, struct msy_st
     if (status == MESHSYNC_OK) {
         status = stream_push(stream, &segment);
     }
-    *whole = known < branch.seq;
+    *whole = known < fork_line.seq;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
@@ -305,6 +300,18 @@ meshsync_status msy_stream_peek(struct msy_stream *stream, struct msy_store_txn 
     *lsn = stream->segments[0].next_lsn;
     meshsync_status status = msy_history_record(txn, *lsn, record);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+void msy_stream_cut(struct msy_stream *stream)
+{
+    const struct msy_stream_segment *first = &stream->segments[0];
+    MSY_ASSERT(stream->count > 0);
+    if (stream->count > 0) {
+        stream->changes_left -= first->last_seq - first->next_seq + 1;
+        stream->count -= 1;
+        stream->segments[0] = stream->segments[stream->count];
+        stream_sift_down(stream, 0);
+    }
 }
 
 meshsync_status msy_stream_advance(struct msy_stream *stream, struct msy_store_txn *txn)

@@ -9,9 +9,8 @@
 
 #include "mesh/link.h"
 #include "mesh/session.h"
-#include "peer/link.h"
-#include "peer/machine.h"
-#include "presence/address.h"
+#include "peer/peer.h"
+#include "presence/presence.h"
 
 enum {
     HANDSHAKE_VERSION_MIN = 1,
@@ -19,7 +18,8 @@ enum {
     HANDSHAKE_FEATURES = MSY_FEATURE_CLOCK | MSY_FEATURE_PACKED | MSY_FEATURE_NEAR |
                          MSY_FEATURE_MEMBERS | MSY_FEATURE_SKETCH | MSY_FEATURE_SINCE |
                          MSY_FEATURE_MEND | MSY_FEATURE_TERMS | MSY_FEATURE_EARLY |
-                         MSY_FEATURE_BRIEF | MSY_FEATURE_SHARE | MSY_FEATURE_SHORT
+                         MSY_FEATURE_BRIEF | MSY_FEATURE_SHARE | MSY_FEATURE_SHORT |
+                         MSY_FEATURE_SECOND | MSY_FEATURE_NAMES
 };
 
 /* What both sides have said in the clear. An unequal preamble ends the link before this matters. */
@@ -29,13 +29,13 @@ static const char handshake_prologue[] = "meshsync link 1 msy\x01msy\x01";
  * new may build on it. */
 static uint64_t handshake_alone(const struct msy_mesh *mesh)
 {
-    uint64_t spoilt[MSY_STORE_SPOILT_MAX];
-    bool alone = msy_session_count(mesh) == 0 && msy_store_spoilt(mesh->store, spoilt) == 0;
+    uint64_t damaged[MSY_STORE_DAMAGED_MAX];
+    bool alone = msy_session_count(mesh) == 0 && msy_store_damaged(mesh->store, damaged) == 0;
     return alone ? MSY_FEATURE_ALONE : 0;
 }
 
-/* Does the peer take a short greeting? Who dialled has said so by its first key, who accepted in
- * its greeting. */
+/* Does the peer take a short greeting? The side that dialled said so by its first key, the side
+ * that accepted in its greeting. */
 static bool handshake_brief(const struct msy_mesh_link *link)
 {
     return link->accepted

@@ -3,7 +3,7 @@
 #ifndef MSY_MESH_HANDSHAKE_H
 #define MSY_MESH_HANDSHAKE_H
 
-#include "peer/machine.h"
+#include "peer/peer.h"
 
 void msy_handshake_offer(struct msy_mesh *mesh, const struct msy_mesh_offer *offer);
 void msy_handshake_start(struct msy_mesh *mesh, struct msy_mesh_link *link);

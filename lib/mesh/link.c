@@ -8,14 +8,9 @@
 #include "mesh/closing.h"
 #include "mesh/handshake.h"
 #include "mesh/session.h"
-#include "peer/effect.h"
-#include "peer/link.h"
-#include "peer/machine.h"
-#include "peer/wake.h"
-#include "presence/address.h"
-#include "sync/compare_state.h"
-#include "sync/pace_link.h"
-#include "sync/serve_packed.h"
+#include "peer/peer.h"
+#include "presence/presence.h"
+#include "sync/sync.h"
 
 enum { LINK_PREAMBLE_BYTES = 4 };
 
@@ -24,6 +19,8 @@ static const uint8_t link_preamble[LINK_PREAMBLE_BYTES] = {'m', 's', 'y', 1};
 void msy_mesh_link_free(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     msy_channels_free(mesh, link);
+    msy_sync_close_link(mesh, link);
+    msy_presence_close_link(mesh, link);
     msy_noise_fini(&link->noise);
     msy_noise_cipher_wipe(&link->sending);
     msy_noise_cipher_wipe(&link->receiving);
@@ -176,14 +173,6 @@ static meshsync_status link_seal(struct msy_mesh_link *link)
     return status;
 }
 
-/* Memory that a burst needed is given back when the burst is over. */
-static void link_trim(struct msy_buf *buf)
-{
-    if (buf->len == 0 && buf->cap > MSY_SESSION_KEPT_BYTES_MAX) {
-        msy_buf_fini(buf);
-    }
-}
-
 static void link_flush(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     meshsync_status status = msy_pack_link(mesh, link);
@@ -211,13 +200,10 @@ static void link_flush(struct msy_mesh *mesh, struct msy_mesh_link *link)
         msy_buf_reset(&link->plain);
     }
     msy_buf_reset(&link->out);
-    link_trim(&link->plain);
-    link_trim(&link->out);
-    link_trim(&link->message);
-    msy_buf_reset(&mesh->packing);
-    link_trim(&mesh->packing);
-    msy_buf_reset(&mesh->whole);
-    link_trim(&mesh->whole);
+    msy_buf_trim(&link->plain);
+    msy_buf_trim(&link->out);
+    msy_buf_trim(&link->message);
+    msy_sync_flushed(mesh);
 }
 
 void msy_mesh_links_flush(struct msy_mesh *mesh)

@@ -3,7 +3,7 @@
 #ifndef MSY_MESH_LINK_H
 #define MSY_MESH_LINK_H
 
-#include "peer/machine.h"
+#include "peer/peer.h"
 
 void msy_mesh_link_free(struct msy_mesh *mesh, struct msy_mesh_link *link);
 void msy_mesh_link_up(struct msy_mesh *mesh, const struct msy_mesh_event *event);

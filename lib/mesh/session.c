@@ -8,34 +8,10 @@
 #include <string.h>
 
 #include "mesh/spaces.h"
-#include "peer/channel.h"
-#include "peer/effect.h"
-#include "peer/link.h"
-#include "peer/machine.h"
-#include "peer/metered.h"
-#include "peer/wake.h"
-#include "peer/write.h"
-#include "presence/address.h"
-#include "presence/keep.h"
-#include "presence/neighbour_sessions.h"
-#include "presence/peer_time.h"
+#include "mesh/subjects.h"
+#include "peer/peer.h"
 #include "presence/presence.h"
-#include "presence/told.h"
-#include "sync/compare_digest.h"
-#include "sync/compare_holds.h"
-#include "sync/compare_since.h"
-#include "sync/compare_sketch.h"
-#include "sync/compare_state.h"
-#include "sync/fetch_damaged.h"
-#include "sync/fetch_intake.h"
-#include "sync/fetch_parts.h"
-#include "sync/fetch_want.h"
-#include "sync/pace_metered.h"
-#include "sync/pace_rate.h"
-#include "sync/serve_packed.h"
-#include "sync/serve_parts.h"
-#include "sync/serve_push.h"
-#include "sync/serve_stream.h"
+#include "sync/sync.h"
 
 /* Clocks further apart than this are worth a line in the log, ms. */
 enum { SESSION_CLOCK_MS_MAX = 60000 };
@@ -109,8 +85,12 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     const uint64_t hello[3] = {mesh->unix_ms, MSY_MESSAGE_BYTES_MAX, 0};
     link->live_ms = mesh->now_ms;
+    if (msy_presence_open_link(mesh, link) != MESHSYNC_OK ||
+        msy_sync_open_link(mesh, link) != MESHSYNC_OK) {
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "no memory for a session");
+        return;
+    }
     msy_peer_time_start(mesh, link);
-    msy_rate_init(&link->rate, mesh->peer_bytes_per_s, mesh->burst_bytes, mesh->now_ms);
     mesh->entropy.fill(mesh->entropy.user, link->pad_key, sizeof link->pad_key);
     msy_mesh_link_wake(mesh, &link->beat_at_ms, mesh->now_ms + mesh->keepalive_ms);
     msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "session on link %u with %02x%02x%02x%02x, %s",
@@ -166,7 +146,7 @@ void msy_session_end(struct msy_mesh *mesh, struct msy_mesh_link *link)
     for (uint32_t i = 0; i < link->channels_count; i++) {
         struct msy_channel *channel = link->channels[i];
         if (msy_channel_is(channel, MSY_WAY_IN)) {
-            msy_ack_keep(mesh, link, channel);
+            msy_holds_keep(mesh, link, channel);
             msy_want_release(mesh, link, channel, mesh->now_ms);
         }
     }
@@ -174,7 +154,6 @@ void msy_session_end(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (!session_has_other(mesh, link)) {
         session_notice(mesh, link, status != MESHSYNC_OK ? status : MESHSYNC_E_CANCELLED);
     }
-    mesh->neighbours.look_at_ms = mesh->now_ms;
 }
 
 /* --- time ------------------------------------------------------------------------------------ */
@@ -214,7 +193,7 @@ static void session_beat(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
     uint64_t next_ms = link->sent_ms + beat_ms;
     uint64_t ask_ms = beat_ms > MSY_PEER_TIME_ASK_MS ? beat_ms : MSY_PEER_TIME_ASK_MS;
-    bool ask = mesh->wall.ahead_ms_max > 0 && !link->ping_out && now_ms - link->ping_ms >= ask_ms;
+    bool ask = mesh->clock_ahead_ms_max > 0 && !link->ping_out && now_ms - link->ping_ms >= ask_ms;
     if (next_ms <= now_ms || ask) {
         /* Not an answer to silence but a sign of life: the peer may be deaf to us only because our
          * output waits, and must still be heard. */
@@ -271,8 +250,8 @@ static void session_compare_clocks(const struct msy_mesh *mesh, const struct msy
     }
 }
 
-static meshsync_status session_on_hello(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                        meshsync_bytes content)
+meshsync_status msy_session_on_hello(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                     meshsync_bytes content)
 {
     uint64_t numbers[2];
     if (link->hello || !msy_message_get_numbers(content, numbers, 2)) {
@@ -286,8 +265,8 @@ static meshsync_status session_on_hello(struct msy_mesh *mesh, struct msy_mesh_l
     return MESHSYNC_OK;
 }
 
-static meshsync_status session_on_ping(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                       meshsync_bytes content)
+meshsync_status msy_session_on_ping(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                    meshsync_bytes content)
 {
     uint64_t ping[2] = {0, 0};
     if (!msy_message_get_numbers(content, ping, 1)) {
@@ -299,8 +278,8 @@ static meshsync_status session_on_ping(struct msy_mesh *mesh, struct msy_mesh_li
     return MESHSYNC_OK;
 }
 
-static meshsync_status session_on_pong(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                       meshsync_bytes content)
+meshsync_status msy_session_on_pong(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                    meshsync_bytes content)
 {
     uint64_t number = 0;
     uint64_t answer[2];
@@ -311,7 +290,7 @@ static meshsync_status session_on_pong(struct msy_mesh *mesh, struct msy_mesh_li
         link->pong_number = number;
     }
     if (link->ping_out && number == link->ping_number) {
-        link->terms.answered = true;
+        msy_pace_metered_answered(link);
         if (msy_message_get_numbers(content, answer, 2)) {
             msy_peer_time_on_pong(mesh, link, answer[1]);
             if (link->rtt_us == 0 && (link->features & MSY_FEATURE_BRIEF) != 0) {
@@ -326,8 +305,8 @@ static meshsync_status session_on_pong(struct msy_mesh *mesh, struct msy_mesh_li
     return MESHSYNC_OK;
 }
 
-static meshsync_status session_on_bye(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                      meshsync_bytes content)
+meshsync_status msy_session_on_bye(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                   meshsync_bytes content)
 {
     meshsync_status reason = MESHSYNC_OK;
     meshsync_bytes words;
@@ -346,45 +325,14 @@ static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_li
         return MESHSYNC_E_PROTOCOL;
     }
     if (type == MSY_MESSAGE_CHANGES || type == MSY_MESSAGE_PACKED) {
-        link->terms.got_bytes += content.len;
+        msy_pace_metered_got(link, content.len);
     }
-    switch (type) {
-    case MSY_MESSAGE_HELLO: return session_on_hello(mesh, link, content);
-    case MSY_MESSAGE_SPACES: return msy_spaces_on_list(mesh, link, content);
-    case MSY_MESSAGE_OPEN: return msy_spaces_on_open(mesh, link, content);
-    case MSY_MESSAGE_SHUT: return msy_spaces_on_shut(mesh, link, content);
-    case MSY_MESSAGE_VECTOR: return msy_ack_on_tips(mesh, link, MSY_MESSAGE_VECTOR, content);
-    case MSY_MESSAGE_NOTE: return msy_ack_on_tips(mesh, link, MSY_MESSAGE_NOTE, content);
-    case MSY_MESSAGE_WANT: return msy_serve_on_want(mesh, link, content);
-    case MSY_MESSAGE_CHANGES: return msy_intake_on_changes(mesh, link, content);
-    case MSY_MESSAGE_CREDIT: return msy_serve_on_credit(mesh, link, content);
-    case MSY_MESSAGE_END: return msy_want_on_end(mesh, link, content);
-    case MSY_MESSAGE_PRUNE: return msy_push_on_prune(mesh, link, content);
-    case MSY_MESSAGE_DIGEST: return msy_digest_on(mesh, link, content);
-    case MSY_MESSAGE_ADDRESSES: return msy_mesh_address_on_told(mesh, link, content);
-    case MSY_MESSAGE_PING: return session_on_ping(mesh, link, content);
-    case MSY_MESSAGE_PONG: return session_on_pong(mesh, link, content);
-    case MSY_MESSAGE_BYE: return session_on_bye(mesh, link, content);
-    case MSY_MESSAGE_CLOCK: return msy_clock_on(mesh, link, MSY_MESSAGE_CLOCK, content);
-    case MSY_MESSAGE_SINCE: return msy_clock_on(mesh, link, MSY_MESSAGE_SINCE, content);
-    case MSY_MESSAGE_ASK: return msy_clock_on_ask(mesh, link, content);
-    case MSY_MESSAGE_PACKED: return msy_pack_on(mesh, link, content);
-    case MSY_MESSAGE_MEMBERS:
-    case MSY_MESSAGE_SIGHT:
-    case MSY_MESSAGE_TALLY:
-        session_rest(mesh, link); /* Who tells of others means to stay. */
-        return msy_presence_on(mesh, link, (enum msy_message_type)type, content);
-    case MSY_MESSAGE_SEEK: return msy_sketch_on_seek(mesh, link, content);
-    case MSY_MESSAGE_SKETCH: return msy_sketch_on(mesh, link, content);
-    case MSY_MESSAGE_SWAP: return msy_sketch_on_swap(mesh, link, content);
-    case MSY_MESSAGE_MEND: return msy_mend_on_ask(mesh, link, content);
-    case MSY_MESSAGE_MENDED: return msy_mend_on_answer(mesh, link, content);
-    case MSY_MESSAGE_TERMS: return msy_pace_metered_on(mesh, link, content);
-    case MSY_MESSAGE_SHARE: return msy_serve_parts_on_share(mesh, link, content);
-    case MSY_MESSAGE_PART: return msy_fetch_parts_on_part(mesh, link, content);
-    case MSY_MESSAGE_FETCH: return msy_serve_parts_on_fetch(mesh, link, content);
-    case MSY_MESSAGE_NEAR: return msy_neighbour_on(mesh, link, content);
-    case MSY_MESSAGE_LEAN: return msy_keep_on(mesh, link, content);
+    if (type == MSY_MESSAGE_MEMBERS || type == MSY_MESSAGE_SIGHT || type == MSY_MESSAGE_TALLY) {
+        session_rest(mesh, link); /* A peer that tells of others means to stay. */
+    }
+    msy_on_message on = msy_subjects_message(type);
+    if (on != NULL) {
+        return on(mesh, link, content);
     }
     return type >= MSY_MESSAGE_TYPE_OPTIONAL ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which spaces two peers have in common, and who is let in (docs/protocol.md, section 5). A space
- * is named by a hash that only who knows its discovery secret can make, different in each session
- * and in each direction, so that nothing is learnt from seeing it and nothing gained by repeating.
+ * Which spaces two peers have in common, and whether a peer is let in (docs/protocol.md, section
+ * 5). A hash names a space. Only nodes that know its discovery secret can make that hash. It is
+ * different in each session and direction: seeing it tells nothing, and repeating it gains nothing.
  */
 #include "mesh/spaces.h"
 
@@ -10,22 +10,17 @@
 #include <string.h>
 
 #include "mesh/closing.h"
-#include "peer/channel.h"
-#include "peer/link.h"
-#include "peer/machine.h"
-#include "peer/space.h"
-#include "peer/wake.h"
-#include "peer/write.h"
+#include "peer/peer.h"
 #include "presence/presence.h"
 #include "secure/ticket.h"
-#include "sync/compare_digest.h"
-#include "sync/compare_since.h"
-#include "sync/fetch_parts.h"
-#include "sync/pace_rank.h"
-#include "sync/serve_introduction.h"
+#include "sync/sync.h"
 
-/* Lists are filled up to a power of two of at least this many. */
-enum { SPACES_LIST_MIN = 8 };
+enum {
+    SPACES_LIST_MIN = 8, /* Lists are filled up to a power of two of at least this many. */
+    /* Spaces that are listed in a millisecond of the time until the list goes again: so making many
+     * spaces does not tell all of them for each. */
+    SPACES_PER_MS = 16
+};
 
 static const char spaces_blind_label[] = "meshsync blind 1";
 static const char spaces_pad_label[] = "meshsync pad 1";
@@ -34,13 +29,8 @@ static const char spaces_pad_label[] = "meshsync pad 1";
 
 static void space_free(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
-    msy_fetch_parts_free(mesh, space);
+    msy_sync_close_space(mesh, space);
     msy_vector_fini(&space->vector);
-    msy_vector_fini(&space->fresh);
-    msy_vector_fini(&space->branched);
-    msy_vector_fini(&space->flying);
-    msy_ranks_fini(&space->ranks, mesh->alloc);
-    msy_free(mesh->alloc, space->wants, space->wants_cap * sizeof *space->wants);
     msy_wipe(space->invite_seed, sizeof space->invite_seed);
     msy_wipe(space->discovery, sizeof space->discovery);
     msy_free(mesh->alloc, space, sizeof *space);
@@ -54,6 +44,17 @@ void msy_spaces_free(struct msy_mesh *mesh)
     msy_free(mesh->alloc, mesh->spaces, mesh->spaces_cap * sizeof *mesh->spaces);
     mesh->spaces = NULL;
     mesh->spaces_count = 0;
+}
+
+static struct msy_mesh_space *space_open(struct msy_mesh *mesh, uint32_t number)
+{
+    struct msy_mesh_space *space = msy_space_new(mesh, number);
+    if (space == NULL || msy_sync_open_space(mesh, space) == MESHSYNC_OK) {
+        return space;
+    }
+    msy_space_take_out(mesh, space);
+    space_free(mesh, space);
+    return NULL;
 }
 
 /* The space is no longer ours to offer. */
@@ -107,18 +108,20 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
         }
         struct msy_mesh_space *space = msy_space_find(mesh, number);
         if (space == NULL) {
-            space = msy_space_new(mesh, number);
+            space = space_open(mesh, number);
             *changed = true;
         }
         if (space == NULL) {
             status = MESHSYNC_E_NO_MEMORY;
             continue;
         }
+        msy_roll_look(mesh, txn, space);
         if (space->joining != row.joining) {
             msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms);
         }
         space->seen = true;
         space->joining = row.joining;
+        space->version = row.version;
         memcpy(space->id, row.id, sizeof space->id);
         memcpy(space->discovery, row.discovery, sizeof space->discovery);
         memcpy(space->invite_seed, row.invite_seed, sizeof space->invite_seed);
@@ -152,6 +155,12 @@ static int spaces_compare_ids(const void *a, const void *b)
     return memcmp(a, b, MSY_BLIND_BYTES); /* Also for struct msy_expected: it begins with the id. */
 }
 
+/* May the peer hear of the space at all? */
+static bool spaces_speak(const struct msy_mesh_link *link, const struct msy_mesh_space *space)
+{
+    return space->version != 2 || (link->features & MSY_FEATURE_SECOND) != 0;
+}
+
 /* What the peer must show for each of our spaces. */
 static meshsync_status spaces_expect(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      uint32_t count)
@@ -165,13 +174,17 @@ static meshsync_status spaces_expect(struct msy_mesh *mesh, struct msy_mesh_link
         link->expected = grown;
         link->expected_cap = count;
     }
+    link->expected_count = 0;
     for (uint32_t i = 0; i < count; i++) {
-        spaces_blind(link, mesh->spaces[i], link->accepted, link->expected[i].id);
-        link->expected[i].space = mesh->spaces[i]->number;
+        struct msy_expected *expected = &link->expected[link->expected_count];
+        if (spaces_speak(link, mesh->spaces[i])) {
+            spaces_blind(link, mesh->spaces[i], link->accepted, expected->id);
+            expected->space = mesh->spaces[i]->number;
+            link->expected_count += 1;
+        }
     }
-    link->expected_count = count;
-    if (count > 0) {
-        qsort(link->expected, count, sizeof *link->expected, spaces_compare_ids);
+    if (link->expected_count > 0) {
+        qsort(link->expected, link->expected_count, sizeof *link->expected, spaces_compare_ids);
     }
     return MESHSYNC_OK;
 }
@@ -203,7 +216,7 @@ void msy_spaces_offer(struct msy_mesh *mesh, struct msy_mesh_link *link)
         uint8_t *id = ids + (size_t)i * MSY_BLIND_BYTES;
         uint8_t index[4];
         msy_put_be32(index, i);
-        if (i < count) {
+        if (i < count && spaces_speak(link, mesh->spaces[i])) {
             spaces_blind(link, mesh->spaces[i], !link->accepted, id);
             continue;
         }
@@ -225,8 +238,9 @@ static meshsync_status spaces_lets_in(struct msy_mesh *mesh, struct msy_store_tx
                                       const struct msy_mesh_space *space, bool *may)
 {
     const struct msy_mesh_ports *ports = &mesh->ports;
-    *may = space->joining; /* Who shows the discovery secret to a newcomer may tell it the space. */
-    if (*may) {
+    /* A peer that proves to a newcomer that it knows the discovery secret may tell it the space. */
+    *may = space->joining && spaces_speak(link, space);
+    if (*may || !spaces_speak(link, space)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = ports->is_member(ports->user, txn, space->number, link->device, may);
@@ -238,8 +252,8 @@ static meshsync_status spaces_lets_in(struct msy_mesh *mesh, struct msy_store_tx
         status = ports->may_join(ports->user, txn, space->number, &claim, may);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        /* Who is a member cannot be read: all stays as it is until it is mended, which a session
-         * may be needed for. Then it is looked at again. */
+        /* The members cannot be read. All stays as it is until the record is mended, for which a
+         * session may be needed. Then this is checked again. */
         msy_log_write(mesh->log, MSY_LOG_WARN, "mesh", "link %u: the members of space %u: %s",
                       link->number, space->number, meshsync_strerror(status));
         *may = msy_channel_is(channel, MSY_WAY_OUT);
@@ -271,19 +285,33 @@ static meshsync_status spaces_put_open(struct msy_mesh *mesh, struct msy_mesh_li
     return msy_message_put_open(&link->plain, &open);
 }
 
-/* What the peer says is heard when it lets us in; but of a newcomer that is not let in, whose
- * invitation may be over, no record is taken, whatever time it bears. */
-static void spaces_hear(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                        struct msy_channel *channel, bool may)
+/* The change by which an administrator put a peer out of the space; 0: none did. */
+static uint64_t spaces_removal(const struct msy_mesh *mesh, struct msy_store_txn *txn,
+                               const struct msy_mesh_link *link, const struct msy_mesh_space *space)
 {
-    bool unheard = channel->has_invite && !may;
+    const struct msy_mesh_ports *ports = &mesh->ports;
+    uint64_t lsn = 0;
+    if (space->version != 2 || space->joining || ports->removal == NULL ||
+        ports->removal(ports->user, txn, space->number, link->device, &lsn) != MESHSYNC_OK) {
+        return 0;
+    }
+    return lsn;
+}
+
+/* What the peer says is heard when it lets us in. But of a newcomer that is not let in, whose
+ * invitation may be over, no record is taken, whatever time it bears; and nothing of a device that
+ * was put out. */
+static void spaces_hear(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                        struct msy_channel *channel, bool may, bool out)
+{
+    bool unheard = (channel->has_invite && !may) || out;
     bool hears = channel->grants && !unheard;
     if (channel->unheard && hears) {
         /* It has told, and would not tell again in this session. */
         msy_mesh_link_close(mesh, link, MESHSYNC_OK, "it is let in now, and begins anew");
         return;
     }
-    if (unheard && !channel->unheard) {
+    if (unheard && !channel->unheard && !out) {
         msy_log_write(
             mesh->log, MSY_LOG_WARN, "mesh",
             "link %u: a newcomer is not let into space %u: its ticket has expired, or the "
@@ -293,7 +321,7 @@ static void spaces_hear(struct msy_mesh *mesh, struct msy_mesh_link *link,
     channel->unheard = unheard;
     if (hears && !msy_channel_is(channel, MSY_WAY_IN)) {
         msy_channel_open_way(channel, MSY_WAY_IN);
-        msy_presence_look(mesh, link->met);
+        msy_presence_opened(mesh, link);
         msy_mesh_link_wake(mesh, &link->tell_at_ms, mesh->now_ms);
     } else if (!hears && msy_channel_is(channel, MSY_WAY_IN)) {
         msy_channel_close_in(mesh, link, channel);
@@ -309,8 +337,9 @@ static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn 
     bool may = false;
     bool was = msy_channel_is(channel, MSY_WAY_OUT);
     meshsync_status status = spaces_lets_in(mesh, txn, link, channel, space, &may);
+    const uint64_t removal = may ? 0 : spaces_removal(mesh, txn, link, space);
     if (status == MESHSYNC_OK) {
-        spaces_hear(mesh, link, channel, may);
+        spaces_hear(mesh, link, channel, may, removal != 0);
     }
     if (status != MESHSYNC_OK || link->state != MSY_LINK_LIVE ||
         (may == was && channel->has_ours && !again)) {
@@ -329,6 +358,9 @@ static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn 
         channel->fence = msy_session_fence(mesh, link);
     }
     status = spaces_put_open(mesh, link, channel, space, may);
+    if (status == MESHSYNC_OK && removal != 0) {
+        status = msy_introduce_removal(mesh, txn, link, channel, removal);
+    }
     if (status != MESHSYNC_OK || may == was) {
         return status;
     }
@@ -337,7 +369,7 @@ static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn 
         return MESHSYNC_OK;
     }
     msy_channel_open_way(channel, MSY_WAY_OUT);
-    msy_presence_look(mesh, link->met);
+    msy_presence_opened(mesh, link);
     msy_clock_tell(mesh, link, channel);
     msy_mesh_link_wake(mesh, &link->tell_at_ms, mesh->now_ms);
     return MESHSYNC_OK;
@@ -356,10 +388,11 @@ bool msy_spaces_reopen(struct msy_mesh *mesh, struct msy_mesh_link *link)
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK && link->state == MSY_LINK_LIVE; i++) {
         const struct msy_mesh_space *space = mesh->spaces[i];
         joins = joins || space->joining;
-        if (space->joining || !msy_since_met(mesh, txn, link, space->number)) {
+        if (space->joining || !spaces_speak(link, space) ||
+            !msy_since_met(mesh, txn, link, space->number)) {
             continue;
         }
-        struct msy_channel *channel = msy_channel_make(mesh, link, space->number);
+        struct msy_channel *channel = msy_channel_open(mesh, link, space->number);
         status = channel == NULL ? MESHSYNC_E_NO_MEMORY
                                  : spaces_judge(mesh, txn, link, channel, space, false);
         opened = opened || (channel != NULL && msy_channel_is(channel, MSY_WAY_OUT));
@@ -389,11 +422,25 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
     }
 }
 
+void msy_spaces_offer_due(struct msy_mesh *mesh)
+{
+    if (!msy_timer_rings(mesh, &mesh->offer_at_ms)) {
+        return;
+    }
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        if (mesh->links[i]->state == MSY_LINK_LIVE) {
+            msy_spaces_offer(mesh, mesh->links[i]);
+        }
+    }
+    mesh->offered_ms = mesh->now_ms;
+    mesh->offer_due = false;
+}
+
 void msy_spaces_event(struct msy_mesh *mesh, uint32_t number, uint32_t only)
 {
     bool changed = false;
     struct msy_mesh_space *space = number == 0 ? NULL : msy_space_find(mesh, number);
-    mesh->members_looks += 1;
+    msy_presence_members(mesh);
     if (number != 0) {
         if (space != NULL) {
             msy_presence_look(mesh, true);
@@ -408,12 +455,10 @@ void msy_spaces_event(struct msy_mesh *mesh, uint32_t number, uint32_t only)
         mesh->reload_at_ms = mesh->now_ms + mesh->keepalive_ms;
         return;
     }
-    for (uint32_t i = 0; mesh->offer_due && i < mesh->links_count; i++) {
-        if (mesh->links[i]->state == MSY_LINK_LIVE) {
-            msy_spaces_offer(mesh, mesh->links[i]);
-        }
+    if (mesh->offer_due) {
+        mesh->offer_at_ms = mesh->offered_ms + mesh->spaces_count / SPACES_PER_MS;
+        msy_spaces_offer_due(mesh);
     }
-    mesh->offer_due = false;
 }
 
 /* --- messages -------------------------------------------------------------------------------- */
@@ -437,7 +482,7 @@ meshsync_status msy_spaces_on_list(struct msy_mesh *mesh, struct msy_mesh_link *
             bsearch(expected->id, ids, count, MSY_BLIND_BYTES, spaces_compare_ids) == NULL) {
             continue;
         }
-        struct msy_channel *channel = msy_channel_make(mesh, link, space->number);
+        struct msy_channel *channel = msy_channel_open(mesh, link, space->number);
         if (channel != NULL && channel->has_ours && channel->has_theirs) {
             continue; /* Each has heard the other's judgement: a list changes nothing. */
         }
@@ -472,7 +517,7 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
     if (space == NULL) { /* Left meanwhile; the number is taken nevertheless. */
         return msy_channel_set_slot(mesh, link, NULL, open.channel);
     }
-    struct msy_channel *channel = msy_channel_make(mesh, link, space->number);
+    struct msy_channel *channel = msy_channel_open(mesh, link, space->number);
     if (channel == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -512,6 +557,6 @@ meshsync_status msy_spaces_on_shut(struct msy_mesh *mesh, struct msy_mesh_link *
     if (msy_channel_is(channel, MSY_WAY_IN)) {
         msy_channel_close_in(mesh, link, channel);
     }
-    msy_channel_remove(mesh, link, channel); /* Should it hold the space again, it begins anew. */
+    msy_channel_remove(mesh, link, channel); /* A new one begins if the peer holds it again. */
     return MESHSYNC_OK;
 }

@@ -17,7 +17,7 @@
 #include <meshsync/status.h>
 
 #include "base/alloc.h"
-#include "node/bounds.h"
+#include "net/bounds.h"
 
 /* A router, and the addresses on both of its sides. */
 struct msy_gateway {

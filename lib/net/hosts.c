@@ -2,8 +2,7 @@
 #include "net/hosts.h"
 
 #include "net/address.h"
-#include "node/clock.h"
-#include "node/node.h"
+#include "system/clock.h"
 
 typedef char hosts_text[MESHSYNC_ADDRESS_BYTES_MAX];
 
@@ -48,14 +47,14 @@ static void hosts_tell(struct msy_network *net, const char *text, bool gone)
     struct msy_mesh_event event = {.type = gone ? MSY_MESH_OUTSIDE : MSY_MESH_LISTENING,
                                    .text = text,
                                    .status = gone ? MESHSYNC_E_NOT_FOUND : MESHSYNC_OK};
-    msy_log_write(&net->node->log, MSY_LOG_INFO, "network", "%s at %s",
+    msy_log_write(net->port.log, MSY_LOG_INFO, "network", "%s at %s",
                   gone ? "no longer reached" : "reached", text);
     msy_network_step(net, &event);
 }
 
 void msy_hosts_look(struct msy_network *net)
 {
-    struct msy_remember *remember = net->node->remember;
+    struct msy_remember *remember = net->port.remember;
     hosts_text now[MSY_REMEMBER_LISTENS_MAX];
     hosts_text old;
     bool any = false;

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "node/node.h"
+#include "base/inherit.h"
 
 enum { LAN_DATAGRAM_BYTES = 2048, LAN_READS_MAX = 16 };
 
@@ -52,6 +52,7 @@ static bool lan_bind_socket(struct msy_lan_socket *at)
     struct sockaddr_in here4 = {.sin_family = AF_INET, .sin_port = at->group.v4.sin_port};
     struct sockaddr_in6 here6 = {.sin6_family = AF_INET6, .sin6_port = at->group.v6.sin6_port};
     at->fd = socket(at->group.any.sa_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    msy_inherit_note(at->fd);
     if (at->fd < 0 || setsockopt(at->fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) != 0) {
         return false;
     }
@@ -100,7 +101,7 @@ static meshsync_status lan_bind_groups(struct msy_lan *lan, const char *group,
         }
         reason = errno;
         if (at->fd >= 0) {
-            (void)close(at->fd);
+            msy_inherit_close(at->fd);
             at->fd = -1;
         }
     }
@@ -137,7 +138,7 @@ void msy_lan_drop(struct msy_alloc *alloc, struct msy_lan *lan)
 {
     for (uint32_t i = 0; lan != NULL && i < MSY_LAN_SOCKETS; i++) {
         if (lan->sockets[i].fd >= 0) {
-            (void)close(lan->sockets[i].fd);
+            msy_inherit_close(lan->sockets[i].fd);
         }
     }
     msy_free(alloc, lan, sizeof *lan);
@@ -276,23 +277,33 @@ static uint16_t lan_port(struct msy_network *net, const struct msy_lan_host *hos
     return port;
 }
 
-void msy_lan_round(struct msy_network *net)
+void msy_lan_look(struct msy_lan *lan)
 {
-    struct msy_lan *lan = net->lan;
     lan->due = false;
     for (uint32_t i = 0; i < MSY_LAN_SOCKETS; i++) {
-        struct msy_lan_socket *socket = &lan->sockets[i];
-        lan_look(socket);
-        for (uint32_t k = 0; k < socket->hosts_count; k++) {
-            char host[MESHSYNC_ADDRESS_BYTES_MAX];
-            struct msy_mesh_event event = {.type = MSY_MESH_BEACON_FROM, .text = host};
-            lan_host_text(&socket->hosts[k].name, host);
-            event.id = lan_port(net, &socket->hosts[k]);
-            lan->sending = socket;
-            lan->from = &socket->hosts[k];
-            msy_network_step(net, &event);
-        }
+        lan_look(&lan->sockets[i]);
     }
+}
+
+bool msy_lan_ask(struct msy_network *net, uint32_t index)
+{
+    struct msy_lan *lan = net->lan;
+    char host[MESHSYNC_ADDRESS_BYTES_MAX];
+    struct msy_mesh_event event = {.type = MSY_MESH_BEACON_FROM, .text = host};
+    uint32_t at = 0;
+    while (at < MSY_LAN_SOCKETS && index >= lan->sockets[at].hosts_count) {
+        index -= lan->sockets[at].hosts_count;
+        at++;
+    }
+    if (at == MSY_LAN_SOCKETS) {
+        return false;
+    }
+    lan->sending = &lan->sockets[at];
+    lan->from = &lan->sending->hosts[index];
+    lan_host_text(&lan->from->name, host);
+    event.id = lan_port(net, lan->from);
+    msy_network_step(net, &event);
+    return true;
 }
 
 /* Sends from exactly this address, because the marks in the beacon depend on it. */
@@ -356,7 +367,7 @@ static void lan_polled(uv_poll_t *poll, int status, int events)
             .type = MSY_MESH_BEACON_IN, .text = host, .bytes = msy_bytes(bytes, (size_t)got)};
         msy_network_step(net, &event);
     }
-    msy_network_settle(net);
+    msy_network_due(net);
 }
 
 /* ---- On the loop ---- */
@@ -367,7 +378,7 @@ static void lan_closed(uv_handle_t *handle)
     struct msy_network *net = lan->net;
     lan->polls_count -= 1;
     if (lan->polls_count == 0) {
-        msy_free(&net->node->alloc, lan, sizeof *lan);
+        msy_free(net->port.alloc, lan, sizeof *lan);
     }
     msy_network_handle_gone(net);
 }
@@ -386,7 +397,7 @@ bool msy_lan_open(struct msy_network *net, struct msy_lan *lan)
         }
         socket->poll.data = socket;
         if (uv_poll_init_socket(net->loop, &socket->poll, socket->fd) != 0) {
-            (void)close(socket->fd);
+            msy_inherit_close(socket->fd);
             socket->fd = -1;
             continue;
         }
@@ -410,7 +421,7 @@ void msy_lan_close(struct msy_network *net)
     for (uint32_t i = 0; lan != NULL && i < MSY_LAN_SOCKETS; i++) {
         if (lan->sockets[i].fd >= 0) {
             uv_close((uv_handle_t *)&lan->sockets[i].poll, lan_closed);
-            (void)close(lan->sockets[i].fd);
+            msy_inherit_close(lan->sockets[i].fd);
             lan->sockets[i].fd = -1;
         }
     }

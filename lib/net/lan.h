@@ -59,8 +59,11 @@ meshsync_status msy_lan_bind(struct msy_alloc *alloc, const char *group, const c
 void msy_lan_drop(struct msy_alloc *alloc, struct msy_lan *lan);
 /* On the loop's thread. */
 bool msy_lan_open(struct msy_network *net, struct msy_lan *lan);
-/* Sends a beacon from each host, if beacons are due. */
-void msy_lan_round(struct msy_network *net);
+/* Lists the hosts that send the beacons which are due. */
+void msy_lan_look(struct msy_lan *lan);
+/* Asks the mesh machine for the beacon of a host by its index. msy_lan_send() must send it before
+ * the next one is asked for. False after the last. */
+bool msy_lan_ask(struct msy_network *net, uint32_t index);
 void msy_lan_send(const struct msy_lan *lan, meshsync_bytes bytes);
 void msy_lan_close(struct msy_network *net);
 

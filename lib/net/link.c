@@ -10,9 +10,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/inherit.h"
 #include "net/names.h"
-#include "node/clock.h"
-#include "node/node.h"
+#include "system/clock.h"
 
 /* ---- The table ---- */
 
@@ -62,7 +62,7 @@ static void link_fail_errno(struct msy_link *link, const char *what, int errno_v
 
 static struct msy_link *link_new(struct msy_network *net, uint32_t number, const char *text)
 {
-    struct msy_link *link = (struct msy_link *)msy_new(&net->node->alloc, sizeof *link);
+    struct msy_link *link = (struct msy_link *)msy_new(net->port.alloc, sizeof *link);
     if (link == NULL) {
         return NULL;
     }
@@ -70,7 +70,7 @@ static struct msy_link *link_new(struct msy_network *net, uint32_t number, const
     link->number = number;
     link->fd = -1;
     (void)snprintf(link->text, sizeof link->text, "%s", text);
-    msy_buf_init(&link->out, &net->node->alloc, MSY_LINK_OUT_BYTES_MAX);
+    msy_buf_init(&link->out, net->port.alloc, MSY_LINK_OUT_BYTES_MAX);
     link->next = net->links;
     link->link = &net->links;
     if (net->links != NULL) {
@@ -87,7 +87,7 @@ static void link_free(struct msy_link *link)
 {
     if (link->destroyed && link->refs == 0 && !link->is_dirty) {
         msy_buf_fini(&link->out);
-        msy_free(&link->net->node->alloc, link, sizeof *link);
+        msy_free(link->net->port.alloc, link, sizeof *link);
     }
 }
 
@@ -101,9 +101,9 @@ static void link_poll_closed(uv_handle_t *handle)
     if (!link->destroyed && link->retry) {
         link->retry = false;
         link_connect(link);
+        msy_network_again(net); /* The loop would poll before it looks at what is due. */
     }
     link_free(link);
-    msy_network_settle(net);
     msy_network_handle_gone(net); /* Must be last: with the last handle the node may be freed. */
 }
 
@@ -115,13 +115,13 @@ static void link_drop_socket(struct msy_link *link)
         uv_close((uv_handle_t *)&link->poll, link_poll_closed);
     }
     if (link->fd >= 0) {
-        (void)close(link->fd); /* Unsent bytes are lost with the link. */
+        msy_inherit_close(link->fd); /* Unsent bytes are lost with the link. */
         link->fd = -1;
     }
     link->events = 0;
 }
 
-void msy_link_destroy(struct msy_link *link)
+static void link_destroy(struct msy_link *link)
 {
     struct msy_network *net = link->net;
     struct msy_link **bucket = &net->buckets[link->number % MSY_LINK_BUCKETS];
@@ -141,6 +141,13 @@ void msy_link_destroy(struct msy_link *link)
     link->destroyed = true;
     link_drop_socket(link);
     link_free(link);
+}
+
+void msy_link_destroy_all(struct msy_network *net)
+{
+    while (net->links != NULL) {
+        link_destroy(net->links);
+    }
 }
 
 /* ---- Polling ---- */
@@ -202,6 +209,7 @@ static bool link_try(struct msy_link *link, uint32_t target, int *errno_value)
         *errno_value = errno;
         return false;
     }
+    msy_inherit_note(link->fd);
     link_no_delay(link->fd, to->sa_family);
     if (connect(link->fd, to, link->targets_len[target]) == 0) {
         link->state = MSY_LINK_UP; /* Unix sockets connect immediately. */
@@ -367,46 +375,46 @@ static void link_flush(struct msy_link *link)
 
 /* ---- Receiving ---- */
 
-static void link_read(struct msy_link *link)
+bool msy_link_read(struct msy_link *link)
 {
     struct msy_network *net = link->net;
-    uint32_t number = link->number;
-    for (int i = 0; i < MSY_LINK_READS_MAX && (!net->paused || link->closing); i++) {
-        ssize_t got = recv(link->fd, net->read_buffer, MSY_LINK_READ_BYTES, MSG_DONTWAIT);
-        if (got < 0 && errno == EINTR) {
-            continue;
-        }
-        if (got < 0 && errno == EAGAIN) {
-            return;
-        }
-        if (got < 0) {
-            link_fail_errno(link, "receive", errno);
-            return;
-        }
-        if (got == 0) {
-            link_fail(link, MESHSYNC_E_UNREACHABLE, "closed by the other side");
-            return;
-        }
-        if (link->closing) {
-            continue; /* The machine has closed the link, so its bytes are dropped. */
-        }
-        struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES,
-                                       .link = number,
-                                       .bytes = msy_bytes(net->read_buffer, (size_t)got)};
-        msy_network_step(net, &event);
-        if (msy_link_find(net, number) != link || link->failed) {
-            return; /* The step may have closed the link. */
-        }
-        if ((size_t)got < MSY_LINK_READ_BYTES) {
-            return;
-        }
+    if (link->reads == 0 || link->failed || link->destroyed || (net->paused && !link->closing)) {
+        link->reads = 0;
+        return false;
     }
+    link->reads -= 1;
+    ssize_t got = recv(link->fd, net->read_buffer, MSY_LINK_READ_BYTES, MSG_DONTWAIT);
+    if (got < 0 && errno == EINTR) {
+        return true;
+    }
+    if (got < 0 && errno == EAGAIN) {
+        link->reads = 0;
+        return false;
+    }
+    if (got < 0) {
+        link_fail_errno(link, "receive", errno);
+        return false;
+    }
+    if (got == 0) {
+        link_fail(link, MESHSYNC_E_UNREACHABLE, "closed by the other side");
+        return false;
+    }
+    if (link->closing) {
+        return true; /* The machine has closed the link, so its bytes are dropped. */
+    }
+    struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES,
+                                   .link = link->number,
+                                   .bytes = msy_bytes(net->read_buffer, (size_t)got)};
+    msy_network_step(net, &event);
+    if ((size_t)got < MSY_LINK_READ_BYTES) {
+        link->reads = 0;
+    }
+    return true;
 }
 
 static void link_polled(uv_poll_t *poll, int status, int events)
 {
     struct msy_link *link = (struct msy_link *)poll->data;
-    struct msy_network *net = link->net;
     if (link->state == MSY_LINK_CONNECTING) {
         link_connected(link);
     } else if (status < 0) {
@@ -415,10 +423,10 @@ static void link_polled(uv_poll_t *poll, int status, int events)
         (void)getsockopt(link->fd, SOL_SOCKET, SO_ERROR, &errno_value, &len);
         link_fail_errno(link, "connection", errno_value != 0 ? errno_value : ECONNRESET);
     } else if ((events & UV_READABLE) != 0) {
-        link_read(link);
+        link->reads = MSY_LINK_READS_MAX;
     }
     msy_link_mark(link);
-    msy_network_settle(net);
+    msy_network_due(link->net);
 }
 
 /* ---- Settling ---- */
@@ -441,7 +449,7 @@ static void link_tell_down(struct msy_link *link)
                                    .status = link->status,
                                    .text = link->words};
     bool told = link->closing;
-    msy_link_destroy(link); /* Destroy the link first, because the step may dial the peer again. */
+    link_destroy(link); /* Destroy the link first, because the step may dial the peer again. */
     if (!told) {
         msy_network_step(link->net, &event);
     }
@@ -516,15 +524,16 @@ void msy_link_pause(struct msy_network *net, bool paused)
 
 /* ---- Accepting ---- */
 
-static void link_accept(struct msy_network *net, int fd, const struct sockaddr_storage *from,
-                        socklen_t from_len)
+void msy_link_accept(struct msy_network *net, int fd, const struct sockaddr_storage *from,
+                     socklen_t from_len)
 {
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
+    msy_inherit_note(fd);
     msy_address_format((const struct sockaddr *)from, from_len, text);
     struct msy_link *link =
         net->links_count < MSY_LINKS_MAX ? link_new(net, net->link_next, text) : NULL;
     if (link == NULL) {
-        (void)close(fd); /* The dialling node sees a closed link and tries again later. */
+        msy_inherit_close(fd); /* The dialling node sees a closed link and tries again later. */
         return;
     }
     net->link_next += 2;
@@ -536,102 +545,4 @@ static void link_accept(struct msy_network *net, int fd, const struct sockaddr_s
         link->closing = true; /* The machine does not know this link. */
     }
     msy_link_mark(link);
-}
-
-static void listener_polled(uv_poll_t *poll, int status, int events)
-{
-    struct msy_listener *listener = (struct msy_listener *)poll->data;
-    struct msy_network *net = listener->net;
-    bool pause = status < 0;
-    (void)events;
-    for (int i = 0; i < MSY_ACCEPTS_MAX && !pause; i++) {
-        struct sockaddr_storage from = {0};
-        socklen_t from_len = sizeof from;
-        int fd = accept4(listener->fd, (struct sockaddr *)&from, &from_len,
-                         SOCK_NONBLOCK | SOCK_CLOEXEC);
-        if (fd >= 0) {
-            link_accept(net, fd, &from, from_len);
-        } else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
-            /* Waiting connections stay in the backlog. Trying again immediately would only use
-             * processor time. */
-            pause = true;
-        } else if (errno != EINTR && errno != ECONNABORTED) {
-            break;
-        }
-    }
-    if (pause) {
-        msy_log_write(&net->node->log, MSY_LOG_WARN, "network",
-                      "no descriptors: accepting nobody for %d ms", MSY_LISTEN_PAUSE_MS);
-        (void)uv_poll_stop(&listener->poll);
-        listener->resume_at_ms = msy_clock_mono_ms() + MSY_LISTEN_PAUSE_MS;
-    }
-    msy_network_settle(net);
-}
-
-bool msy_listener_open(struct msy_network *net, int fd)
-{
-    struct msy_listener *listener =
-        (struct msy_listener *)msy_new(&net->node->alloc, sizeof *listener);
-    struct sockaddr_storage bound = {0};
-    socklen_t bound_len = sizeof bound;
-    char text[MESHSYNC_ADDRESS_BYTES_MAX] = "";
-    if (listener == NULL || uv_poll_init_socket(net->loop, &listener->poll, fd) != 0) {
-        msy_free(&net->node->alloc, listener, sizeof *listener);
-        (void)close(fd);
-        return false;
-    }
-    listener->net = net;
-    listener->fd = fd;
-    listener->poll.data = listener;
-    if (getsockname(fd, (struct sockaddr *)&bound, &bound_len) == 0 && bound.ss_family == AF_UNIX) {
-        msy_address_format((const struct sockaddr *)&bound, bound_len, text);
-        (void)snprintf(listener->unix_path, sizeof listener->unix_path, "%s",
-                       text + sizeof "unix:" - 1);
-    }
-    listener->next = net->listeners;
-    net->listeners = listener;
-    net->listeners_count += 1;
-    net->hosts_at_ms = msy_clock_mono_ms() + MSY_HOSTS_MS;
-    net->handles += 1;
-    net->armed = true;
-    (void)uv_poll_start(&listener->poll, UV_READABLE, listener_polled); /* Only bad flags fail. */
-    return true;
-}
-
-static void listener_closed(uv_handle_t *handle)
-{
-    struct msy_listener *listener = (struct msy_listener *)handle->data;
-    struct msy_network *net = listener->net;
-    msy_free(&net->node->alloc, listener, sizeof *listener);
-    msy_network_handle_gone(net);
-}
-
-void msy_listener_close_all(struct msy_network *net)
-{
-    while (net->listeners != NULL) {
-        struct msy_listener *listener = net->listeners;
-        net->listeners = listener->next;
-        net->listeners_count -= 1;
-        uv_close((uv_handle_t *)&listener->poll, listener_closed);
-        (void)close(listener->fd);
-        if (listener->unix_path[0] != '\0') {
-            /* If this fails, the next listener on this path removes the file. */
-            (void)unlink(listener->unix_path);
-        }
-    }
-}
-
-uint64_t msy_listener_deadlines(struct msy_network *net, uint64_t now_ms)
-{
-    uint64_t next_ms = UINT64_MAX;
-    for (struct msy_listener *at = net->listeners; at != NULL; at = at->next) {
-        if (at->resume_at_ms != 0 && at->resume_at_ms <= now_ms) {
-            at->resume_at_ms = 0;
-            net->armed = true;
-            (void)uv_poll_start(&at->poll, UV_READABLE, listener_polled);
-        } else if (at->resume_at_ms != 0 && at->resume_at_ms < next_ms) {
-            next_ms = at->resume_at_ms;
-        }
-    }
-    return next_ms;
 }

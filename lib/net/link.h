@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Links and listeners: sockets that libuv polls. Links use send() with MSG_NOSIGNAL. The streams of
+ * Links: sockets that libuv polls. Links use send() with MSG_NOSIGNAL. The streams of
  * libuv use write(), which could raise SIGPIPE in a host program that runs the loop.
  *
  *    dialled: RESOLVING --> CONNECTING --> UP --> LINGERING --> destroyed
@@ -46,6 +46,7 @@ struct msy_link {
     bool poll_open;
     bool resolving; /* The host name is being looked up. */
     bool retry;     /* Try the next target once libuv has released the poll handle. */
+    uint32_t reads; /* How many more reads this turn of the loop has for the link. */
     uv_poll_t poll;
     uint32_t refs; /* Users of this memory: libuv's handle, and running functions. */
     struct msy_buf out;
@@ -59,16 +60,6 @@ struct msy_link {
     char words[128];
 };
 
-struct msy_listener {
-    struct msy_listener *next;
-    struct msy_network *net;
-    int fd;
-    uv_poll_t poll;
-    uint64_t resume_at_ms;                      /* When to accept again; 0: accepting now. */
-    char unix_path[MESHSYNC_ADDRESS_BYTES_MAX]; /* Path of the Unix socket to remove at the end, or
-                                                   "". */
-};
-
 /* Finds a link by its number. NULL: there is none. */
 struct msy_link *msy_link_find(struct msy_network *net, uint32_t number);
 /* Makes a link and begins to connect. The machine hears of failures later. False: no memory. */
@@ -79,22 +70,20 @@ void msy_link_named(struct msy_network *net, const char *text, int result,
                     const struct addrinfo *found);
 void msy_link_send(struct msy_link *link, meshsync_bytes bytes);
 void msy_link_close(struct msy_link *link);
+/* Reads once and passes the bytes to the machine. False: there is nothing more to read in this turn
+ * of the loop. */
+bool msy_link_read(struct msy_link *link);
 /* Reports the link's events to the machine, sends waiting bytes, and destroys the link if it has
  * ended. */
 void msy_link_settle(struct msy_link *link);
-void msy_link_destroy(struct msy_link *link);
+void msy_link_destroy_all(struct msy_network *net);
 void msy_link_mark(struct msy_link *link);
 /* Handles links whose deadline has come. Returns the next deadline, or UINT64_MAX. */
 uint64_t msy_link_deadlines(struct msy_network *net, uint64_t now_ms);
 /* Stops or continues reading all links. */
 void msy_link_pause(struct msy_network *net, bool paused);
-
-/* Makes a listening socket. May run on any thread. E_INVALID, E_RESOURCE. */
-meshsync_status msy_listener_bind(struct msy_address *address, int *fd, meshsync_error *error);
-/* Begins to accept links on a socket, and takes ownership of the socket. False: no memory or
- * descriptors. */
-bool msy_listener_open(struct msy_network *net, int fd);
-void msy_listener_close_all(struct msy_network *net);
-uint64_t msy_listener_deadlines(struct msy_network *net, uint64_t now_ms);
+/* Takes a socket that a listener accepted. */
+void msy_link_accept(struct msy_network *net, int fd, const struct sockaddr_storage *from,
+                     socklen_t from_len);
 
 #endif

@@ -6,10 +6,8 @@
 
 #include "net/address.h"
 #include "net/gateway.h"
-#include "net/link.h"
-#include "node/clock.h"
-#include "node/node.h"
-#include "node/thread.h"
+#include "system/clock.h"
+#include "system/thread.h"
 
 /* A running look-up of one name. */
 struct msy_lookup {
@@ -120,26 +118,31 @@ static void names_tell(struct msy_network *net, const struct addrinfo *found)
     }
 }
 
-void msy_names_answered(struct msy_network *net)
+bool msy_names_take(struct msy_network *net, struct msy_named *named)
 {
     struct msy_lookup **at = &net->lookups;
-    while (*at != NULL) {
-        struct msy_lookup *lookup = *at;
-        (void)pthread_mutex_lock(&lookup->lock);
-        bool done = lookup->done;
-        (void)pthread_mutex_unlock(&lookup->lock);
-        if (!done) {
-            at = &lookup->next;
-            continue;
-        }
-        *at = lookup->next;
-        net->lookups_count -= 1;
-        msy_link_named(net, lookup->text, lookup->result, lookup->found);
-        if (lookup->tells) {
-            names_tell(net, lookup->found);
-        }
-        lookup_free(lookup);
+    bool done = false;
+    while (*at != NULL && !done) {
+        (void)pthread_mutex_lock(&(*at)->lock);
+        done = (*at)->done;
+        (void)pthread_mutex_unlock(&(*at)->lock);
+        at = done ? at : &(*at)->next;
     }
+    if (!done) {
+        return false;
+    }
+    struct msy_lookup *lookup = *at;
+    *at = lookup->next;
+    net->lookups_count -= 1;
+    memcpy(named->text, lookup->text, sizeof named->text);
+    named->result = lookup->result;
+    named->found = lookup->found;
+    lookup->found = NULL;
+    if (lookup->tells) {
+        names_tell(net, named->found);
+    }
+    lookup_free(lookup);
+    return true;
 }
 
 void msy_names_leave(struct msy_network *net)

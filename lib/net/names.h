@@ -10,15 +10,23 @@
 #ifndef MSY_NET_NAMES_H
 #define MSY_NET_NAMES_H
 
+#include <netdb.h>
+
 #include "net/address.h"
 #include "net/network.h"
 
+/* The answer to a look-up. */
+struct msy_named {
+    char text[MESHSYNC_ADDRESS_BYTES_MAX]; /* What was asked for. */
+    int result;                            /* Of getaddrinfo. */
+    struct addrinfo *found;                /* To be freed by freeaddrinfo(); NULL: none. */
+};
+
 /* On the loop's thread. */
-/* Begins to look up the host of text; msy_link_named() gets the answer. False: too many look-ups
- * are running. */
+/* Begins to look up the host of text. False: too many look-ups are running. */
 bool msy_names_ask(struct msy_network *net, const char *text, const struct msy_address *address);
-/* Passes on the answers that have arrived. */
-void msy_names_answered(struct msy_network *net);
+/* Takes an answer that has arrived. False: there is none. */
+bool msy_names_take(struct msy_network *net, struct msy_named *named);
 /* Abandons all running look-ups. Does not block. */
 void msy_names_leave(struct msy_network *net);
 /* Looks up the names that are due, and sets net->names_at_ms to the time of the next call. */

@@ -14,7 +14,7 @@
 
 #include <natpmp.h>
 
-#include "node/clock.h"
+#include "system/clock.h"
 
 struct natpmp_state {
     void *library;

@@ -1,132 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The loop's thread: passes events to the mesh machine and performs the machine's effects. */
+/*
+ * One turn of the loop: takes what other threads and sockets have brought, and performs what the
+ * mesh machine asks for. Links, names and the others pass it their events (msy_network_step()); its
+ * effects wait until this file performs them.
+ *
+ *    OPEN --close wanted--> CLOSING --links and ports gone, or too late; node stopped--> ENDING
+ *                                              ENDING --last handle of libuv gone--> ENDED
+ *
+ * In CLOSING the mesh machine says goodbye to its peers and the replica machine finishes. In ENDING
+ * the mesh machine and libuv's handles are closed. In ENDED the node may free the network.
+ */
 #include "net/network.h"
 
-#include <errno.h>
-#include <unistd.h>
-
+#include "couple/couple.h"
 #include "net/hosts.h"
 #include "net/lan.h"
 #include "net/link.h"
+#include "net/listener.h"
 #include "net/names.h"
 #include "net/ports.h"
-#include "node/clock.h"
-#include "node/node.h"
-#include "node/watch.h"
+#include "system/clock.h"
 
-/* ---- The machine ---- */
-
-static meshsync_status port_is_member(void *user, struct msy_store_txn *txn, uint32_t space,
-                                      const uint8_t device[32], bool *has)
-{
-    return msy_members_has(txn, space, device, user, has);
-}
-
-static meshsync_status port_may_join(void *user, struct msy_store_txn *txn, uint32_t space,
-                                     const struct msy_join_claim *claim, bool *may)
-{
-    return msy_members_may_join(txn, space, claim, user, may);
-}
-
-static meshsync_status port_digest(void *user, struct msy_store_txn *txn, uint32_t space,
-                                   uint8_t digest[32])
-{
-    meshsync_digest whole = {.size = sizeof whole};
-    (void)user;
-    meshsync_status status = msy_space_digest(txn, space, &whole);
-    memcpy(digest, whole.digest, sizeof whole.digest);
-    return status;
-}
-
-static meshsync_status port_collection(void *user, struct msy_store_txn *txn, uint32_t space,
-                                       struct msy_mesh_collection *collection)
-{
-    struct msy_schema schema;
-    (void)user;
-    meshsync_status status = msy_schema_next(txn, space, msy_key_name(collection->name), &schema);
-    if (status == MESHSYNC_OK) {
-        memcpy(collection->name, schema.name, sizeof collection->name);
-        collection->priority = schema.priority;
-    }
-    return status;
-}
-
-meshsync_status msy_network_open_mesh(struct msy_network *net, meshsync_error *error)
-{
-    meshsync_node *node = net->node;
-    const struct msy_mesh_options options = {
-        .alloc = &node->alloc,
-        .store = node->store,
-        .identity = node->identity,
-        .entropy = node->entropy,
-        .log = &node->log,
-        .ports = {.is_member = port_is_member,
-                  .may_join = port_may_join,
-                  .digest = port_digest,
-                  .collection = port_collection,
-                  .user = net->verified},
-        .keepalive_ms = node->options.keepalive_ms,
-        .verified = net->verified,
-        .retry_ms_max = node->options.retry_ms_max,
-        .clock_ahead_ms_max = node->options.clock_ahead_ms_max,
-        .rate_bytes_per_s = node->options.send_bytes_per_s,
-        .peer_bytes_per_s = node->options.send_peer_bytes_per_s,
-        .burst_bytes = node->options.send_burst_bytes,
-        .day_bytes = node->options.send_day_bytes,
-        .hours = node->options.send_hours,
-        .compression = node->options.compression,
-        .metered = atomic_load(&net->metered),
-        .exchange = node->options.exchange,
-    };
-    net->mesh_timer_ms = 0;
-    return msy_mesh_open(&options, msy_clock_mono_ms(), &net->mesh, error);
-}
+/* ---- Effects ---- */
 
 static void net_submit(struct msy_network *net, const struct msy_mesh_effect *effect)
 {
-    struct msy_writer *writer = &net->node->writer;
-    struct msy_work *work = msy_work_new(net->node);
-    meshsync_status status = MESHSYNC_E_NO_MEMORY;
-    if (work != NULL) {
-        work->submit_id = effect->id;
-        work->event.type = MSY_REPLICA_CHANGES;
-        work->event.space = effect->space;
-        work->event.early = effect->early ? 1 : 0;
-        status = msy_buf_append(&work->bytes, effect->bytes.data, effect->bytes.len);
-        work->event.bytes = msy_buf_bytes(&work->bytes);
-    }
-    if (status == MESHSYNC_OK) {
-        /* The writer accepts this even with a full inbox, because the node stops reading links long
-         * before. */
-        status = msy_writer_put(writer, work, MSY_WRITER_FORCE);
-    }
-    if (status != MESHSYNC_OK) {
-        if (work != NULL) {
-            work->release(work);
-        }
+    if (net->port.submit(net->port.node, effect) != MESHSYNC_OK) {
         msy_network_restart(net); /* The sender begins a new session and sends the data again. */
-        return;
-    }
-    if (!net->paused && msy_writer_pauses(writer)) {
+    } else if (!net->paused && net->port.busy(net->port.node)) {
         msy_link_pause(net, true);
-    }
-}
-
-static void net_remember(struct msy_network *net, const struct msy_mesh_effect *effect)
-{
-    struct msy_work *work = msy_work_new(net->node);
-    if (work == NULL) {
-        return; /* Without this note, the next session only costs a little more. */
-    }
-    work->event.type = MSY_REPLICA_REMEMBER;
-    work->event.space = effect->space;
-    meshsync_status status = msy_buf_append(&work->bytes, effect->bytes.data, effect->bytes.len);
-    work->event.bytes = msy_buf_bytes(&work->bytes);
-    if (status == MESHSYNC_OK) {
-        status = msy_writer_put(&net->node->writer, work, MSY_WRITER_TRY);
-    }
-    if (status != MESHSYNC_OK) {
-        work->release(work);
     }
 }
 
@@ -134,28 +36,22 @@ static void net_peer(struct msy_network *net, const struct msy_mesh_effect *effe
 {
     const struct msy_link *link = msy_link_find(net, effect->link);
     if (effect->status == MESHSYNC_OK && link != NULL && !link->accepted) {
-        msy_remember_peer(net->node->remember, link->text);
+        msy_remember_peer(net->port.remember, link->text);
     }
     if (effect->status != MESHSYNC_OK) {
         msy_names_soon(net);
         msy_hosts_soon(net); /* Perhaps this machine has a new address. */
     }
-    msy_node_notice(
-        net->node,
-        effect->status == MESHSYNC_OK ? MESHSYNC_EVENT_PEER_UP : MESHSYNC_EVENT_PEER_DOWN, 0,
-        effect->device, effect->status == MESHSYNC_OK ? NULL : meshsync_strerror(effect->status));
 }
 
-static const char *net_member_state(uint64_t state)
+static void net_perform_one(struct msy_network *net, const struct msy_mesh_effect *effect)
 {
-    static const char *const names[] = {"", "alive", "suspect", "dead", "left"};
-    return names[state <= MESHSYNC_MEMBER_LEFT ? state : 0];
-}
-
-static void net_perform(struct msy_network *net, const struct msy_mesh_effect *effect)
-{
-    meshsync_node *node = net->node;
+    const struct msy_net_port *port = &net->port;
     struct msy_link *link = msy_link_find(net, effect->link);
+    struct msy_couple_notice notice;
+    if (msy_couple_notice(effect, &notice)) {
+        port->notice(port->node, notice.type, notice.space, notice.device, notice.words);
+    }
     switch (effect->type) {
     case MSY_MESH_DIAL:
         if (!msy_link_dial(net, effect->link, effect->text)) {
@@ -173,29 +69,22 @@ static void net_perform(struct msy_network *net, const struct msy_mesh_effect *e
         }
         return;
     case MSY_MESH_SUBMIT: net_submit(net, effect); return;
-    case MSY_MESH_REMEMBER: net_remember(net, effect); return;
+    case MSY_MESH_REMEMBER:
+        /* Without this note, the next session only costs a little more. */
+        (void)port->submit(port->node, effect);
+        return;
     case MSY_MESH_PEER: net_peer(net, effect); return;
     case MSY_MESH_SYNCED:
-        msy_node_notice(node, MESHSYNC_EVENT_SYNCED, effect->space, effect->device, NULL);
-        return;
     case MSY_MESH_ALARM:
-        msy_node_notice(node, MESHSYNC_EVENT_ALARM, effect->space, effect->device, effect->text);
-        return;
-    case MSY_MESH_MEMBER:
-        msy_node_notice(node, MESHSYNC_EVENT_MEMBER, 0, effect->device,
-                        net_member_state(effect->id));
-        return;
+    case MSY_MESH_MEMBER: return; /* Notices, performed above. */
     case MSY_MESH_TOLD:
         if (effect->status == MESHSYNC_OK) {
-            msy_remember_told(node->remember, effect->device, effect->text);
+            msy_remember_told(port->remember, effect->device, effect->text);
         } else {
-            msy_remember_untold(node->remember, effect->text);
+            msy_remember_untold(port->remember, effect->text);
         }
         return;
-    case MSY_MESH_HELD:
-        net->waits_due = true;
-        msy_news_raise(&node->board, MSY_NEWS_PEERS);
-        return;
+    case MSY_MESH_HELD: port->held(port->node); return;
     case MSY_MESH_BEACON_DUE:
         if (net->lan != NULL) {
             net->lan->due = true; /* Send beacons after this step. */
@@ -209,160 +98,56 @@ static void net_perform(struct msy_network *net, const struct msy_mesh_effect *e
     }
 }
 
-/* Copies the peers' time for the writer, which must not wait for mesh_lock before each batch. */
-static void net_publish_wall(struct msy_network *net)
+static void net_perform(struct msy_network *net)
 {
-    struct msy_peer_time wall = {0};
-    if (net->mesh != NULL) {
-        msy_mesh_get_wall(net->mesh, &wall);
-    }
-    (void)pthread_mutex_lock(&net->lock);
-    net->wall = wall;
-    (void)pthread_mutex_unlock(&net->lock);
-}
-
-void msy_network_step(struct msy_network *net, struct msy_mesh_event *event)
-{
-    uint64_t timer_at_ms = UINT64_MAX;
-    event->now_ms = msy_clock_mono_ms();
-    event->unix_ms = msy_clock_unix_ms();
-    (void)pthread_mutex_lock(&net->mesh_lock);
-    meshsync_status status = MESHSYNC_E_STATE;
-    if (net->mesh != NULL) {
-        status = msy_mesh_step(net->mesh, event, &net->effects, &timer_at_ms);
-        net->mesh_timer_ms = timer_at_ms;
-    }
-    (void)pthread_mutex_unlock(&net->mesh_lock);
-    net_publish_wall(net);
     for (uint32_t i = 0; i < net->effects.count; i++) {
-        net_perform(net, &net->effects.items[i]);
+        net_perform_one(net, &net->effects.items[i]);
     }
     msy_mesh_effects_reset(&net->effects);
-    if (status == MESHSYNC_E_INTERNAL || status == MESHSYNC_E_NO_MEMORY) {
-        msy_log_write(&net->node->log, MSY_LOG_ERROR, "network", "beginning anew: %s",
-                      meshsync_strerror(status));
-        msy_network_restart(net);
-    }
 }
 
-/* ---- Restarting ---- */
+/* ---- Events ---- */
 
-void msy_network_hang_up(struct msy_network *net)
+/* Takes what other threads have posted. */
+static void net_take_posts(struct msy_network *net)
 {
-    while (net->links != NULL) {
-        msy_link_destroy(net->links);
+    struct msy_post *post = msy_posts_take(net);
+    while (post != NULL) {
+        struct msy_post *next = post->next;
+        bool good = post->listen_fd < 0 || msy_listener_open(net, post->listen_fd);
+        if (!good) {
+            net->port.notice(net->port.node, MESHSYNC_EVENT_ALARM, 0, NULL,
+                             "a listening socket had to be closed: no memory");
+        }
+        if (post->lan != NULL && !msy_lan_open(net, post->lan)) {
+            msy_lan_drop(net->port.alloc, post->lan);
+            net->port.notice(net->port.node, MESHSYNC_EVENT_ALARM, 0, NULL,
+                             "the local network is not looked at: no memory");
+        }
+        if (good && post->event.type != 0) {
+            msy_network_step(net, &post->event);
+        }
+        net_perform(net);
+        if (post->event.type == MSY_MESH_PEER_ADD) {
+            net->names_at_ms = 0; /* The address may have a host name to look up. */
+        }
+        msy_free(net->port.alloc, post, post->size);
+        post = next;
     }
 }
 
-/* Frees the mesh machine, after its links, and keeps its counters. If the machine sent changes or
- * got changes into the store, it made progress, so the next wait is the shortest again. */
-static void net_drop_machine(struct msy_network *net)
+/* Passes the addresses of host names to the links that wait for them. */
+static void net_take_names(struct msy_network *net)
 {
-    struct msy_mesh_stats last;
-    msy_network_hang_up(net);
-    (void)pthread_mutex_lock(&net->mesh_lock);
-    memset(&last, 0, sizeof last);
-    if (net->mesh != NULL) {
-        msy_mesh_get_stats(net->mesh, &last);
-        msy_mesh_close(net->mesh);
-        net->mesh = NULL;
+    struct msy_named named;
+    while (msy_names_take(net, &named)) {
+        msy_link_named(net, named.text, named.result, named.found);
+        if (named.found != NULL) {
+            freeaddrinfo(named.found);
+        }
+        net_perform(net);
     }
-    net->base.bytes_in += last.bytes_in;
-    net->base.bytes_out += last.bytes_out;
-    net->base.changes_out += last.changes_out;
-    net->base.handshakes_failed += last.handshakes_failed;
-    net->base.alarms += last.alarms;
-    (void)pthread_mutex_unlock(&net->mesh_lock);
-    if (last.changes_in + last.changes_out != 0 && !net->anew_full) {
-        net->anew_wait_ms = 0;
-    }
-    net_publish_wall(net);
 }
-
-/* Waits before the next machine starts; each wait is longer than the last. */
-static void net_wait(struct msy_network *net, const char *why)
-{
-    uint64_t wait_ms = net->anew_wait_ms == 0 ? MSY_ANEW_MS_MIN : net->anew_wait_ms * 2;
-    net->anew_wait_ms = wait_ms < MSY_ANEW_MS_MAX ? wait_ms : MSY_ANEW_MS_MAX;
-    net->anew_until_ms = msy_clock_mono_ms() + net->anew_wait_ms;
-    msy_log_write(&net->node->log, MSY_LOG_WARN, "network", "%s: peers again in %llu ms", why,
-                  (unsigned long long)net->anew_wait_ms);
-}
-
-/* Waits if the last failure was recent. A new machine would dial all peers and probably fail
- * again. */
-static void net_wait_if_due(struct msy_network *net, bool full)
-{
-    uint64_t now_ms = msy_clock_mono_ms();
-    bool soon = net->anew_at_ms != 0 && now_ms - net->anew_at_ms < MSY_ANEW_MS_MAX;
-    if (full) {
-        net_wait(net, "the store takes no more");
-    } else if (soon) {
-        net_wait(net, "failed again");
-    } else {
-        net->anew_wait_ms = 0;
-    }
-    net->anew_full = full;
-    net->anew_at_ms = now_ms;
-}
-
-/* Starts a new machine without links, and tells it what the last one was told. */
-static void net_restart(struct msy_network *net, bool full)
-{
-    meshsync_error error;
-    bool waiting = net->mesh == NULL && msy_clock_mono_ms() < net->anew_until_ms;
-    bool failed = net->mesh != NULL;
-    net_drop_machine(net); /* This also drops links that came while there was no machine. */
-    if (failed || (full && !waiting)) {
-        net_wait_if_due(net, full);
-    }
-    if (msy_clock_mono_ms() < net->anew_until_ms) {
-        /* The loop calls this function again at that time. */
-        net->mesh_timer_ms = net->anew_until_ms;
-        return;
-    }
-    (void)pthread_mutex_lock(&net->mesh_lock);
-    meshsync_status status = msy_network_open_mesh(net, &error);
-    (void)pthread_mutex_unlock(&net->mesh_lock);
-    if (status != MESHSYNC_OK) {
-        msy_log_write(&net->node->log, MSY_LOG_ERROR, "network", "no machine: %s", error.message);
-        net->mesh_timer_ms = msy_clock_mono_ms() + MSY_DIAL_BACKOFF_MS_MIN; /* Try again. */
-        return;
-    }
-    msy_network_feed(net);
-}
-
-void msy_network_feed(struct msy_network *net)
-{
-    char text[MESHSYNC_ADDRESS_BYTES_MAX];
-    for (uint32_t i = 0;
-         net->listeners != NULL && msy_remember_listen_at(net->node->remember, i, text); i++) {
-        struct msy_mesh_event event = {.type = MSY_MESH_LISTENING, .text = text};
-        msy_network_step(net, &event);
-    }
-    for (uint32_t i = 0; msy_ports_at(msy_network_ports(net), i, text); i++) {
-        struct msy_mesh_event event = {.type = MSY_MESH_OUTSIDE, .text = text};
-        msy_network_step(net, &event);
-    }
-    for (uint32_t i = 0; msy_network_dial_at(net, i, text); i++) {
-        struct msy_mesh_event event = {.type = MSY_MESH_PEER_ADD, .text = text};
-        msy_network_step(net, &event);
-    }
-    struct msy_told told;
-    for (uint32_t i = 0; msy_remember_told_at(net->node->remember, i, &told); i++) {
-        struct msy_mesh_event event = {.type = MSY_MESH_KNOWN,
-                                       .text = told.text,
-                                       .bytes = msy_bytes(told.device, sizeof told.device)};
-        msy_network_step(net, &event);
-    }
-    if (net->lan != NULL) {
-        struct msy_mesh_event event = {.type = MSY_MESH_LAN};
-        msy_network_step(net, &event);
-    }
-    net->names_at_ms = 0;
-}
-
-/* ---- Settling ---- */
 
 static void net_timers(struct msy_network *net)
 {
@@ -374,19 +159,21 @@ static void net_timers(struct msy_network *net)
             net->mesh_timer_ms = UINT64_MAX;
         } else {
             msy_network_step(net, &event);
+            net_perform(net);
         }
-    }
-    if (net->waits_at_ms <= now_ms) {
-        net->waits_due = true;
     }
     if (net->names_at_ms <= now_ms && net->phase == MSY_NET_OPEN) {
         msy_names_due(net);
     }
     if (net->hosts_at_ms <= now_ms && net->phase == MSY_NET_OPEN) {
         msy_hosts_look(net);
+        net_perform(net);
     }
     if (net->lan != NULL && net->lan->due) {
-        msy_lan_round(net);
+        msy_lan_look(net->lan);
+        for (uint32_t i = 0; msy_lan_ask(net, i); i++) {
+            net_perform(net); /* Sends the beacon. */
+        }
     }
 }
 
@@ -405,7 +192,7 @@ static void net_arm_timer(struct msy_network *net)
     uint64_t listeners_ms = msy_listener_deadlines(net, now_ms);
     next_ms = links_ms < next_ms ? links_ms : next_ms;
     next_ms = listeners_ms < next_ms ? listeners_ms : next_ms;
-    next_ms = net->waits_at_ms < next_ms ? net->waits_at_ms : next_ms;
+    next_ms = net->turn_at_ms < next_ms ? net->turn_at_ms : next_ms;
     if (net->phase == MSY_NET_OPEN && net->names_at_ms < next_ms) {
         next_ms = net->names_at_ms;
     }
@@ -425,22 +212,17 @@ static void net_arm_timer(struct msy_network *net)
     (void)uv_timer_start(&net->timer, net_on_timer, next_ms > now_ms ? next_ms - now_ms : 1, 0);
 }
 
-void msy_network_again(struct msy_network *net)
-{
-    (void)pthread_mutex_lock(&net->lock);
-    if (net->awake) {
-        (void)uv_async_send(&net->async);
-    }
-    (void)pthread_mutex_unlock(&net->lock);
-}
-
 static void net_settle_links(struct msy_network *net)
 {
     struct msy_link *link = net->dirty;
     net->dirty = NULL;
     while (link != NULL) {
         struct msy_link *next = link->dirty_next;
+        while (msy_link_read(link)) {
+            net_perform(net);
+        }
         msy_link_settle(link);
+        net_perform(net);
         link = next;
     }
 }
@@ -468,20 +250,100 @@ static bool net_round(struct msy_network *net)
         net->anew_at_ms = 0;
     }
     if (restart && net->phase == MSY_NET_OPEN) {
-        net_restart(net, full);
+        msy_network_renew(net, full);
     }
-    net->watches_due = net->watches_due || committed;
-    msy_network_take_posts(net);
-    if (net->paused && !msy_writer_still_paused(&net->node->writer)) {
+    net_perform(net);
+    net->turn_committed = net->turn_committed || committed;
+    net_take_posts(net);
+    if (net->paused && !net->port.busy(net->port.node)) {
         msy_link_pause(net, false);
     }
-    msy_names_answered(net);
+    net_take_names(net);
     net_timers(net);
     net_settle_links(net);
-    if (net->waits_due) {
-        msy_network_check_waits(net);
-    }
     return net->dirty != NULL || restart || (net->lan != NULL && net->lan->due);
+}
+
+/* ---- Ending ---- */
+
+static void closing_begin(struct msy_network *net)
+{
+    struct msy_mesh_event stop = {.type = MSY_MESH_STOP};
+    net->phase = MSY_NET_CLOSING;
+    net->close_at_ms = msy_clock_mono_ms() + MSY_CLOSE_MS_MAX;
+    msy_listener_close_all(net);
+    msy_lan_close(net);
+    msy_ports_stop(msy_network_ports(net));
+    msy_network_step(net, &stop);
+    net_perform(net); /* The last words to peers, which a closed link would not send. */
+    for (struct msy_link *link = net->links; link != NULL; link = link->next) {
+        msy_link_close(link); /* Close the links that the machine left open. */
+    }
+    net->port.stop(net->port.node); /* It has the notes about the ended sessions now. */
+}
+
+static void closing_handle_closed(uv_handle_t *handle)
+{
+    msy_network_handle_gone((struct msy_network *)handle->data);
+}
+
+/* Frees the router ports, even if the routers were not told in time. */
+static void closing_leave_ports(struct msy_network *net)
+{
+    (void)pthread_mutex_lock(&net->lock);
+    struct msy_ports *ports = net->ports;
+    net->ports = NULL;
+    (void)pthread_mutex_unlock(&net->lock);
+    msy_ports_stop(ports);
+    msy_ports_leave(ports);
+}
+
+/* Closes the inbox, and returns the last posts to their senders. */
+static void closing_end(struct msy_network *net)
+{
+    net_take_posts(net);
+    msy_network_set_open(net, false, false);
+    closing_leave_ports(net);
+    msy_names_leave(net);
+    net_take_posts(net);
+    msy_listener_close_all(net);
+    msy_lan_close(net);
+    msy_link_destroy_all(net);
+    net->port.end(net->port.node);
+    (void)msy_network_close_mesh(net);
+    net->phase = MSY_NET_ENDING;
+    uv_close((uv_handle_t *)&net->timer, closing_handle_closed);
+    uv_close((uv_handle_t *)&net->check, closing_handle_closed);
+    uv_close((uv_handle_t *)&net->async, closing_handle_closed);
+}
+
+/* Does the next step of closing. */
+static void net_closing(struct msy_network *net)
+{
+    (void)pthread_mutex_lock(&net->lock);
+    bool wanted = net->close_wanted;
+    (void)pthread_mutex_unlock(&net->lock);
+    if (wanted && net->phase == MSY_NET_OPEN) {
+        closing_begin(net);
+    }
+    net->stopped = net->stopped || net->port.stopped(net->port.node);
+    bool others_done = (net->links == NULL && msy_ports_done(msy_network_ports(net))) ||
+                       msy_clock_mono_ms() >= net->close_at_ms;
+    if (net->phase == MSY_NET_CLOSING && net->stopped && others_done) {
+        closing_end(net);
+    }
+}
+
+/* ---- A turn ---- */
+
+/* Lets the node do its own work on this thread. True when more work is left. */
+static bool net_turn(struct msy_network *net)
+{
+    bool committed = net->turn_committed;
+    net->turn_committed = false;
+    uint64_t next_ms = net->port.turn(net->port.node, committed);
+    net->turn_at_ms = next_ms != 0 ? next_ms : UINT64_MAX;
+    return next_ms == 0;
 }
 
 void msy_network_settle(struct msy_network *net)
@@ -491,13 +353,13 @@ void msy_network_settle(struct msy_network *net)
         return;
     }
     net->settling = true;
+    net->due = false;
+    net_perform(net); /* What the machine answered while libuv called back. */
     for (int round = 0; round < MSY_SETTLE_ROUNDS_MAX && more; round++) {
         more = net_round(net);
     }
-    if (net->phase == MSY_NET_OPEN && msy_watches_run(net)) {
-        more = true;
-    }
-    msy_network_closing(net);
+    more = net_turn(net) || more;
+    net_closing(net);
     net->settling = false;
     if (net->phase >= MSY_NET_ENDING) {
         return;

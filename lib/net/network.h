@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The network side of a node: a libuv loop with links, listeners and the mesh machine. The loop
- * runs on its own thread, is the caller's loop, or is run by the caller step by step. Only the
- * loop's thread steps the machine. Other threads pass events through the inbox. To show peers, they
- * read the machine under mesh_lock. The loop's thread holds this lock only during a step, which is
- * short.
+ * Inside of the network, for the files of this folder. Only the loop's thread steps the mesh
+ * machine. Other threads pass events through the inbox. To show peers, they read the machine under
+ * mesh_lock. The loop's thread holds this lock only during a step, which is short.
  */
 #ifndef MSY_NET_NETWORK_H
 #define MSY_NET_NETWORK_H
@@ -15,16 +13,9 @@
 
 #include <uv.h>
 
-#include "mesh/mesh.h"
-#include "node/bounds.h"
-#include "node/writer.h"
-
-enum msy_net_mode {
-    MSY_NET_NONE = 0,
-    MSY_NET_THREAD = 1,
-    MSY_NET_LOOP = 2,    /* The caller's libuv loop. */
-    MSY_NET_EXTERNAL = 3 /* The node's loop, which the caller runs step by step. */
-};
+#include "couple/couple.h"
+#include "net/bounds.h"
+#include "net/net.h"
 
 struct msy_link;
 struct msy_listener;
@@ -43,7 +34,7 @@ struct msy_post {
 };
 
 struct msy_network {
-    meshsync_node *node;
+    struct msy_net_port port;
     enum msy_net_mode mode;
     uv_loop_t *loop; /* The caller's loop, or &own_loop. */
     uv_loop_t own_loop;
@@ -51,12 +42,12 @@ struct msy_network {
     _Atomic(pthread_t) self; /* The thread that runs the loop; 0: none yet. */
     _Atomic bool started;
     _Atomic uint64_t metered; /* enum meshsync_metered. */
-    _Atomic bool syncing;     /* A caller waits for a round of syncing. */
-    _Atomic uint64_t rounds;  /* Number of rounds so far. */
 
     /* Only the loop's thread uses the members from here to mesh_lock. */
     uv_async_t async;
     uv_timer_t timer;
+    uv_check_t check; /* Called after each poll. */
+    bool due;         /* A callback has left work for the loop. */
     uint32_t handles; /* Open handles and requests of libuv. */
     struct msy_mesh_effects effects;
     uint64_t mesh_timer_ms;
@@ -76,14 +67,10 @@ struct msy_network {
     uint64_t names_wait_ms;     /* and the pause after the next look-up. */
     struct msy_lookup *lookups; /* Owned: names that are being looked up. */
     uint32_t lookups_count;
-    struct msy_work *waits; /* Commits that wait for peers. */
-    uint64_t waits_at_ms;   /* The first deadline of waits. */
-    bool waits_due;
-    struct meshsync_watch *watches;
-    bool watches_due;
-    bool paused;      /* The node does not read its links now. */
-    bool armed;       /* A watcher was added after the loop polled last (MSY_NET_EXTERNAL). */
-    bool in_callback; /* A callback of the application is running. */
+    uint64_t turn_at_ms; /* When to call port.turn again at the latest. */
+    bool turn_committed; /* There was a commit since the last call of port.turn. */
+    bool paused;         /* The node does not read its links now. */
+    bool armed;          /* A watcher was added after the loop polled last (MSY_NET_EXTERNAL). */
     bool settling;
     uint64_t anew_at_ms;           /* When the mesh machine failed last; 0: never. */
     uint64_t anew_wait_ms;         /* The wait after that failure; 0: none. */
@@ -93,10 +80,11 @@ struct msy_network {
                                       dial. */
     uint8_t *read_buffer;          /* MSY_LINK_READ_BYTES; owned. */
     struct msy_verified *verified; /* Owned; used by this thread only. NULL: no memory. */
+    struct msy_judges judges;      /* The same. */
     struct msy_mesh_stats base;    /* Sums of earlier machines. */
     enum { MSY_NET_OPEN = 0, MSY_NET_CLOSING = 1, MSY_NET_ENDING = 2, MSY_NET_ENDED = 3 } phase;
     uint64_t close_at_ms; /* When to stop saying goodbye. */
-    bool writer_joined;
+    bool stopped;         /* The replica machine has ended. */
 
     pthread_mutex_t mesh_lock; /* Guards mesh; held during each step. */
     struct msy_mesh *mesh;
@@ -105,9 +93,6 @@ struct msy_network {
     bool open;            /* The inbox accepts posts. */
     bool awake;           /* async may wake the loop. */
     struct msy_post *posts_first, *posts_tail;
-    struct msy_work *waits_new;
-    uint32_t waits_count; /* Number of commits that wait for peers. */
-    struct meshsync_watch *watches_new;
     bool restart;
     bool full;               /* Restart because the store is full: wait before it. */
     bool listened;           /* The node has listened in this run. */
@@ -116,88 +101,62 @@ struct msy_network {
     struct msy_ports *ports; /* Owned, with a thread of its own; NULL: none yet, or no more. */
     struct sockaddr_storage listens[MSY_LISTENERS_MAX]; /* Addresses of the listening sockets. */
     uint32_t listens_count;
-    bool committed;            /* There was a commit, so watches may have new events. */
-    struct msy_peer_time wall; /* The time of day at the peers. */
+    bool committed;                /* There was a commit. */
+    struct msy_peer_time at_peers; /* The time of day at the peers. */
     bool close_wanted;
-    bool writer_done;
     char (*dials)[MESHSYNC_ADDRESS_BYTES_MAX]; /* Owned, dials_cap of them. */
     uint32_t dials_count, dials_cap;
 };
 
-meshsync_status msy_network_init(struct msy_network *net, meshsync_node *node);
-void msy_network_fini(struct msy_network *net);
-meshsync_status msy_network_start(struct msy_network *net, enum msy_net_mode mode,
-                                  struct uv_loop_s *loop, meshsync_error *error);
-/* Begins to close the network. The loop must run until phase is MSY_NET_ENDED. */
-void msy_network_close(struct msy_network *net);
-void msy_network_writer_done(struct msy_network *net);
-/* True on the thread that runs the loop. */
-bool msy_network_here(const struct msy_network *net);
+/* --- inbox.c: from any thread --- */
 
-/* From any thread. */
-/* Sends an event to the mesh machine. The event is dropped if the network is not started. If there
- * is no memory, the node closes its sessions; new sessions then catch up, so no data is lost. */
-void msy_network_tell(struct msy_network *net, const struct msy_mesh_event *event);
-void msy_network_restart(struct msy_network *net);
-/* Restarts the mesh machine because the store is full. */
-void msy_network_restart_full(struct msy_network *net);
-void msy_network_committed(struct msy_network *net);
-/* Continues reading links, because the writer has room again. */
-void msy_network_resume(struct msy_network *net);
-/* Takes a durable commit that waits for peers, and answers it later. False: the network is not
- * started, or too many commits wait. */
-bool msy_network_await(struct msy_network *net, struct msy_work *work);
-meshsync_status msy_network_listen(struct msy_network *net, const char *text, char *bound,
-                                   meshsync_error *error);
-meshsync_status msy_network_lan(struct msy_network *net, const char *group, const char *interface,
-                                meshsync_error *error);
-meshsync_status msy_network_map_ports(struct msy_network *net, const char *gateway,
-                                      meshsync_error *error);
+/* Copies an event. NULL: no memory. */
+struct msy_post *msy_post_new(struct msy_network *net, const struct msy_mesh_event *event);
+/* Puts a post into the inbox and wakes the loop. Call this under the lock, while the inbox is
+ * open. */
+void msy_post_append(struct msy_network *net, struct msy_post *post);
+/* Takes all posts; the caller frees them. */
+struct msy_post *msy_posts_take(struct msy_network *net);
+/* Sets whether other threads may put posts into the inbox (open) and wake the loop (awake). */
+void msy_network_set_open(struct msy_network *net, bool open, bool awake);
+/* Asks the loop to close. The network may be gone when this returns. */
+void msy_network_ask_close(struct msy_network *net);
 /* Gets the address of a listening socket by its index. False after the last. */
 bool msy_network_listens_at(struct msy_network *net, uint32_t index, struct sockaddr_storage *name);
-meshsync_status msy_network_dial(struct msy_network *net, const char *text, meshsync_error *error);
-meshsync_status msy_network_undial(struct msy_network *net, const char *text,
-                                   meshsync_error *error);
-meshsync_status msy_network_peer_at(struct msy_network *net, uint32_t index,
-                                    meshsync_peer_info *info);
-meshsync_status msy_network_member_at(struct msy_network *net, uint32_t index,
-                                      meshsync_member_info *info);
-void msy_network_get_stats(struct msy_network *net, struct msy_mesh_stats *stats);
-/* Calls msy_mesh_lacking(); false while there is no mesh machine. */
-bool msy_network_lacking(struct msy_network *net, uint32_t space, const struct msy_tip *tip);
-/* The time of day at the peers. */
-void msy_network_get_wall(struct msy_network *net, struct msy_peer_time *wall);
-/* Counts the peers that hold a change durably. */
-meshsync_status msy_network_holders(struct msy_network *net, uint32_t space,
-                                    const struct msy_tip *tip, uint32_t *count);
-/* For MSY_NET_EXTERNAL only. */
-int msy_network_fd(const struct msy_network *net);
-int msy_network_timeout_ms(const struct msy_network *net);
-void msy_network_process(struct msy_network *net);
-
-/* On the loop's thread, among the files of this folder. */
-/* Steps the machine and performs its effects. */
-void msy_network_step(struct msy_network *net, struct msy_mesh_event *event);
-/* Does all due work, in rounds. Every callback of libuv must call this at its end. */
-void msy_network_settle(struct msy_network *net);
-/* Calls msy_network_settle() again in the next turn of the loop. */
-void msy_network_again(struct msy_network *net);
-/* Counts a closed handle or finished request of libuv. */
-void msy_network_handle_gone(struct msy_network *net);
-meshsync_status msy_network_open_mesh(struct msy_network *net, meshsync_error *error);
-void msy_network_take_posts(struct msy_network *net);
-void msy_network_drop_posts(struct msy_network *net);
-/* Tells a new machine where the node listens and which peers to dial. */
-void msy_network_feed(struct msy_network *net);
 /* Gets a dialled address by its index. False after the last. */
 bool msy_network_dial_at(struct msy_network *net, uint32_t index, char *text);
-void msy_network_hang_up(struct msy_network *net);
 /* The mapper of router ports, not owned by the caller; NULL: there is none. */
 struct msy_ports *msy_network_ports(struct msy_network *net);
-/* node/closing.c: does the next step of closing. */
-void msy_network_closing(struct msy_network *net);
-/* node/wait.c */
-void msy_network_check_waits(struct msy_network *net);
-void msy_network_cancel_waits(struct msy_network *net);
+
+/* --- handles.c: for callbacks of libuv, on the loop's thread --- */
+
+/* Notes that the loop has work, which it does when this poll is over. Callbacks that run after
+ * that, as those of closed handles, call msy_network_again() instead. */
+void msy_network_due(struct msy_network *net);
+/* Counts a closed handle. Must be the last call, for the node may be freed with the last handle. */
+void msy_network_handle_gone(struct msy_network *net);
+
+/* --- machine.c: on the loop's thread --- */
+
+meshsync_status msy_network_open_mesh(struct msy_network *net, meshsync_error *error);
+/* Passes an event to the mesh machine. What it asks for is added to net->effects, which
+ * msy_network_settle() performs. */
+void msy_network_step(struct msy_network *net, struct msy_mesh_event *event);
+/* Ends the mesh machine and keeps its counters. True if it made progress: it sent changes, or got
+ * changes into the store. */
+bool msy_network_close_mesh(struct msy_network *net);
+
+/* --- restart.c: on the loop's thread --- */
+
+/* Tells a new machine where the node listens and which peers to dial. */
+void msy_network_feed(struct msy_network *net);
+/* Starts a new machine without links, now or after a wait, and feeds it. full: the store has no
+ * room. */
+void msy_network_renew(struct msy_network *net, bool full);
+
+/* --- network.c: on the loop's thread --- */
+
+/* Does all due work, in rounds. */
+void msy_network_settle(struct msy_network *net);
 
 #endif

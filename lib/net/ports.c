@@ -9,9 +9,10 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/error.h"
 #include "net/address.h"
-#include "node/clock.h"
-#include "node/node.h"
+#include "system/clock.h"
+#include "system/thread.h"
 
 /* ---- What is told ---- */
 
@@ -22,13 +23,13 @@ static void ports_tell(struct msy_ports *ports, const char *text, uint32_t kind,
     struct msy_mesh_event event = {.type = MSY_MESH_OUTSIDE,
                                    .text = text,
                                    .status = lost ? MESHSYNC_E_UNREACHABLE : MESHSYNC_OK};
-    if (ports->node == NULL) {
+    if (ports->net == NULL) {
         return;
     }
-    msy_network_tell(&ports->node->network, &event);
-    msy_node_notice(ports->node, lost ? MESHSYNC_EVENT_UNMAPPED : MESHSYNC_EVENT_MAPPED, 0, NULL,
-                    text);
-    msy_log_write(&ports->node->log, lost ? MSY_LOG_WARN : MSY_LOG_INFO, "ports",
+    msy_network_tell(ports->net, &event);
+    const struct msy_net_port *port = &ports->net->port;
+    port->notice(port->node, lost ? MESHSYNC_EVENT_UNMAPPED : MESHSYNC_EVENT_MAPPED, 0, NULL, text);
+    msy_log_write(ports->net->port.log, lost ? MSY_LOG_WARN : MSY_LOG_INFO, "ports",
                   lost ? "%s no longer leads here" : "%s leads here, by %s", text,
                   ports->kinds[kind]->name);
 }
@@ -48,8 +49,8 @@ static void ports_lose(struct msy_ports *ports, struct msy_port *port)
 static void ports_complain(struct msy_ports *ports, const char *words)
 {
     (void)pthread_mutex_lock(&ports->lock);
-    if (!ports->complained && ports->node != NULL) {
-        msy_log_write(&ports->node->log, MSY_LOG_WARN, "ports", "%s; trying on", words);
+    if (!ports->complained && ports->net != NULL) {
+        msy_log_write(ports->net->port.log, MSY_LOG_WARN, "ports", "%s; trying on", words);
     }
     ports->complained = true;
     (void)pthread_mutex_unlock(&ports->lock);
@@ -71,8 +72,8 @@ static void ports_look(struct msy_ports *ports)
     struct sockaddr_storage listener;
     const struct sockaddr_in inside = {.sin_family = AF_INET, .sin_addr = ports->gateway.inside};
     (void)pthread_mutex_lock(&ports->lock);
-    for (uint32_t i = 0;
-         ports->node != NULL && msy_network_listens_at(&ports->node->network, i, &listener); i++) {
+    for (uint32_t i = 0; ports->net != NULL && msy_network_listens_at(ports->net, i, &listener);
+         i++) {
         uint16_t port = msy_address_port_for(&listener, (const struct sockaddr *)&inside);
         uint32_t at = 0;
         while (at < ports->ports_count && ports->ports[at].mapping.inside != port) {
@@ -232,8 +233,8 @@ static void *ports_main(void *user)
     (void)pthread_mutex_lock(&ports->lock);
     ports->done = true;
     bool left = ports->left;
-    if (ports->node != NULL) {
-        msy_network_again(&ports->node->network);
+    if (ports->net != NULL) {
+        msy_network_again(ports->net);
     }
     (void)pthread_mutex_unlock(&ports->lock);
     if (left) {
@@ -273,7 +274,7 @@ static meshsync_status ports_check(const char *at, meshsync_error *error)
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_ports_start(meshsync_node *node, const char *at, struct msy_ports **out,
+meshsync_status msy_ports_start(struct msy_network *net, const char *at, struct msy_ports **out,
                                 meshsync_error *error)
 {
     struct msy_alloc alloc;
@@ -289,7 +290,7 @@ meshsync_status msy_ports_start(meshsync_node *node, const char *at, struct msy_
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "ports: no memory");
     }
     ports->alloc = alloc;
-    ports->node = node;
+    ports->net = net;
     ports->retry_ms = MSY_PORTS_RETRY_MS_MIN;
     ports->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (at != NULL) {
@@ -353,7 +354,7 @@ void msy_ports_leave(struct msy_ports *ports)
     (void)pthread_mutex_lock(&ports->lock);
     bool done = ports->done;
     pthread_t thread = ports->thread;
-    ports->node = NULL;
+    ports->net = NULL;
     if (!done) {
         msy_gateway_stay(); /* The thread returns to this library's code when its call returns. */
         ports->left = true;

@@ -5,8 +5,8 @@
  *
  * A separate thread does this, because the libraries behind net/gateway.h block. The node does not
  * wait for the thread if a library call blocks while the node closes. So everything that the thread
- * uses is in this struct, whose memory does not belong to the node. The thread uses the node only
- * under the lock.
+ * uses is in this struct, whose memory does not belong to the node. The thread uses the
+ * network only under the lock.
  */
 #ifndef MSY_NET_PORTS_H
 #define MSY_NET_PORTS_H
@@ -41,9 +41,9 @@ struct msy_ports {
     uint64_t retry_ms; /* Wait after the next failure. */
     bool complained;
 
-    pthread_mutex_t lock; /* Guards the members below, and keeps node alive while the thread uses
-                             it. */
-    meshsync_node *node;  /* NULL: the node is closing or freed. */
+    pthread_mutex_t lock;    /* Guards the members below, and keeps net alive while the thread uses
+                                it. */
+    struct msy_network *net; /* NULL: the node is closing or freed. */
     bool stopping;
     bool done;                                /* The thread has finished and can be joined. */
     bool left;                                /* No thread joins this one, so it frees this struct
@@ -54,7 +54,7 @@ struct msy_ports {
 
 /* Starts the thread. For `at` see the gateway of meshsync_node_map_ports(). E_UNSUPPORTED,
  * E_INVALID, E_RESOURCE. */
-meshsync_status msy_ports_start(meshsync_node *node, const char *at, struct msy_ports **ports,
+meshsync_status msy_ports_start(struct msy_network *net, const char *at, struct msy_ports **ports,
                                 meshsync_error *error);
 /* Tells the thread to look for new listeners. Does not block. */
 void msy_ports_wake(struct msy_ports *ports);

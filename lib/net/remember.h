@@ -16,7 +16,7 @@
 
 #include "base/alloc.h"
 #include "base/log.h"
-#include "node/bounds.h"
+#include "net/bounds.h"
 
 /* An address on which a device says that it listens. */
 struct msy_told {

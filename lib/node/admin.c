@@ -4,19 +4,25 @@
 #include <stdio.h>
 
 #include "base/path.h"
-#include "node/clock.h"
-#include "state/control.h"
+#include "node/steps.h"
+#include "secure/recovery.h"
+#include "state/state.h"
 #include "wire/value.h"
 
 enum { CONTROL_RECORD_BYTES_MAX = 512, CONTROL_TRIES_MAX = 8 };
+/* The columns of a collection: a name and a type each, with their heads. */
+enum {
+    CONTROL_FIELDS_BYTES_MAX =
+        5 + MESHSYNC_FIELDS_MAX * (4 + MESHSYNC_NAME_BYTES_MAX + MESHSYNC_FIELD_TYPE_BYTES_MAX)
+};
 
 /* ---- Spaces ---- */
 
 /* Gives an event about spaces to the writer and waits for the answer. The event's bytes are the
  * name. */
-static meshsync_status control_call(meshsync_node *node, const struct msy_replica_event *event,
-                                    const char *name, struct msy_answer *answer,
-                                    meshsync_error *error)
+static meshsync_status admin_call(meshsync_node *node, const struct msy_replica_event *event,
+                                  const char *name, struct msy_answer *answer,
+                                  meshsync_error *error)
 {
     struct msy_work *work = msy_work_new(node);
     if (work == NULL) {
@@ -36,26 +42,46 @@ static meshsync_status control_call(meshsync_node *node, const struct msy_replic
     return status;
 }
 
-meshsync_status msy_control_create(meshsync_node *node, const char *name, meshsync_space **space,
-                                   meshsync_error *error)
+meshsync_status msy_admin_create(meshsync_node *node, const char *name, int32_t version, char *key,
+                                 meshsync_space **space, meshsync_error *error)
 {
-    const struct msy_replica_event event = {.type = MSY_REPLICA_CREATE};
+    struct msy_replica_event event = {.type = MSY_REPLICA_CREATE, .version = version};
     struct msy_answer answer = {.space = 0};
-    meshsync_status status = control_call(node, &event, name, &answer, error);
-    return status == MESHSYNC_OK ? msy_spaces_by_number(node, answer.space, space, error) : status;
+    uint8_t seed[MSY_SIGN_SEED_BYTES];
+    uint8_t recovery[MSY_SIGN_PUBLIC_BYTES];
+    const bool keyed = version == 2 && key != NULL;
+    if (keyed) {
+        node->entropy.fill(node->entropy.user, seed, sizeof seed);
+        msy_sign_public(recovery, seed);
+        event.recovery = recovery;
+    }
+    meshsync_status status = admin_call(node, &event, name, &answer, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_by_number(node, answer.space, space, error);
+    }
+    if (key != NULL) {
+        key[0] = '\0';
+    }
+    if (keyed) {
+        if (status == MESHSYNC_OK) {
+            msy_recovery_write(seed, key);
+        }
+        msy_wipe(seed, sizeof seed);
+    }
+    return status;
 }
 
-static void control_dial_ticket(meshsync_node *node, const struct msy_ticket *ticket)
+static void admin_dial_ticket(meshsync_node *node, const struct msy_ticket *ticket)
 {
     for (uint32_t i = 0; i < ticket->addresses_count; i++) {
         meshsync_error error;
         /* An address that cannot be dialled is ignored. */
-        (void)msy_network_dial(&node->network, ticket->addresses[i], &error);
+        (void)msy_network_dial(node->network, ticket->addresses[i], &error);
     }
 }
 
-meshsync_status msy_control_join(meshsync_node *node, const char *text, const char *name,
-                                 meshsync_space **space, meshsync_error *error)
+meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char *name,
+                               meshsync_space **space, meshsync_error *error)
 {
     struct msy_answer answer = {.space = 0};
     struct msy_ticket ticket;
@@ -63,92 +89,83 @@ meshsync_status msy_control_join(meshsync_node *node, const char *text, const ch
     if (status == MESHSYNC_OK) {
         /* Save the addresses first: after a crash, a node that has joined must still know its
          * peers. */
-        for (uint32_t i = 0; i < ticket.addresses_count; i++) {
+        for (uint32_t i = 0; i < ticket.addresses_count && node->remember != NULL; i++) {
             msy_remember_peer(node->remember, ticket.addresses[i]);
         }
-        status = msy_remember_save(node->remember, error);
+        status = node->remember != NULL ? msy_remember_save(node->remember, error) : MESHSYNC_OK;
     }
     if (status == MESHSYNC_OK) {
         const struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = &ticket};
-        status = control_call(node, &event, name, &answer, error);
+        status = admin_call(node, &event, name, &answer, error);
     }
     if (status == MESHSYNC_OK) {
-        control_dial_ticket(node, &ticket);
+        admin_dial_ticket(node, &ticket);
         status = msy_spaces_by_number(node, answer.space, space, error);
     }
     msy_ticket_wipe(&ticket);
     return status;
 }
 
-/* Erasing is done in parts. Other commits wait for each part, so parts are small while other
- * commits come. */
-enum { CONTROL_ALONE_MS = 1000, CONTROL_ALONE_ROWS = 1024 };
-
 /* Deletes the remaining data of erased spaces. */
-static meshsync_status control_sweep(meshsync_node *node, struct msy_answer *answer,
-                                     meshsync_error *error)
+static meshsync_status admin_sweep(meshsync_node *node, struct msy_answer *answer,
+                                   meshsync_error *error)
 {
-    struct msy_replica_event event = {.type = MSY_REPLICA_SWEEP};
-    uint64_t since_ms = msy_clock_mono_ms();
-    uint64_t before = 0;
+    struct msy_steps steps;
+    msy_steps_init(&steps, node);
+    const struct msy_replica_event event = {.type = MSY_REPLICA_SWEEP, .brake = &steps.brake};
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && answer->space != 0) {
-        struct msy_replica_stats stats;
-        msy_writer_get_stats(&node->writer, &stats);
-        uint64_t changes = stats.changes_local + stats.changes_in;
-        uint64_t now_ms = msy_clock_mono_ms();
-        since_ms = changes == before ? since_ms : now_ms;
-        before = changes;
-        event.erase = now_ms - since_ms >= CONTROL_ALONE_MS ? CONTROL_ALONE_ROWS : 0;
-        status = control_call(node, &event, "", answer, error);
+        msy_steps_begin(&steps);
+        status = admin_call(node, &event, "", answer, error);
+        msy_steps_end(&steps);
     }
     return status;
 }
 
-meshsync_status msy_control_leave(meshsync_space *space, bool erase, meshsync_error *error)
+meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_error *error)
 {
     const struct msy_replica_event event = {
         .type = MSY_REPLICA_LEAVE, .space = space->number, .erase = erase ? 1 : 0};
     struct msy_answer answer = {.space = 0};
-    meshsync_status status = control_call(space->node, &event, "", &answer, error);
+    meshsync_status status = admin_call(space->node, &event, "", &answer, error);
     if (status != MESHSYNC_OK || !erase) {
         return status;
     }
     atomic_store(&space->gone, true);
-    return control_sweep(space->node, &answer, error);
+    return admin_sweep(space->node, &answer, error);
 }
 
 /* ---- Control records ---- */
 
-/* Commits one record: a MSGPACK value at the path of parts in the control collection. */
-static meshsync_status control_record(meshsync_space *space, const meshsync_bytes *parts,
-                                      size_t parts_count, enum meshsync_condition_kind condition,
-                                      meshsync_bytes array, meshsync_error *error)
+static meshsync_status admin_add(struct msy_request *request, const struct msy_intent *record,
+                                 meshsync_error *error)
+{
+    const meshsync_value value = {.bytes = record->payload, .type = MESHSYNC_VALUE_MSGPACK};
+    struct msy_intent intent = *record;
+    struct msy_buf payload;
+    meshsync_status status = MESHSYNC_OK;
+    msy_buf_init(&payload, request->bytes.alloc, CONTROL_RECORD_BYTES_MAX + record->payload.len);
+    if (record->payload.len > 0) {
+        status = msy_value_encode(&value, &payload, error);
+        intent.payload = msy_buf_bytes(&payload);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_request_add(request, &intent);
+    }
+    msy_buf_fini(&payload);
+    return status;
+}
+
+meshsync_status msy_admin_write(meshsync_space *space, const struct msy_intent *record,
+                                meshsync_token *token, meshsync_error *error)
 {
     meshsync_node *node = space->node;
-    const meshsync_value value = {.bytes = array, .type = MESHSYNC_VALUE_MSGPACK};
     struct msy_answer answer;
-    struct msy_buf payload;
-    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
-    size_t path_len = 0;
     struct msy_work *work = msy_work_new(node);
     if (work == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the writer's work");
     }
-    for (size_t i = 0; i < parts_count; i++) {
-        /* Always fits: names and keys of control records are much shorter than the longest path. */
-        (void)msy_path_append(path, &path_len, sizeof path, parts[i]);
-    }
-    msy_buf_init(&payload, &node->alloc, CONTROL_RECORD_BYTES_MAX);
-    meshsync_status status = msy_value_encode(&value, &payload, error);
-    const struct msy_intent intent = {.type = MSY_INTENT_PUT,
-                                      .condition = condition,
-                                      .path = {path, path_len},
-                                      .payload = msy_buf_bytes(&payload)};
-    if (status == MESHSYNC_OK) {
-        status = msy_request_add(&work->request, &intent);
-    }
-    msy_buf_fini(&payload);
+    meshsync_status status = admin_add(&work->request, record, error);
     if (status != MESHSYNC_OK) {
         work->release(work);
         return msy_fail(error, status, "control record: %s", meshsync_strerror(status));
@@ -161,11 +178,30 @@ static meshsync_status control_record(meshsync_space *space, const meshsync_byte
     if (status != MESHSYNC_OK && error != NULL) {
         *error = answer.error;
     }
+    if (status == MESHSYNC_OK && token != NULL) {
+        (void)msy_token_make(&answer.tip, answer.tip.seq > 0 ? 1 : 0, token); /* It always fits. */
+    }
     return status;
 }
 
-static meshsync_status control_row(meshsync_space *space, struct msy_store_txn *txn,
-                                   struct msy_space_row_descriptor *row, meshsync_error *error)
+/* Commits one record: a MSGPACK value at the path of parts in the control collection. */
+static meshsync_status admin_record(meshsync_space *space, const meshsync_bytes *parts,
+                                    size_t parts_count, enum meshsync_condition_kind condition,
+                                    meshsync_bytes array, meshsync_error *error)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t path_len = 0;
+    for (size_t i = 0; i < parts_count; i++) {
+        /* Always fits: names and keys of control records are much shorter than the longest path. */
+        (void)msy_path_append(path, &path_len, sizeof path, parts[i]);
+    }
+    const struct msy_intent intent = {
+        .type = MSY_INTENT_PUT, .condition = condition, .path = {path, path_len}, .payload = array};
+    return msy_admin_write(space, &intent, NULL, error);
+}
+
+static meshsync_status admin_row(meshsync_space *space, struct msy_store_txn *txn,
+                                 struct msy_space_row_descriptor *row, meshsync_error *error)
 {
     uint32_t number = space->number - 1;
     meshsync_status status = msy_history_next_space(txn, &number, row);
@@ -177,115 +213,32 @@ static meshsync_status control_row(meshsync_space *space, struct msy_store_txn *
                                             meshsync_strerror(status));
 }
 
-static meshsync_status control_read_row(meshsync_space *space, struct msy_space_row_descriptor *row,
-                                        meshsync_error *error)
-{
-    struct msy_store_txn *txn = NULL;
-    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
-    if (status == MESHSYNC_OK) {
-        status = control_row(space, txn, row, error);
-        msy_node_end_read(txn);
-    }
-    return status;
-}
-
-static void control_ticket_addresses(meshsync_node *node, struct msy_ticket *ticket)
-{
-    while (ticket->addresses_count < MSY_TICKET_ADDRESSES_MAX &&
-           msy_remember_listen_at(node->remember, ticket->addresses_count,
-                                  ticket->addresses[ticket->addresses_count])) {
-        ticket->addresses_count += 1;
-    }
-}
-
-static meshsync_status control_invite_array(uint64_t expires_ms, struct msy_buf *array)
-{
-    const uint64_t fields[] = {1, 0, expires_ms, 0}; /* Version, role, expiry, uses. */
-    meshsync_status status = msy_mp_put_array(array, 4);
-    for (size_t i = 0; i < 4 && status == MESHSYNC_OK; i++) {
-        status = msy_mp_put_uint(array, fields[i]);
-    }
-    return status;
-}
-
-meshsync_status msy_control_invite(meshsync_space *space, uint64_t expires_ms, char *text,
-                                   meshsync_error *error)
-{
-    meshsync_node *node = space->node;
-    struct msy_space_row_descriptor row;
-    struct msy_ticket ticket;
-    struct msy_buf array;
-    uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
-    const meshsync_bytes parts[] = {msy_key_name("invite"), {invite, sizeof invite}};
-    memset(&ticket, 0, sizeof ticket);
-    meshsync_status status = control_read_row(space, &row, error);
-    if (status == MESHSYNC_OK && row.left) {
-        status = msy_fail(error, MESHSYNC_E_STATE, "space \"%s\" was left", space->name);
-    }
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    memcpy(ticket.space, row.id, sizeof ticket.space);
-    memcpy(ticket.founder, row.founder, sizeof ticket.founder);
-    memcpy(ticket.nonce, row.nonce, sizeof ticket.nonce);
-    memcpy(ticket.discovery, row.discovery, sizeof ticket.discovery);
-    memcpy(ticket.name, row.name, sizeof ticket.name);
-    msy_wipe(&row, sizeof row);
-    ticket.expires_ms = expires_ms;
-    node->entropy.fill(node->entropy.user, ticket.invite_seed, sizeof ticket.invite_seed);
-    msy_sign_public(invite, ticket.invite_seed);
-    control_ticket_addresses(node, &ticket);
-    msy_buf_init(&array, &node->alloc, CONTROL_RECORD_BYTES_MAX);
-    status = control_invite_array(expires_ms, &array);
-    if (status == MESHSYNC_OK) {
-        status = control_record(space, parts, 2, MESHSYNC_IF_ANY, msy_buf_bytes(&array), error);
-    } else {
-        (void)msy_fail(error, status, "invitation: %s", meshsync_strerror(status));
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_ticket_encode(&ticket, text, error);
-    }
-    msy_buf_fini(&array);
-    msy_ticket_wipe(&ticket);
-    return status;
-}
-
 /* ---- Collections ---- */
 
-/* [1, type, view, merge name, merge version, priority, born, views] */
-static meshsync_status control_schema_array(const struct msy_collection_wish *wish,
-                                            struct msy_buf *array)
+/* [1, type, view, merge name, merge version, priority, born, views, fields] */
+static meshsync_status admin_schema_array(const struct msy_collection_wish *wish,
+                                          struct msy_buf *array)
 {
-    meshsync_status status = msy_mp_put_array(array, wish->born == 0 ? 6 : 8);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(array, 1);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(array, (uint64_t)wish->type);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(array, (uint64_t)wish->view);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_str(array, msy_key_name(wish->merge_name));
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(array, wish->merge_version);
-    }
     uint64_t priority = wish->priority < 0 ? MESHSYNC_PRIORITY_NORMAL : (uint64_t)wish->priority;
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(array, priority);
+    size_t start = msy_buf_begin(array);
+    (void)msy_mp_put_array(array, wish->born == 0 ? 6 : (wish->fields.len == 0 ? 8 : 9));
+    (void)msy_mp_put_uint(array, 1);
+    (void)msy_mp_put_uint(array, (uint64_t)wish->type);
+    (void)msy_mp_put_uint(array, (uint64_t)wish->view);
+    (void)msy_mp_put_str(array, msy_key_name(wish->merge_name));
+    (void)msy_mp_put_uint(array, wish->merge_version);
+    (void)msy_mp_put_uint(array, priority);
+    if (wish->born != 0) {
+        (void)msy_mp_put_uint(array, wish->born);
+        (void)msy_mp_put_uint(array, wish->views);
+        (void)msy_buf_append(array, wish->fields.data, wish->fields.len);
     }
-    if (status == MESHSYNC_OK && wish->born != 0) {
-        status = msy_mp_put_uint(array, wish->born);
-        status = status == MESHSYNC_OK ? msy_mp_put_uint(array, wish->views) : status;
-    }
-    return status;
+    return msy_buf_end(array, start);
 }
 
 /* Copies the history of an existing collection into its new record. */
-static void control_past(const struct msy_schema *schema, uint64_t born,
-                         struct msy_collection_wish *wish)
+static void admin_past(const struct msy_schema *schema, uint64_t born,
+                       struct msy_collection_wish *wish)
 {
     bool older = schema->view == wish->view && schema->merge_version > wish->merge_version &&
                  strcmp(schema->merge_name, wish->merge_name) == 0;
@@ -296,13 +249,32 @@ static void control_past(const struct msy_schema *schema, uint64_t born,
     }
 }
 
+/* Copies the columns of an existing collection into old, and into the wish if that has none. *same:
+ * they do not change. */
+static meshsync_status admin_fields(const struct msy_schema *schema, struct msy_buf *old,
+                                    struct msy_collection_wish *wish, bool *same)
+{
+    size_t start = msy_buf_begin(old);
+    if (schema->fields_count > 0) {
+        (void)msy_mp_put_array(old, 2 * schema->fields_count);
+        (void)msy_buf_append(old, schema->fields.data, schema->fields.len);
+    }
+    meshsync_status status = msy_buf_end(old, start);
+    if (status == MESHSYNC_OK && wish->fields.len == 0) {
+        wish->fields = msy_buf_bytes(old);
+    }
+    *same = status == MESHSYNC_OK && msy_bytes_equal(wish->fields, msy_buf_bytes(old));
+    return status;
+}
+
 /* Compares the wish with the existing collection. *same: nothing needs to change. Fills in the
- * properties that stay. E_TYPE. */
-static meshsync_status control_compare(meshsync_space *space, struct msy_collection_wish *wish,
-                                       bool *same, meshsync_error *error)
+ * properties that stay; its columns are then in old. E_TYPE. */
+static meshsync_status admin_compare(meshsync_space *space, struct msy_collection_wish *wish,
+                                     struct msy_buf *old, bool *same, meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_schema schema;
+    bool same_fields = false;
     *same = false;
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
@@ -312,6 +284,9 @@ static meshsync_status control_compare(meshsync_space *space, struct msy_collect
     uint64_t born = status == MESHSYNC_OK ? schema.born : 0;
     if (status == MESHSYNC_OK && born == 0) {
         status = msy_control_stamp(txn, schema.lsn, &born);
+    }
+    if (status == MESHSYNC_OK) {
+        status = admin_fields(&schema, old, wish, &same_fields);
     }
     msy_node_end_read(txn);
     if (status == MESHSYNC_E_NOT_FOUND) {
@@ -332,24 +307,26 @@ static meshsync_status control_compare(meshsync_space *space, struct msy_collect
                         msy_schema_type_name(schema.type), msy_schema_type_name(wish->type));
     }
     wish->priority = wish->priority < 0 ? schema.priority : wish->priority;
-    control_past(&schema, born, wish);
-    *same = schema.view == wish->view && schema.merge_version == wish->merge_version &&
-            schema.priority == wish->priority && strcmp(schema.merge_name, wish->merge_name) == 0;
+    admin_past(&schema, born, wish);
+    *same =
+        wish->keep ||
+        (same_fields && schema.view == wish->view && schema.merge_version == wish->merge_version &&
+         schema.priority == wish->priority && strcmp(schema.merge_name, wish->merge_name) == 0);
     return MESHSYNC_OK;
 }
 
 /* Writes the record. *again: another writer created the collection meanwhile. */
-static meshsync_status control_write_schema(meshsync_space *space,
-                                            const struct msy_collection_wish *wish, bool *again,
-                                            meshsync_error *error)
+static meshsync_status admin_write_schema(meshsync_space *space,
+                                          const struct msy_collection_wish *wish, bool *again,
+                                          meshsync_error *error)
 {
     const meshsync_bytes parts[] = {msy_key_name("schema"), msy_key_name(wish->name)};
     enum meshsync_condition_kind condition = wish->born == 0 ? MESHSYNC_IF_ABSENT : MESHSYNC_IF_ANY;
     struct msy_buf array;
-    msy_buf_init(&array, &space->node->alloc, CONTROL_RECORD_BYTES_MAX);
-    meshsync_status status = control_schema_array(wish, &array);
+    msy_buf_init(&array, &space->node->alloc, CONTROL_RECORD_BYTES_MAX + wish->fields.len);
+    meshsync_status status = admin_schema_array(wish, &array);
     if (status == MESHSYNC_OK) {
-        status = control_record(space, parts, 2, condition, msy_buf_bytes(&array), error);
+        status = admin_record(space, parts, 2, condition, msy_buf_bytes(&array), error);
     } else {
         (void)msy_fail(error, status, "schema: %s", meshsync_strerror(status));
     }
@@ -358,23 +335,27 @@ static meshsync_status control_write_schema(meshsync_space *space,
     return status;
 }
 
-meshsync_status msy_control_collection(meshsync_space *space,
-                                       const struct msy_collection_wish *wished,
-                                       meshsync_error *error)
+meshsync_status msy_admin_collection(meshsync_space *space,
+                                     const struct msy_collection_wish *wished,
+                                     meshsync_error *error)
 {
     struct msy_collection_wish wish = *wished;
+    struct msy_buf old;
     bool same = false;
     bool again = true;
     meshsync_status status = MESHSYNC_OK;
+    msy_buf_init(&old, &space->node->alloc, CONTROL_FIELDS_BYTES_MAX);
     for (uint32_t i = 0; i < CONTROL_TRIES_MAX && again; i++) {
         wish = *wished;
-        status = control_compare(space, &wish, &same, error);
-        if (status != MESHSYNC_OK || same) {
-            return status;
+        msy_buf_reset(&old);
+        status = admin_compare(space, &wish, &old, &same, error);
+        again = false;
+        if (status == MESHSYNC_OK && !same) {
+            status = admin_write_schema(space, &wish, &again, error);
         }
-        status = control_write_schema(space, &wish, &again, error);
     }
-    if (status == MESHSYNC_OK && wish.view < 32 && (wish.views >> wish.view & 1) != 0) {
+    msy_buf_fini(&old);
+    if (status == MESHSYNC_OK && !same && wish.view < 32 && (wish.views >> wish.view & 1) != 0) {
         char words[160];
         (void)snprintf(words, sizeof words,
                        "the view of \"%s\" was changed back: an older program may have started",
@@ -384,8 +365,8 @@ meshsync_status msy_control_collection(meshsync_space *space,
     return status;
 }
 
-meshsync_status msy_control_priority(meshsync_space *space, const char *name, int32_t priority,
-                                     meshsync_error *error)
+meshsync_status msy_admin_priority(meshsync_space *space, const char *name, int32_t priority,
+                                   meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_schema schema;
@@ -405,53 +386,32 @@ meshsync_status msy_control_priority(meshsync_space *space, const char *name, in
                                              .view = schema.view,
                                              .merge_version = schema.merge_version,
                                              .priority = priority};
-    return msy_control_collection(space, &wish, error);
+    return msy_admin_collection(space, &wish, error);
 }
 
 /* ---- Facts ---- */
 
-/* Counts the founder and all devices with a valid member record. */
-static meshsync_status control_members(struct msy_store_txn *txn, uint32_t space,
-                                       const uint8_t *founder, uint64_t *members)
+/* Counts all devices that are in. */
+static meshsync_status admin_members(meshsync_node *node, struct msy_store_txn *txn, uint32_t space,
+                                     uint64_t *members)
 {
-    uint8_t path[64];
-    uint8_t bytes[MSY_KEY_BYTES_MAX];
-    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
-    size_t path_len = 0;
-    uint32_t collection = 0;
-    struct msy_store_iter *iter = NULL;
-    meshsync_bytes key;
-    meshsync_bytes value;
-    *members = 1;
-    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &collection);
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* No data has arrived yet. */
-    }
-    (void)msy_path_append(path, &path_len, sizeof path, msy_key_name("member"));
-    meshsync_bytes prefix = msy_key_state(bytes, space, collection, msy_bytes(path, path_len));
-    status = msy_store_iter_open(txn, MSY_TABLE_STATE, &iter);
-    if (status == MESHSYNC_OK) {
-        status = msy_store_seek(iter, prefix, &key, &value);
-    }
-    while (status == MESHSYNC_OK && key.len > prefix.len &&
-           memcmp(key.data, prefix.data, prefix.len) == 0) {
-        meshsync_bytes rest = msy_bytes(key.data + prefix.len, key.len - prefix.len);
-        meshsync_bytes device;
-        bool has = false;
-        if (msy_path_next(&rest, scratch, &device) && device.len == MESHSYNC_NODE_ID_BYTES &&
-            memcmp(device.data, founder, device.len) != 0) {
-            status = msy_members_has(txn, space, device.data, NULL, &has);
+    uint8_t device[MESHSYNC_NODE_ID_BYTES] = {0};
+    struct msy_access access;
+    *members = 0;
+    for (;;) {
+        meshsync_status status = msy_access_next(txn, space, device);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
         }
-        *members += has ? 1 : 0;
-        if (status == MESHSYNC_OK) {
-            status = msy_store_next(iter, &key, &value);
+        status = msy_spaces_may(node, txn, space, device, &access);
+        if (status != MESHSYNC_OK) {
+            return status;
         }
+        *members += access.member ? 1 : 0;
     }
-    msy_store_iter_close(iter);
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-static meshsync_status control_clashes(struct msy_store_txn *txn, uint32_t space, uint64_t *clashes)
+static meshsync_status admin_clashes(struct msy_store_txn *txn, uint32_t space, uint64_t *clashes)
 {
     struct msy_schema schema = {.name = ""};
     meshsync_status status = MESHSYNC_OK;
@@ -464,44 +424,57 @@ static meshsync_status control_clashes(struct msy_store_txn *txn, uint32_t space
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_control_info(meshsync_space *space, meshsync_space_info *info,
-                                 meshsync_error *error)
+static meshsync_status admin_info_read(meshsync_space *space, struct msy_store_txn *txn,
+                                       struct msy_vector *vector, meshsync_space_info *info,
+                                       meshsync_error *error)
 {
     struct msy_space_row_descriptor row;
+    meshsync_digest digest = {.size = sizeof digest};
+    meshsync_status status = admin_row(space, txn, &row, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memcpy(info->id, row.id, sizeof info->id);
+    memcpy(info->founder, row.founder, sizeof info->founder);
+    memcpy(info->name, row.name, sizeof info->name);
+    info->joined = row.joining ? 0 : 1;
+    info->left = row.left ? 1 : 0;
+    msy_wipe(&row, sizeof row);
+    status = msy_space_digest(txn, space->number, &digest);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    info->changes = digest.changes;
+    info->entries = digest.entries;
+    status = msy_history_vector(txn, space->number, vector);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    info->tips = vector->count;
+    status = msy_history_heads(txn, space->number, vector);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    info->heads = vector->count;
+    status = admin_members(space->node, txn, space->number, &info->members);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = admin_clashes(txn, space->number, &info->clashes);
+    return status == MESHSYNC_OK ? msy_keep_since(txn, space->number, &info->readable_ms) : status;
+}
+
+meshsync_status msy_admin_info(meshsync_space *space, meshsync_space_info *info,
+                               meshsync_error *error)
+{
     struct msy_store_txn *txn = NULL;
     struct msy_vector vector;
-    meshsync_digest digest = {.size = sizeof digest};
     msy_vector_init(&vector, &space->node->alloc);
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = control_row(space, txn, &row, error);
-    if (status == MESHSYNC_OK) {
-        memcpy(info->id, row.id, sizeof info->id);
-        memcpy(info->founder, row.founder, sizeof info->founder);
-        memcpy(info->name, row.name, sizeof info->name);
-        info->joined = row.joining ? 0 : 1;
-        info->left = row.left ? 1 : 0;
-        msy_wipe(&row, sizeof row);
-        status = msy_space_digest(txn, space->number, &digest);
-        info->changes = digest.changes;
-        info->entries = digest.entries;
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_history_vector(txn, space->number, &vector);
-        info->tips = vector.count;
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_history_heads(txn, space->number, &vector);
-        info->heads = vector.count;
-    }
-    if (status == MESHSYNC_OK) {
-        status = control_members(txn, space->number, info->founder, &info->members);
-    }
-    if (status == MESHSYNC_OK) {
-        status = control_clashes(txn, space->number, &info->clashes);
-    }
+    status = admin_info_read(space, txn, &vector, info, error);
     msy_node_end_read(txn);
     msy_vector_fini(&vector);
     return status == MESHSYNC_OK ? MESHSYNC_OK

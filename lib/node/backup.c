@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/inherit.h"
 #include "node/file.h"
 
 enum {
@@ -30,21 +31,25 @@ static const char backup_what[] = "the backup";
 
 /* ---- Writing ---- */
 
-static meshsync_status backup_store_id(meshsync_node *node, uint8_t *out, meshsync_error *error)
+/* Puts the store's id and format into the header. */
+static meshsync_status backup_store(meshsync_node *node, uint8_t *header, meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
     meshsync_bytes value;
+    uint32_t format = 0;
     meshsync_status status = msy_node_begin_read(node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_STORE_ID), &value);
     if (status == MESHSYNC_OK && value.len == BACKUP_STORE_ID_BYTES) {
-        memcpy(out, value.data, value.len);
+        memcpy(header + BACKUP_AT_STORE_ID, value.data, value.len);
+        status = msy_log_format(txn, &format);
     } else {
         status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the store's id cannot be read");
     }
     msy_node_end_read(txn);
+    msy_put_be32(header + BACKUP_AT_STORE_VERSION, format);
     return status;
 }
 
@@ -54,11 +59,10 @@ static meshsync_status backup_header(meshsync_node *node, uint64_t length, uint8
     memset(header, 0, BACKUP_HEADER_BYTES);
     memcpy(header, backup_magic, sizeof backup_magic);
     msy_put_be32(header + BACKUP_AT_VERSION, BACKUP_VERSION);
-    msy_put_be32(header + BACKUP_AT_STORE_VERSION, MSY_SCHEMA_VERSION);
     msy_put_be64(header + BACKUP_AT_LENGTH, length);
     memcpy(header + BACKUP_AT_NODE_ID, node->id, sizeof node->id);
     msy_identity_seed(node->identity, header + BACKUP_AT_SEED);
-    return backup_store_id(node, header + BACKUP_AT_STORE_ID, error);
+    return backup_store(node, header, error);
 }
 
 static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *file,
@@ -80,16 +84,21 @@ static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *f
         return msy_fail(error, status, "backup: copying the store: %.160s", why.message);
     }
     status = msy_file_size(file, &end, error);
-    if (status == MESHSYNC_OK && end <= BACKUP_HEADER_BYTES) {
-        status = msy_fail(error, MESHSYNC_E_IO, "backup: the copy has no size");
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = backup_header(node, end - BACKUP_HEADER_BYTES, header, error);
+    if (end <= BACKUP_HEADER_BYTES) {
+        return msy_fail(error, MESHSYNC_E_IO, "backup: the copy has no size");
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_file_write(file, header, BACKUP_HEADER_BYTES, 0, error);
+    status = backup_header(node, end - BACKUP_HEADER_BYTES, header, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    return status == MESHSYNC_OK ? msy_file_seal(file, end, error) : status;
+    status = msy_file_write(file, header, BACKUP_HEADER_BYTES, 0, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return msy_file_seal(file, end, error);
 }
 
 meshsync_status msy_backup_write(meshsync_node *node, const char *path, meshsync_error *error)
@@ -138,11 +147,11 @@ static meshsync_status restore_check(struct restore *restore)
     }
     uint32_t version = msy_get_be32(restore->header + BACKUP_AT_VERSION);
     uint32_t store_version = msy_get_be32(restore->header + BACKUP_AT_STORE_VERSION);
-    if (version != BACKUP_VERSION || store_version > MSY_SCHEMA_VERSION) {
+    if (version != BACKUP_VERSION || store_version > MSY_SCHEMA_VERSION_MAX) {
         return msy_fail(error, MESHSYNC_E_STORE_VERSION,
                         "the backup has version %u of store format %u, this library knows %d of %d",
                         (unsigned)version, (unsigned)store_version, (int)BACKUP_VERSION,
-                        (int)MSY_SCHEMA_VERSION);
+                        (int)MSY_SCHEMA_VERSION_MAX);
     }
     restore->length = msy_get_be64(restore->header + BACKUP_AT_LENGTH);
     if (size < BACKUP_HEADER_BYTES + MSY_HASH_BYTES ||
@@ -381,10 +390,11 @@ meshsync_status msy_backup_set_aside(const char *folder, meshsync_error *error)
         status = aside_fail(folder, "there is no data.mdb", error);
     } else {
         lock_fd = openat(folder_fd, "writer.lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+        msy_inherit_note(lock_fd);
         status = aside_move(folder, folder_fd, lock_fd, error);
     }
     if (lock_fd >= 0) {
-        (void)close(lock_fd); /* Nothing was written to it. */
+        msy_inherit_close(lock_fd); /* Nothing was written to it. */
     }
     (void)close(folder_fd); /* No data was written through this descriptor. */
     return status;

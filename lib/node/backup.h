@@ -6,7 +6,7 @@
 #ifndef MSY_NODE_BACKUP_H
 #define MSY_NODE_BACKUP_H
 
-#include "node/node.h"
+#include "node/common.h"
 
 meshsync_status msy_backup_write(meshsync_node *node, const char *file, meshsync_error *error);
 /* folder must be empty or missing. */

@@ -10,7 +10,7 @@
 
 /* The preprocessor cannot print enum constants, so their numbers are repeated here. The asserts
  * check that they are equal. */
-#include "log/schema.h"
+#include "log/log.h"
 #include "secure/crypto.h"
 #include "store/store.h"
 #include "wire/change.h"

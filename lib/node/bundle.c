@@ -200,8 +200,6 @@ static meshsync_status bundle_put_vector(struct bundle *bundle)
 /* Checks that a record of the log really is the change that its key names. */
 static meshsync_status bundle_check(struct bundle *bundle, const struct msy_record *record)
 {
-    static const struct msy_hasher hasher = {
-        .hash = msy_hash, .stream = msy_stream, .hash_four = msy_hash_four};
     if (msy_record_sealed(record)) {
         return MESHSYNC_OK; /* The checksum was compared when the record was read. */
     }
@@ -214,7 +212,8 @@ static meshsync_status bundle_check(struct bundle *bundle, const struct msy_reco
     }
     meshsync_status status = msy_change_parse(bundle->change, record->change, NULL);
     if (status == MESHSYNC_OK) {
-        status = msy_change_check(&hasher, bundle->change, record->hash, &bundle->hashes);
+        status =
+            msy_change_check(&msy_hasher_default, bundle->change, record->hash, &bundle->hashes);
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_NO_MEMORY ? status
                                                                    : MESHSYNC_E_STORE_CORRUPT;
@@ -231,6 +230,9 @@ static meshsync_status bundle_put_some(struct bundle *bundle, struct msy_stream 
     while (status == MESHSYNC_OK && stream->count > 0 &&
            bundle->buf.len < MSY_BUNDLE_MESSAGE_BYTES_GOOD) {
         status = msy_stream_peek(stream, txn, &lsn, &record);
+        if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
+            return MESHSYNC_E_FORGOTTEN;
+        }
         if (status == MESHSYNC_OK) {
             status = bundle_check(bundle, &record);
         }
@@ -243,6 +245,17 @@ static meshsync_status bundle_put_some(struct bundle *bundle, struct msy_stream 
         }
     }
     return status;
+}
+
+static meshsync_status bundle_unreadable(const struct bundle *bundle, meshsync_status status)
+{
+    return status == MESHSYNC_E_FORGOTTEN
+               ? msy_fail(bundle->error, status,
+                          "the receiver lacks changes that were forgotten here, and only a network "
+                          "session can replace them: connect the two nodes once, or give a base "
+                          "that has them")
+               : msy_fail(bundle->error, status, "reading the log for the bundle: %s",
+                          meshsync_strerror(status));
 }
 
 /* Writes all changes. Each message has its own transaction, so that a large bundle does not pin old
@@ -260,8 +273,7 @@ static meshsync_status bundle_put_changes(struct bundle *bundle, meshsync_node *
         status = bundle_put_some(bundle, stream, txn);
         msy_node_end_read(txn);
         if (status != MESHSYNC_OK) {
-            return msy_fail(bundle->error, status, "reading the log for the bundle: %s",
-                            meshsync_strerror(status));
+            return bundle_unreadable(bundle, status);
         }
         status = bundle_flush(bundle);
     }
@@ -300,6 +312,22 @@ static meshsync_status bundle_expand(struct bundle *bundle, struct msy_store_txn
     return status;
 }
 
+static meshsync_status bundle_plan_in(struct bundle *bundle, struct msy_store_txn *txn,
+                                      uint32_t space, struct msy_vector *theirs,
+                                      struct msy_stream *stream)
+{
+    meshsync_status status = msy_history_vector(txn, space, &bundle->vector);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_history_name_vector(txn, space, theirs);
+    if (status == MESHSYNC_OK && stream != NULL) {
+        status =
+            msy_stream_plan(stream, txn, space, theirs, bundle->vector.tips, bundle->vector.count);
+    }
+    return status == MESHSYNC_OK ? bundle_expand(bundle, txn, space) : status;
+}
+
 static meshsync_status bundle_plan(struct bundle *bundle, meshsync_space *space,
                                    struct msy_vector *theirs, struct msy_stream *stream)
 {
@@ -308,17 +336,7 @@ static meshsync_status bundle_plan(struct bundle *bundle, meshsync_space *space,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_history_vector(txn, space->number, &bundle->vector);
-    if (status == MESHSYNC_OK) {
-        status = msy_history_name_vector(txn, space->number, theirs);
-    }
-    if (status == MESHSYNC_OK && stream != NULL) {
-        status = msy_stream_plan(stream, txn, space->number, theirs, bundle->vector.tips,
-                                 bundle->vector.count);
-    }
-    if (status == MESHSYNC_OK) {
-        status = bundle_expand(bundle, txn, space->number);
-    }
+    status = bundle_plan_in(bundle, txn, space->number, theirs, stream);
     msy_node_end_read(txn);
     return status == MESHSYNC_OK ? MESHSYNC_OK
                                  : msy_fail(bundle->error, status, "planning the bundle: %s",
@@ -406,7 +424,7 @@ static meshsync_status bundle_space(const struct bundle *bundle, meshsync_node *
             break;
         }
     }
-    meshsync_status status = msy_control_info(*space, &info, bundle->error);
+    meshsync_status status = msy_admin_info(*space, &info, bundle->error);
     return status == MESHSYNC_OK && info.left != 0
                ? msy_fail(bundle->error, MESHSYNC_E_STATE, "space \"%s\" was left", (*space)->name)
                : status;

@@ -9,7 +9,7 @@
 
 #include <meshsync/bundle.h>
 
-#include "node/node.h"
+#include "node/common.h"
 
 enum msy_bundle_content { MSY_BUNDLE_VERSION_ALONE = 0, MSY_BUNDLE_CHANGES = 1 };
 

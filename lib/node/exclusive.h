@@ -17,18 +17,18 @@ struct msy_exclusive {
 };
 
 /* E_STATE when another call is using the object. */
-static inline meshsync_status msy_exclusive_take(struct msy_exclusive *single, const char *what,
+static inline meshsync_status msy_exclusive_take(struct msy_exclusive *exclusive, const char *what,
                                                  meshsync_error *error)
 {
-    return !atomic_exchange_explicit(&single->taken, true, memory_order_acquire)
+    return !atomic_exchange_explicit(&exclusive->taken, true, memory_order_acquire)
                ? MESHSYNC_OK
                : msy_fail(error, MESHSYNC_E_STATE,
                           "the %s is in use by another call: one thread at a time", what);
 }
 
-static inline void msy_exclusive_give(struct msy_exclusive *single)
+static inline void msy_exclusive_give(struct msy_exclusive *exclusive)
 {
-    atomic_store_explicit(&single->taken, false, memory_order_release);
+    atomic_store_explicit(&exclusive->taken, false, memory_order_release);
 }
 
 #endif

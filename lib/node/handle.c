@@ -36,8 +36,9 @@ static _Atomic uint32_t handle_next; /* Where to search first, to reuse places l
 
 static const char *handle_name(int kind)
 {
-    static const char *const names[] = {"handle", "node", "space", "transaction", "snapshot",
-                                        "scan",   "feed", "watch", "queue"};
+    static const char *const names[] = {"handle",   "node",    "space", "transaction",
+                                        "snapshot", "scan",    "feed",  "watch",
+                                        "queue",    "history", "diff"};
     return names[kind];
 }
 
@@ -62,7 +63,7 @@ static bool handle_grow(uint32_t places)
     return there;
 }
 
-static struct handle_place *handle_place(uint32_t at)
+static inline struct handle_place *handle_place(uint32_t at)
 {
     return &atomic_load(&handle_chunks[at / HANDLE_CHUNK_PLACES])[at % HANDLE_CHUNK_PLACES];
 }
@@ -97,7 +98,7 @@ void *msy_handle_new(enum msy_handle_kind kind, void *object)
 }
 
 /* Finds the place of a handle, or NULL. */
-static struct handle_place *handle_find(uintptr_t value)
+static inline struct handle_place *handle_find(uintptr_t value)
 {
     uint32_t at = (uint32_t)(value >> 1) & ((1u << HANDLE_PLACE_BITS) - 1);
     return (value & 1) != 0 && at < atomic_load_explicit(&handle_places, memory_order_relaxed)

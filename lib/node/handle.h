@@ -19,7 +19,9 @@ enum msy_handle_kind {
     MSY_HANDLE_SCAN = 5,
     MSY_HANDLE_FEED = 6,
     MSY_HANDLE_WATCH = 7,
-    MSY_HANDLE_QUEUE = 8
+    MSY_HANDLE_QUEUE = 8,
+    MSY_HANDLE_HISTORY = 9,
+    MSY_HANDLE_DIFF = 10
 };
 
 /* Makes a handle for object. NULL: no memory, or too many handles. */

@@ -5,13 +5,13 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "node/thread.h"
+#include "system/thread.h"
 
-static void crew_take(struct msy_helper_thread *crew, msy_helper_fn run, void *user,
-                      uint32_t chunks)
+static void helper_take(struct msy_helper_thread *helper, msy_helper_fn run, void *user,
+                        uint32_t chunks)
 {
     for (;;) {
-        uint32_t chunk = __atomic_fetch_add(&crew->next, 1, __ATOMIC_RELAXED);
+        uint32_t chunk = __atomic_fetch_add(&helper->next, 1, __ATOMIC_RELAXED);
         if (chunk >= chunks) {
             return;
         }
@@ -19,112 +19,113 @@ static void crew_take(struct msy_helper_thread *crew, msy_helper_fn run, void *u
     }
 }
 
-static void *crew_main(void *of)
+static void *helper_main(void *of)
 {
-    struct msy_helper_thread *crew = (struct msy_helper_thread *)of;
-    (void)pthread_mutex_lock(&crew->lock);
-    while (!crew->stopping) {
-        if (!crew->open) {
-            (void)pthread_cond_wait(&crew->wake, &crew->lock);
+    struct msy_helper_thread *helper = (struct msy_helper_thread *)of;
+    (void)pthread_mutex_lock(&helper->lock);
+    while (!helper->stopping) {
+        if (!helper->open) {
+            (void)pthread_cond_wait(&helper->wake, &helper->lock);
             continue;
         }
-        msy_helper_fn run = crew->run;
-        void *user = crew->user;
-        uint32_t chunks = crew->chunks;
-        crew->busy = true;
-        (void)pthread_mutex_unlock(&crew->lock);
-        crew_take(crew, run, user, chunks);
-        (void)pthread_mutex_lock(&crew->lock);
-        crew->open = false; /* No chunks are left. */
-        crew->busy = false;
-        (void)pthread_cond_signal(&crew->idle);
+        msy_helper_fn run = helper->run;
+        void *user = helper->user;
+        uint32_t chunks = helper->chunks;
+        helper->busy = true;
+        (void)pthread_mutex_unlock(&helper->lock);
+        helper_take(helper, run, user, chunks);
+        (void)pthread_mutex_lock(&helper->lock);
+        helper->open = false; /* No chunks are left. */
+        helper->busy = false;
+        (void)pthread_cond_signal(&helper->idle);
     }
-    (void)pthread_mutex_unlock(&crew->lock);
+    (void)pthread_mutex_unlock(&helper->lock);
     return NULL;
 }
 
 /* Starts the helper thread, but not on a machine with one processor, where it would save no
  * time. */
-static void crew_begin(struct msy_helper_thread *crew)
+static void helper_begin(struct msy_helper_thread *helper)
 {
-    if (crew->running || crew->refused) {
+    if (helper->running || helper->refused) {
         return;
     }
-    crew->running =
-        sysconf(_SC_NPROCESSORS_ONLN) > 1 && msy_thread_start(&crew->thread, "meshsync-hash", false,
-                                                              crew_main, crew, NULL) == MESHSYNC_OK;
-    crew->refused = !crew->running;
+    helper->running = sysconf(_SC_NPROCESSORS_ONLN) > 1 &&
+                      msy_thread_start(&helper->thread, "meshsync-hash", false, helper_main, helper,
+                                       NULL) == MESHSYNC_OK;
+    helper->refused = !helper->running;
 }
 
-static void crew_start(void *self, msy_helper_fn run, void *user, uint32_t chunks)
+static void helper_start(void *self, msy_helper_fn run, void *user, uint32_t chunks)
 {
-    struct msy_helper_thread *crew = (struct msy_helper_thread *)self;
-    MSY_ASSERT(!crew->working);
-    crew_begin(crew);
-    crew->working = true;
-    (void)pthread_mutex_lock(&crew->lock);
-    crew->run = run;
-    crew->user = user;
-    crew->chunks = chunks;
-    __atomic_store_n(&crew->next, 0, __ATOMIC_RELAXED);
-    crew->open = crew->running;
-    (void)pthread_cond_signal(&crew->wake);
-    (void)pthread_mutex_unlock(&crew->lock);
+    struct msy_helper_thread *helper = (struct msy_helper_thread *)self;
+    MSY_ASSERT(!helper->working);
+    helper_begin(helper);
+    helper->working = true;
+    (void)pthread_mutex_lock(&helper->lock);
+    helper->run = run;
+    helper->user = user;
+    helper->chunks = chunks;
+    __atomic_store_n(&helper->next, 0, __ATOMIC_RELAXED);
+    helper->open = helper->running;
+    (void)pthread_cond_signal(&helper->wake);
+    (void)pthread_mutex_unlock(&helper->lock);
 }
 
 /* Ends a job. If the helper has not begun yet, this does not wait: the helper then finds the job
  * closed. */
-static void crew_finish(void *self)
+static void helper_finish(void *self)
 {
-    struct msy_helper_thread *crew = (struct msy_helper_thread *)self;
-    if (!crew->working) {
+    struct msy_helper_thread *helper = (struct msy_helper_thread *)self;
+    if (!helper->working) {
         return;
     }
-    crew_take(crew, crew->run, crew->user, crew->chunks);
-    (void)pthread_mutex_lock(&crew->lock);
-    crew->open = false;
-    while (crew->busy) {
-        (void)pthread_cond_wait(&crew->idle, &crew->lock);
+    helper_take(helper, helper->run, helper->user, helper->chunks);
+    (void)pthread_mutex_lock(&helper->lock);
+    helper->open = false;
+    while (helper->busy) {
+        (void)pthread_cond_wait(&helper->idle, &helper->lock);
     }
-    (void)pthread_mutex_unlock(&crew->lock);
-    crew->working = false;
+    (void)pthread_mutex_unlock(&helper->lock);
+    helper->working = false;
 }
 
-meshsync_status msy_helper_init(struct msy_helper_thread *crew, meshsync_error *error)
+meshsync_status msy_helper_init(struct msy_helper_thread *helper, meshsync_error *error)
 {
-    memset(crew, 0, sizeof *crew);
-    if (pthread_mutex_init(&crew->lock, NULL) != 0) {
+    memset(helper, 0, sizeof *helper);
+    if (pthread_mutex_init(&helper->lock, NULL) != 0) {
         return msy_fail(error, MESHSYNC_E_RESOURCE, "helper: no mutex");
     }
-    meshsync_status status = msy_cond_init(&crew->wake);
+    meshsync_status status = msy_cond_init(&helper->wake);
     if (status == MESHSYNC_OK) {
-        status = msy_cond_init(&crew->idle);
+        status = msy_cond_init(&helper->idle);
         if (status != MESHSYNC_OK) {
-            (void)pthread_cond_destroy(&crew->wake);
+            (void)pthread_cond_destroy(&helper->wake);
         }
     }
     if (status != MESHSYNC_OK) {
-        (void)pthread_mutex_destroy(&crew->lock);
+        (void)pthread_mutex_destroy(&helper->lock);
         return msy_fail(error, status, "helper: no condition");
     }
-    crew->port = (struct msy_helper){.start = crew_start, .finish = crew_finish, .self = crew};
+    helper->port =
+        (struct msy_helper){.start = helper_start, .finish = helper_finish, .self = helper};
     return MESHSYNC_OK;
 }
 
-void msy_helper_fini(struct msy_helper_thread *crew)
+void msy_helper_fini(struct msy_helper_thread *helper)
 {
-    if (crew->port.self == NULL) {
+    if (helper->port.self == NULL) {
         return;
     }
-    if (crew->running) {
-        (void)pthread_mutex_lock(&crew->lock);
-        crew->stopping = true;
-        (void)pthread_cond_signal(&crew->wake);
-        (void)pthread_mutex_unlock(&crew->lock);
-        (void)pthread_join(crew->thread, NULL);
+    if (helper->running) {
+        (void)pthread_mutex_lock(&helper->lock);
+        helper->stopping = true;
+        (void)pthread_cond_signal(&helper->wake);
+        (void)pthread_mutex_unlock(&helper->lock);
+        (void)pthread_join(helper->thread, NULL);
     }
-    (void)pthread_cond_destroy(&crew->idle);
-    (void)pthread_cond_destroy(&crew->wake);
-    (void)pthread_mutex_destroy(&crew->lock);
-    memset(crew, 0, sizeof *crew);
+    (void)pthread_cond_destroy(&helper->idle);
+    (void)pthread_cond_destroy(&helper->wake);
+    (void)pthread_mutex_destroy(&helper->lock);
+    memset(helper, 0, sizeof *helper);
 }

@@ -31,9 +31,9 @@ struct msy_helper_thread {
     bool stopping;
 };
 
-meshsync_status msy_helper_init(struct msy_helper_thread *crew, meshsync_error *error);
+meshsync_status msy_helper_init(struct msy_helper_thread *helper, meshsync_error *error);
 /* Ends the thread. No job may be running. Zeroed memory is allowed, also after a failed or missing
  * init. */
-void msy_helper_fini(struct msy_helper_thread *crew);
+void msy_helper_fini(struct msy_helper_thread *helper);
 
 #endif

@@ -3,117 +3,130 @@
 
 #include <errno.h>
 
-#include "node/clock.h"
-#include "node/thread.h"
+#include "system/clock.h"
+#include "system/thread.h"
 
-meshsync_status msy_news_init(struct msy_news *board)
+meshsync_status msy_news_init(struct msy_news *news)
 {
-    board->version = 1;
-    board->inside = 0;
-    board->waiting[MSY_NEWS_COMMITS] = 0;
-    board->waiting[MSY_NEWS_PEERS] = 0;
-    board->closing = false;
-    if (pthread_mutex_init(&board->lock, NULL) != 0) {
+    news->version = 1;
+    news->inside = 0;
+    news->waiting[MSY_NEWS_COMMITS] = 0;
+    news->waiting[MSY_NEWS_PEERS] = 0;
+    news->closing = false;
+    if (pthread_mutex_init(&news->lock, NULL) != 0) {
         return MESHSYNC_E_RESOURCE;
     }
-    meshsync_status status = msy_cond_init(&board->changed);
+    meshsync_status status = msy_cond_init(&news->changed);
     if (status != MESHSYNC_OK) {
-        (void)pthread_mutex_destroy(&board->lock);
+        (void)pthread_mutex_destroy(&news->lock);
     }
     return status;
 }
 
-void msy_news_fini(struct msy_news *board)
+void msy_news_fini(struct msy_news *news)
 {
-    (void)pthread_cond_destroy(&board->changed);
-    (void)pthread_mutex_destroy(&board->lock);
+    (void)pthread_cond_destroy(&news->changed);
+    (void)pthread_mutex_destroy(&news->lock);
 }
 
-void msy_news_raise(struct msy_news *board, enum msy_news_kind what)
+void msy_news_raise(struct msy_news *news, enum msy_news_kind what)
 {
-    (void)pthread_mutex_lock(&board->lock);
-    board->version += 1;
-    bool wake = board->waiting[MSY_NEWS_PEERS] > 0 ||
-                (what == MSY_NEWS_COMMITS && board->waiting[MSY_NEWS_COMMITS] > 0);
-    (void)pthread_mutex_unlock(&board->lock);
+    (void)pthread_mutex_lock(&news->lock);
+    news->version += 1;
+    bool wake = news->waiting[MSY_NEWS_PEERS] > 0 ||
+                (what == MSY_NEWS_COMMITS && news->waiting[MSY_NEWS_COMMITS] > 0);
+    (void)pthread_mutex_unlock(&news->lock);
     if (wake) { /* Wake the callers after unlocking, or they would have to wait for the lock. */
-        (void)pthread_cond_broadcast(&board->changed);
+        (void)pthread_cond_broadcast(&news->changed);
     }
 }
 
-uint64_t msy_news_version(struct msy_news *board)
+uint64_t msy_news_version(struct msy_news *news)
 {
-    (void)pthread_mutex_lock(&board->lock);
-    uint64_t version = board->version;
-    (void)pthread_mutex_unlock(&board->lock);
+    (void)pthread_mutex_lock(&news->lock);
+    uint64_t version = news->version;
+    (void)pthread_mutex_unlock(&news->lock);
     return version;
 }
 
-meshsync_status msy_news_wait(struct msy_news *board, enum msy_news_kind what, uint64_t version,
+meshsync_status msy_news_wait(struct msy_news *news, enum msy_news_kind what, uint64_t version,
                               uint64_t deadline_ms)
 {
     struct timespec at = msy_clock_timespec(deadline_ms);
     meshsync_status status = MESHSYNC_OK;
-    (void)pthread_mutex_lock(&board->lock);
-    board->waiting[what] += 1;
-    while (board->version == version && !board->closing && status == MESHSYNC_OK) {
-        if (pthread_cond_timedwait(&board->changed, &board->lock, &at) == ETIMEDOUT) {
+    (void)pthread_mutex_lock(&news->lock);
+    news->waiting[what] += 1;
+    while (news->version == version && !news->closing && status == MESHSYNC_OK) {
+        if (pthread_cond_timedwait(&news->changed, &news->lock, &at) == ETIMEDOUT) {
             status = MESHSYNC_E_TIMEOUT;
         }
     }
-    board->waiting[what] -= 1;
-    if (board->closing) {
+    news->waiting[what] -= 1;
+    if (news->closing) {
         status = MESHSYNC_E_CANCELLED;
-    } else if (board->version != version) {
+    } else if (news->version != version) {
         status = MESHSYNC_OK;
     }
-    (void)pthread_mutex_unlock(&board->lock);
+    (void)pthread_mutex_unlock(&news->lock);
     return status;
 }
 
-meshsync_status msy_news_enter(struct msy_news *board)
+bool msy_news_rest(struct msy_news *news, uint64_t ms)
 {
-    (void)pthread_mutex_lock(&board->lock);
-    meshsync_status status = board->closing ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
+    const struct timespec at = msy_clock_timespec(msy_clock_after(msy_clock_mono_ms(), ms));
+    bool timed_out = false;
+    (void)pthread_mutex_lock(&news->lock);
+    while (!news->closing && !timed_out) {
+        timed_out = pthread_cond_timedwait(&news->changed, &news->lock, &at) == ETIMEDOUT;
+    }
+    bool goes_on = !news->closing;
+    (void)pthread_mutex_unlock(&news->lock);
+    return goes_on;
+}
+
+meshsync_status msy_news_enter(struct msy_news *news)
+{
+    (void)pthread_mutex_lock(&news->lock);
+    meshsync_status status = news->closing ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
-        board->inside += 1;
+        news->inside += 1;
     }
-    (void)pthread_mutex_unlock(&board->lock);
+    (void)pthread_mutex_unlock(&news->lock);
     return status;
 }
 
-void msy_news_leave(struct msy_news *board)
+void msy_news_leave(struct msy_news *news)
 {
-    (void)pthread_mutex_lock(&board->lock);
-    board->inside -= 1;
-    if (board->inside == 0 && board->closing) {
-        (void)pthread_cond_broadcast(&board->changed);
+    (void)pthread_mutex_lock(&news->lock);
+    news->inside -= 1;
+    if (news->inside == 0 && news->closing) {
+        (void)pthread_cond_broadcast(&news->changed);
     }
-    (void)pthread_mutex_unlock(&board->lock);
+    (void)pthread_mutex_unlock(&news->lock);
 }
 
-void msy_news_close(struct msy_news *board)
+void msy_news_close(struct msy_news *news)
 {
-    (void)pthread_mutex_lock(&board->lock);
-    board->closing = true;
-    board->version += 1;
-    (void)pthread_cond_broadcast(&board->changed);
-    (void)pthread_mutex_unlock(&board->lock);
+    (void)pthread_mutex_lock(&news->lock);
+    news->closing = true;
+    news->version += 1;
+    (void)pthread_cond_broadcast(&news->changed);
+    (void)pthread_mutex_unlock(&news->lock);
 }
 
-void msy_news_drain(struct msy_news *board)
+void msy_news_drain(struct msy_news *news)
 {
-    (void)pthread_mutex_lock(&board->lock);
-    while (board->inside > 0) {
-        (void)pthread_cond_wait(&board->changed, &board->lock);
+    (void)pthread_mutex_lock(&news->lock);
+    while (news->inside > 0) {
+        (void)pthread_cond_wait(&news->changed, &news->lock);
     }
-    (void)pthread_mutex_unlock(&board->lock);
+    (void)pthread_mutex_unlock(&news->lock);
 }
 
-bool msy_news_closing(struct msy_news *board)
+bool msy_news_closing(struct msy_news *news)
 {
-    (void)pthread_mutex_lock(&board->lock);
-    bool closing = board->closing;
-    (void)pthread_mutex_unlock(&board->lock);
+    (void)pthread_mutex_lock(&news->lock);
+    bool closing = news->closing;
+    (void)pthread_mutex_unlock(&news->lock);
     return closing;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens and closes a node, and has the functions that its parts share. */
+/* Opens, starts and closes a node. */
 #include "node/node.h"
 
 #include <errno.h>
@@ -10,25 +10,11 @@
 #include <unistd.h>
 
 #include "base/call.h"
-#include "node/clock.h"
 #include "node/place.h"
+#include "node/turn.h"
+#include "system/clock.h"
 
 /* ---- Opening: the folder, the store, the identity ---- */
-
-void msy_node_say_full(const meshsync_node *node, meshsync_status status, meshsync_error *error)
-{
-    if (status == MESHSYNC_E_DISK_FULL) {
-        (void)msy_fail(error, status,
-                       "the disk of %.100s is full, nothing was written; make room there, and "
-                       "writing goes on by itself; deletes may still fit",
-                       node->options.path);
-    } else if (status == MESHSYNC_E_STORE_FULL) {
-        (void)msy_fail(error, status,
-                       "the store %.100s has reached its cap, nothing was written; open it with a "
-                       "greater store_bytes_max; deletes may still fit",
-                       node->options.path);
-    }
-}
 
 static meshsync_status node_copy_path(meshsync_node *node, const char *path, meshsync_error *error)
 {
@@ -111,16 +97,13 @@ static meshsync_status node_look(meshsync_node *node, bool *known, meshsync_erro
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_FORMAT), &value);
-    if (status == MESHSYNC_OK && value.len == 4 && msy_get_be32(value.data) > MSY_SCHEMA_VERSION) {
-        status = msy_fail(error, MESHSYNC_E_STORE_VERSION,
-                          "the store has format %u, this library knows formats up to %u",
-                          (unsigned)msy_get_be32(value.data), (unsigned)MSY_SCHEMA_VERSION);
-    } else if (status == MESHSYNC_OK) {
+    status = msy_log_known(txn, error);
+    if (status == MESHSYNC_OK) {
         status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_IDENTITY), &value);
         if (status == MESHSYNC_OK && value.len == sizeof node->id) {
             memcpy(node->id, value.data, sizeof node->id);
             *known = true;
+            status = msy_history_last_lsn(txn, &node->spaces.lsn_opened);
         } else {
             status =
                 msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the store's first records are damaged");
@@ -130,8 +113,6 @@ static meshsync_status node_look(meshsync_node *node, bool *known, meshsync_erro
                           node->options.path);
     } else if (status == MESHSYNC_E_NOT_FOUND) {
         status = MESHSYNC_OK; /* A new store. */
-    } else {
-        (void)msy_fail(error, status, "the store's first records cannot be read");
     }
     msy_node_end_read(txn);
     return status;
@@ -163,23 +144,30 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, me
 {
     bool known = false;
     meshsync_status status = node_copy_path(node, path, error);
-    if (status == MESHSYNC_OK && msy_crypto_init() != MESHSYNC_OK) {
-        status = msy_fail(error, MESHSYNC_E_RESOURCE, "node: no source of random numbers");
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        node->entropy = msy_crypto_entropy();
-        status = node_check_folder(node, error);
+    if (msy_crypto_init() != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_RESOURCE, "node: no source of random numbers");
     }
-    if (status == MESHSYNC_OK) {
-        status = node_open_store(node, error);
+    node->entropy = msy_crypto_entropy();
+    status = node_check_folder(node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = node_look(node, &known, error);
+    status = node_open_store(node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = node_open_identity(node, known, error);
+    status = node_look(node, &known, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && !node->read_only) {
+    status = node_open_identity(node, known, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (!node->read_only) {
         node->remember = msy_remember_new(&node->alloc, node->options.path, &node->log);
         status = node->remember != NULL ? msy_writer_init(&node->writer, node, error)
                                         : msy_fail(error, MESHSYNC_E_NO_MEMORY, "node: no memory");
@@ -187,12 +175,38 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, me
             msy_remember_no_peers(node->remember);
         }
     }
-    return status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return msy_node_open_network(node, error);
+}
+
+/* The last call of the network's loop. */
+static void node_ended(void *user)
+{
+    meshsync_node *node = (meshsync_node *)user;
+    if (node->close_async) {
+        msy_node_finish(node); /* No thread waits for the end, so this one frees the node. */
+    }
+}
+
+meshsync_status msy_node_open_network(meshsync_node *node, meshsync_error *error)
+{
+    struct msy_net_port port = msy_turn_port(node);
+    port.ended = node_ended;
+    meshsync_status status = msy_network_new(&port, &node->network);
+    return status == MESHSYNC_OK ? MESHSYNC_OK : msy_fail(error, status, "node: no network");
 }
 
 /* Destroys the first count locks that node_init_locks() made. */
 static void node_fini_locks(meshsync_node *node, int count)
 {
+    if (count > 5) {
+        msy_watches_fini(&node->watches);
+    }
+    if (count > 4) {
+        msy_waits_fini(&node->waits);
+    }
     if (count > 3) {
         msy_spaces_fini(&node->spaces, &node->alloc);
     }
@@ -200,7 +214,7 @@ static void node_fini_locks(meshsync_node *node, int count)
         msy_notices_fini(&node->notices);
     }
     if (count > 1) {
-        msy_news_fini(&node->board);
+        msy_news_fini(&node->news);
     }
     if (count > 0) {
         (void)pthread_mutex_destroy(&node->lock);
@@ -214,7 +228,7 @@ static meshsync_status node_init_locks(meshsync_node *node)
         pthread_mutex_init(&node->lock, NULL) == 0 ? MESHSYNC_OK : MESHSYNC_E_RESOURCE;
     if (status == MESHSYNC_OK) {
         count = 1;
-        status = msy_news_init(&node->board);
+        status = msy_news_init(&node->news);
     }
     if (status == MESHSYNC_OK) {
         count = 2;
@@ -226,7 +240,11 @@ static meshsync_status node_init_locks(meshsync_node *node)
     }
     if (status == MESHSYNC_OK) {
         count = 4;
-        status = msy_network_init(&node->network, node);
+        status = msy_waits_init(&node->waits);
+    }
+    if (status == MESHSYNC_OK) {
+        count = 5;
+        status = msy_watches_init(&node->watches);
     }
     if (status != MESHSYNC_OK) {
         node_fini_locks(node, count);
@@ -234,8 +252,20 @@ static meshsync_status node_init_locks(meshsync_node *node)
     return status;
 }
 
-meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **out,
-                              meshsync_error *error)
+/* Passes each log message to the application's function and to the event queues. */
+static void node_log(void *user, int32_t level, const char *component, const char *message)
+{
+    meshsync_node *node = (meshsync_node *)user;
+    const struct msy_notice notice = {
+        .type = MESHSYNC_EVENT_LOG, .code = level, .component = component, .words = message};
+    if (node->options.log != NULL) {
+        msy_call_log(node->options.log, node->options.log_user, level, component, message);
+    }
+    msy_notices_tell(&node->notices, &notice);
+}
+
+meshsync_status msy_node_new(const meshsync_options *options, meshsync_node **out,
+                             meshsync_error *error)
 {
     struct msy_alloc alloc;
     msy_alloc_init(&alloc, options->allocate, options->allocate_user,
@@ -245,13 +275,12 @@ meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **o
     if (node == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "node: no memory");
     }
-    msy_place_hold_descriptors();
     node->alloc = alloc;
     node->options = *options;
     node->options.path = NULL;
     node->read_only = options->mode == MESHSYNC_MODE_READ;
-    node->log.fn = options->log;
-    node->log.user = options->log_user;
+    node->log.fn = node_log;
+    node->log.user = node;
     node->log.level_max = options->log_level;
     atomic_store(&node->schema_generation, 1);
     node->handle = msy_handle_new(MSY_HANDLE_NODE, node);
@@ -262,6 +291,20 @@ meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **o
         return msy_fail(error, status, "node: no locks");
     }
     msy_process_mark_init(&node->mark);
+    *out = node;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **out,
+                              meshsync_error *error)
+{
+    meshsync_node *node = NULL;
+    *out = NULL;
+    meshsync_status status = msy_node_new(options, &node, error);
+    if (node == NULL) {
+        return status;
+    }
+    msy_place_hold_descriptors();
     status = node_open_parts(node, options->path, error);
     if (status == MESHSYNC_OK && !node->read_only) {
         status = msy_writer_start(&node->writer, error);
@@ -287,15 +330,23 @@ meshsync_status msy_node_start(meshsync_node *node, enum msy_net_mode mode, stru
     if (status != MESHSYNC_OK) {
         return MESHSYNC_E_STATE;
     }
+    status = msy_node_not_simulated(node, "meshsync_sim_run_for()", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     /* A daemon may have closed its standard descriptors after opening the node. */
     msy_place_hold_descriptors();
     (void)pthread_mutex_lock(&node->lock);
     if (node->closing) {
         status = msy_fail(error, MESHSYNC_E_STATE, "the node is closing");
-    } else if (atomic_load(&node->network.started)) {
+    } else if (msy_network_started(node->network)) {
         status = msy_fail(error, MESHSYNC_E_STATE, "the node was started already");
     } else {
-        status = msy_network_start(&node->network, mode, loop, error);
+        msy_waits_open(&node->waits);
+        status = msy_network_start(node->network, mode, loop, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_compact_start(node, error);
     }
     (void)pthread_mutex_unlock(&node->lock);
     return status;
@@ -315,11 +366,16 @@ void msy_node_finish(meshsync_node *node)
     meshsync_close_fn callback = node->close_async ? node->close_fn : NULL;
     void *user = node->close_user;
     struct msy_alloc alloc;
-    msy_news_close(&node->board);
+    if (node->simulation != NULL) {
+        node->simulation->closing(node->simulation->user);
+    }
+    msy_news_close(&node->news);
     msy_writer_stop(&node->writer);
     msy_writer_join(&node->writer);
-    msy_news_drain(&node->board);
-    msy_network_fini(&node->network);
+    msy_compact_join(node);
+    msy_news_drain(&node->news);
+    msy_waits_end(node);
+    msy_watches_end(node); /* Also those of a node that was never started. */
     node->finishing = true;
     node_free_owned(node);
     struct msy_merge_entry *merge = atomic_load(&node->merges);
@@ -329,10 +385,11 @@ void msy_node_finish(meshsync_node *node)
         merge = next;
     }
     msy_writer_fini(&node->writer);
-    msy_store_close(node->store);
+    msy_network_free(node->network);
+    msy_store_close(node->simulation == NULL ? node->store : NULL);
     msy_identity_free(node->identity);
     msy_remember_free(node->remember, &node->alloc);
-    node_fini_locks(node, 4);
+    node_fini_locks(node, 6);
     if (node->options.path != NULL) {
         msy_free(&node->alloc, (char *)(uintptr_t)node->options.path, node->path_size);
     }
@@ -359,14 +416,13 @@ static meshsync_status node_begin_close(meshsync_node *node, bool async, meshsyn
     }
     (void)pthread_mutex_unlock(&node->lock);
     if (first) {
-        msy_news_close(&node->board);
+        msy_news_close(&node->news);
     }
     return first ? MESHSYNC_OK : MESHSYNC_E_STATE;
 }
 
 meshsync_status msy_node_close(meshsync_node *node)
 {
-    struct msy_network *net = &node->network;
     meshsync_status status = msy_node_may_block(node, false, NULL);
     if (status == MESHSYNC_OK) {
         status = node_begin_close(node, false, NULL, NULL);
@@ -374,17 +430,8 @@ meshsync_status msy_node_close(meshsync_node *node)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (atomic_load(&net->started)) {
-        msy_network_close(net);
-        if (net->mode == MSY_NET_THREAD) {
-            (void)pthread_join(net->thread, NULL);
-        }
-        while (net->mode != MSY_NET_THREAD && net->phase != MSY_NET_ENDED) {
-            (void)uv_run(net->loop, UV_RUN_ONCE); /* The loop's owner is the caller. */
-        }
-        if (net->mode == MSY_NET_EXTERNAL) {
-            (void)uv_loop_close(net->loop);
-        }
+    if (msy_network_started(node->network)) {
+        msy_network_close(node->network);
     }
     msy_node_finish(node);
     return MESHSYNC_OK;
@@ -398,17 +445,16 @@ static void *node_closer(void *user)
 
 meshsync_status msy_node_close_async(meshsync_node *node, meshsync_close_fn callback, void *user)
 {
-    struct msy_network *net = &node->network;
     pthread_t closer;
+    if (node->simulation != NULL) {
+        return MESHSYNC_E_UNSUPPORTED; /* It has no threads: use meshsync_node_close(). */
+    }
     meshsync_status status = node_begin_close(node, true, callback, user);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (atomic_load(&net->started)) {
-        if (net->mode == MSY_NET_THREAD) {
-            (void)pthread_detach(net->thread); /* The thread frees the node when it ends. */
-        }
-        msy_network_close(net);
+    if (msy_network_started(node->network)) {
+        msy_network_close_async(node->network); /* Its last call frees the node. */
         return MESHSYNC_OK;
     }
     status = msy_thread_start(&closer, "meshsync-close", true, node_closer, node, NULL);
@@ -420,164 +466,35 @@ meshsync_status msy_node_close_async(meshsync_node *node, meshsync_close_fn call
     return status;
 }
 
-/* ---- Checks ---- */
-
-meshsync_status msy_node_check(const meshsync_node *node, meshsync_error *error)
-{
-    if (!msy_process_mark_here(&node->mark)) {
-        return msy_fail(error, MESHSYNC_E_FORKED, "the node was opened by the parent process");
-    }
-    return MESHSYNC_OK;
-}
+/* ---- Who may block ---- */
 
 meshsync_status msy_node_may_block(const meshsync_node *node, bool peers, meshsync_error *error)
 {
-    const struct msy_network *net = &node->network;
+    const struct msy_network *net = node->network;
     if (msy_writer_here(&node->writer)) {
         return msy_fail(error, MESHSYNC_E_IN_CALLBACK,
                         "this call would wait for the writer on the writer's own thread");
     }
-    if (msy_network_here(net) && (net->mode == MSY_NET_THREAD || net->in_callback || peers)) {
+    if (msy_network_here(net) &&
+        (msy_network_mode(net) == MSY_NET_THREAD || node->in_callback || peers)) {
         return msy_fail(error, MESHSYNC_E_IN_CALLBACK,
                         "this call would block the thread that turns the network");
     }
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_node_may_write(const meshsync_node *node, meshsync_error *error)
+meshsync_status msy_node_may_wait(const meshsync_node *node, bool peers, meshsync_error *error)
 {
-    if (node->read_only) {
-        return msy_fail(error, MESHSYNC_E_READ_ONLY, "the node was opened for reading only");
-    }
-    return MESHSYNC_OK;
+    meshsync_status status = msy_node_not_simulated(
+        node, "meshsync_sim_run_for(), then a call that does not wait", error);
+    return status == MESHSYNC_OK ? msy_node_may_block(node, peers, error) : status;
 }
 
-/* ---- What was given out ---- */
-
-void msy_node_own(meshsync_node *node, struct msy_owned *owned)
-{
-    (void)pthread_mutex_lock(&node->lock);
-    owned->next = node->owned;
-    owned->link = &node->owned;
-    if (node->owned != NULL) {
-        node->owned->link = &owned->next;
-    }
-    node->owned = owned;
-    (void)pthread_mutex_unlock(&node->lock);
-}
-
-void msy_node_disown(meshsync_node *node, struct msy_owned *owned)
-{
-    (void)pthread_mutex_lock(&node->lock);
-    *owned->link = owned->next;
-    if (owned->next != NULL) {
-        owned->next->link = owned->link;
-    }
-    (void)pthread_mutex_unlock(&node->lock);
-}
-
-/* ---- Reading ---- */
-
-meshsync_status msy_node_begin_read(meshsync_node *node, struct msy_store_txn **txn,
-                                    meshsync_error *error)
-{
-    meshsync_status status = msy_store_begin(node->store, MSY_TXN_READ, txn);
-    return status == MESHSYNC_OK
-               ? MESHSYNC_OK
-               : msy_fail(error, status, "reading the store: %s", meshsync_strerror(status));
-}
-
-void msy_node_end_read(struct msy_store_txn *txn)
-{
-    msy_store_abort(txn);
-}
-
-/* ---- Merge functions ---- */
-
-static meshsync_merge_fn node_find_merge(void *user, const char *name, uint32_t version,
-                                         void **fn_user)
-{
-    meshsync_node *node = (meshsync_node *)user;
-    for (const struct msy_merge_entry *at = atomic_load(&node->merges); at != NULL; at = at->next) {
-        if (at->version == version && strcmp(at->name, name) == 0) {
-            *fn_user = at->user;
-            return at->fn;
-        }
-    }
-    return NULL;
-}
-
-struct msy_merge_port msy_node_merges(meshsync_node *node)
-{
-    return (struct msy_merge_port){.find = node_find_merge, .user = node};
-}
-
-meshsync_status msy_node_add_merge(meshsync_node *node, const char *name, uint32_t version,
-                                   meshsync_merge_fn fn, void *user, meshsync_error *error)
-{
-    void *other = NULL;
-    struct msy_merge_entry *entry = (struct msy_merge_entry *)msy_new(&node->alloc, sizeof *entry);
-    if (entry == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "merge function: no memory");
-    }
-    entry->fn = fn;
-    entry->user = user;
-    entry->version = version;
-    memcpy(entry->name, name, strlen(name) + 1);
-    (void)pthread_mutex_lock(&node->lock);
-    bool known = node_find_merge(node, name, version, &other) != NULL;
-    if (!known) {
-        entry->next = atomic_load(&node->merges);
-        atomic_store(&node->merges, entry);
-    }
-    (void)pthread_mutex_unlock(&node->lock);
-    if (known) {
-        msy_free(&node->alloc, entry, sizeof *entry);
-        return msy_fail(error, MESHSYNC_E_EXISTS,
-                        "merge function \"%s\" version %u is registered already", name,
-                        (unsigned)version);
-    }
-    return MESHSYNC_OK;
-}
-
-/* ---- Notices and statistics ---- */
-
-void msy_node_notice(meshsync_node *node, meshsync_event_type type, uint32_t space,
-                     const uint8_t *device, const char *words)
-{
-    struct msy_notice notice = {
-        .type = (int32_t)type, .space = space, .unix_ms = msy_clock_unix_ms()};
-    if (device != NULL) {
-        memcpy(notice.device, device, sizeof notice.device);
-    }
-    if (words != NULL) {
-        (void)snprintf(notice.words, sizeof notice.words, "%s", words);
-    }
-    msy_notices_tell(&node->notices, &notice);
-}
-
-void msy_node_clash(meshsync_node *node, uint32_t space, const char *words)
-{
-    msy_node_notice(node, MESHSYNC_EVENT_ALARM, space, NULL, words);
-    msy_log_write(&node->log, MSY_LOG_WARN, "replica",
-                  "programs disagree on the type or view of a collection of space %u: the list of "
-                  "collections shows it",
-                  (unsigned)space);
-}
-
-void msy_node_alarm(meshsync_node *node, uint32_t space, const meshsync_error *error)
-{
-    if (error->status == MESHSYNC_E_TYPE) {
-        msy_node_clash(node, space, error->message);
-        return;
-    }
-    msy_node_notice(node, MESHSYNC_EVENT_ALARM, space, NULL, error->message);
-    msy_log_write(&node->log, MSY_LOG_ERROR, "replica", "%s", error->message);
-}
+/* ---- Statistics ---- */
 
 static uint64_t node_oldest_ms(meshsync_node *node)
 {
-    uint64_t now_ms = msy_clock_mono_ms();
+    uint64_t now_ms = msy_node_mono_ms(node);
     uint64_t oldest_ms = now_ms;
     (void)pthread_mutex_lock(&node->lock);
     for (const struct msy_owned *at = node->owned; at != NULL; at = at->next) {
@@ -606,32 +523,17 @@ meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
     }
     if (!node->read_only) {
         msy_writer_get_stats(&node->writer, &replica);
-        msy_network_get_stats(&node->network, &mesh);
+        msy_network_get_stats(node->network, &mesh);
     }
-    stats->changes_local = replica.changes_local;
-    stats->changes_in = replica.changes_in;
-    stats->changes_out = mesh.changes_out;
-    stats->day_bytes_out = mesh.day_bytes_out;
-    stats->paused = mesh.paused;
-    stats->changes_duplicate = replica.changes_duplicate;
-    stats->changes_rejected = replica.changes_rejected;
-    stats->changes_pending = replica.changes_pending;
-    stats->changes_held = replica.changes_held;
-    stats->held_until_ms = replica.held_until_ms;
-    stats->ops_local = replica.ops_local;
-    stats->ops_in = replica.ops_in;
-    stats->conflicts = replica.conflicts;
-    stats->commits = replica.commits;
-    stats->bytes_in = mesh.bytes_in;
-    stats->bytes_out = mesh.bytes_out;
-    stats->sessions = mesh.sessions;
-    stats->handshakes_failed = mesh.handshakes_failed;
-    stats->alarms = replica.alarms + mesh.alarms;
+    mesh.changes_in = 0; /* The replica counts them too, and those of bundles. */
+#define STATS_SUM(name, kind, words) stats->name += replica.name + mesh.name;
+    MESHSYNC_STATS_MAP(STATS_SUM)
     stats->store_map_bytes = store.map_bytes;
     stats->store_used_bytes = store.used_bytes;
     stats->store_bytes_max = store.bytes_max;
     stats->store_readers = store.readers_count;
     stats->snapshot_oldest_ms = node_oldest_ms(node);
+    stats->snapshots_held = atomic_load(&node->snapshots_held);
     stats->memory_bytes = __atomic_load_n(&node->alloc.bytes_used, __ATOMIC_RELAXED);
     return status;
 }

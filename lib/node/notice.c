@@ -2,6 +2,7 @@
 #include "node/notice.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/timerfd.h>
@@ -9,9 +10,7 @@
 
 #include "base/error.h"
 #include "node/bounds.h"
-#include "node/clock.h"
-
-enum { NOTICE_RING_FIRST = 16 };
+#include "system/clock.h"
 
 meshsync_status msy_notices_init(struct msy_notices *notices)
 {
@@ -23,6 +22,8 @@ void msy_notices_fini(struct msy_notices *notices)
 {
     (void)pthread_mutex_destroy(&notices->lock);
 }
+
+/* ---- Opening and closing ---- */
 
 static int mailbox_descriptor(bool polling)
 {
@@ -39,17 +40,24 @@ static int mailbox_descriptor(bool polling)
     return fd;
 }
 
-meshsync_status msy_mailbox_open(struct msy_mailbox *mailbox, struct msy_notices *notices,
-                                 struct msy_alloc *alloc, bool commits, bool polling,
-                                 meshsync_error *error)
+meshsync_status msy_mailbox_open(struct msy_notices *notices, struct msy_alloc *alloc,
+                                 uint32_t flags, struct msy_mailbox **out, meshsync_error *error)
 {
-    memset(mailbox, 0, sizeof *mailbox);
+    struct msy_mailbox *mailbox = (struct msy_mailbox *)msy_new(alloc, sizeof *mailbox);
+    if (mailbox == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "queue: no memory");
+    }
+    mailbox->notices = notices;
     mailbox->alloc = alloc;
-    mailbox->commits = commits;
-    mailbox->polling = polling;
-    mailbox->fd = mailbox_descriptor(polling);
+    mailbox->last = &mailbox->first;
+    mailbox->commits = (flags & MSY_MAILBOX_COMMITS) != 0;
+    mailbox->logs = (flags & MSY_MAILBOX_LOGS) != 0;
+    mailbox->polling = (flags & MSY_MAILBOX_POLLING) != 0;
+    mailbox->fd = mailbox_descriptor(mailbox->polling);
     if (mailbox->fd < 0) {
-        return msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "queue: no descriptor");
+        int code = errno;
+        msy_free(alloc, mailbox, sizeof *mailbox);
+        return msy_fail_errno(error, MESHSYNC_E_RESOURCE, code, "queue: no descriptor");
     }
     (void)pthread_mutex_lock(&notices->lock);
     mailbox->next = notices->first;
@@ -59,25 +67,46 @@ meshsync_status msy_mailbox_open(struct msy_mailbox *mailbox, struct msy_notices
     }
     notices->first = mailbox;
     (void)pthread_mutex_unlock(&notices->lock);
+    *out = mailbox;
     return MESHSYNC_OK;
 }
 
-void msy_mailbox_close(struct msy_mailbox *mailbox, struct msy_notices *notices)
+static void mailbox_free_mail(const struct msy_mailbox *mailbox, struct msy_mail *mail)
 {
-    if (mailbox->fd < 0) {
-        return;
+    if (mail != NULL) {
+        msy_free(mailbox->alloc, mail, mail->size);
     }
+}
+
+/* Frees a closed mailbox once no result is awaited. Call this under the lock. */
+static void mailbox_leave(struct msy_mailbox *mailbox)
+{
+    if (mailbox->closed && mailbox->awaited == 0) {
+        msy_free(mailbox->alloc, mailbox, sizeof *mailbox);
+    }
+}
+
+void msy_mailbox_close(struct msy_mailbox *mailbox)
+{
+    struct msy_notices *notices = mailbox->notices;
     (void)pthread_mutex_lock(&notices->lock);
     *mailbox->link = mailbox->next;
     if (mailbox->next != NULL) {
         mailbox->next->link = mailbox->link;
     }
-    (void)pthread_mutex_unlock(&notices->lock);
+    while (mailbox->first != NULL) {
+        struct msy_mail *mail = mailbox->first;
+        mailbox->first = mail->next;
+        mailbox_free_mail(mailbox, mail);
+    }
+    mailbox_free_mail(mailbox, mailbox->taken);
     (void)close(mailbox->fd);
-    mailbox->fd = -1;
-    msy_free(mailbox->alloc, mailbox->ring, mailbox->cap * sizeof *mailbox->ring);
-    mailbox->ring = NULL;
+    mailbox->closed = true;
+    mailbox_leave(mailbox);
+    (void)pthread_mutex_unlock(&notices->lock);
 }
+
+/* ---- The descriptor ---- */
 
 void msy_mailbox_wake(const struct msy_mailbox *mailbox)
 {
@@ -95,44 +124,77 @@ void msy_mailbox_calm(const struct msy_mailbox *mailbox)
     (void)got; /* Fails if the descriptor was not readable. */
 }
 
-/* Makes room for one more notice. The ring exists afterwards. Callers still check that its size is
- * not zero before dividing, because the static analyzer cannot know it. */
-static bool mailbox_room(struct msy_mailbox *mailbox)
+void msy_mailbox_interrupt(struct msy_mailbox *mailbox)
 {
-    if (mailbox->count < mailbox->cap) {
-        return true;
+    struct msy_notices *notices = mailbox->notices;
+    (void)pthread_mutex_lock(&notices->lock);
+    mailbox->woken = true;
+    msy_mailbox_wake(mailbox);
+    (void)pthread_mutex_unlock(&notices->lock);
+}
+
+/* ---- Notices ---- */
+
+/* Makes a mail with room for words_len bytes of words. */
+static struct msy_mail *mail_new(struct msy_mailbox *mailbox, const struct msy_notice *notice,
+                                 size_t words_len)
+{
+    size_t size = sizeof(struct msy_mail) + words_len + 1;
+    struct msy_mail *mail = (struct msy_mail *)msy_new(mailbox->alloc, size);
+    if (mail != NULL) {
+        mail->to = mailbox;
+        mail->size = size;
+        mail->notice = *notice;
+        mail->notice.words = NULL;
+        if (notice->type == MESHSYNC_EVENT_GUARD) {
+            mail->notice.component = mail->notice.collection;
+        }
     }
-    if (mailbox->cap >= MESHSYNC_QUEUE_EVENTS_MAX) {
-        return false;
+    return mail;
+}
+
+static void mail_say(struct msy_mail *mail, const char *words)
+{
+    if (words != NULL) {
+        (void)snprintf(mail->words, mail->size - sizeof *mail, "%s", words);
+        mail->notice.words = mail->words;
     }
-    uint32_t cap = mailbox->cap == 0 ? NOTICE_RING_FIRST : mailbox->cap * 2;
-    struct msy_notice *grown =
-        (struct msy_notice *)msy_new_array(mailbox->alloc, cap, sizeof *grown);
-    if (grown == NULL) {
-        return false;
-    }
-    for (uint32_t i = 0; i < mailbox->count && mailbox->cap > 0; i++) {
-        grown[i] = mailbox->ring[(mailbox->first + i) % mailbox->cap];
-    }
-    msy_free(mailbox->alloc, mailbox->ring, mailbox->cap * sizeof *mailbox->ring);
-    mailbox->ring = grown;
-    mailbox->first = 0;
-    mailbox->cap = cap;
-    return true;
+}
+
+static bool mailbox_full(const struct msy_mailbox *mailbox)
+{
+    return mailbox->count + mailbox->awaited >= MESHSYNC_QUEUE_EVENTS_MAX;
+}
+
+static void mailbox_add(struct msy_mailbox *mailbox, struct msy_mail *mail)
+{
+    mail->next = NULL;
+    *mailbox->last = mail;
+    mailbox->last = &mail->next;
+    mailbox->count += 1;
+    msy_mailbox_wake(mailbox);
 }
 
 void msy_notices_tell(struct msy_notices *notices, const struct msy_notice *notice)
 {
+    size_t words_len = notice->words != NULL ? strlen(notice->words) : 0;
+    struct msy_notice now = *notice;
+    now.unix_ms = msy_clock_unix_of(notices->clock);
     (void)pthread_mutex_lock(&notices->lock);
     for (struct msy_mailbox *at = notices->first; at != NULL; at = at->next) {
-        if (!at->overflow && mailbox_room(at) && at->cap > 0) {
-            at->ring[(at->first + at->count) % at->cap] = *notice;
-            at->count += 1;
-        } else {
-            /* New notices are dropped until the queue has returned OVERFLOW. */
-            at->overflow = true;
+        if (notice->type == MESHSYNC_EVENT_LOG && !at->logs) {
+            continue;
         }
-        msy_mailbox_wake(at);
+        /* New notices are dropped until the queue has returned OVERFLOW. */
+        struct msy_mail *mail =
+            at->overflow || mailbox_full(at) ? NULL : mail_new(at, &now, words_len);
+        if (mail != NULL) {
+            mail_say(mail, notice->words);
+            mailbox_add(at, mail);
+        } else {
+            at->overflow = true;
+            msy_mailbox_wake(at);
+        }
     }
     (void)pthread_mutex_unlock(&notices->lock);
 }
@@ -148,23 +210,94 @@ void msy_notices_committed(struct msy_notices *notices)
     (void)pthread_mutex_unlock(&notices->lock);
 }
 
-bool msy_mailbox_take(struct msy_mailbox *mailbox, struct msy_notices *notices,
-                      struct msy_notice *notice)
+/* A notice about the mailbox itself. */
+static void mailbox_own(const struct msy_mailbox *mailbox, struct msy_notice *notice,
+                        meshsync_event_type type)
 {
-    bool got = false;
+    memset(notice, 0, sizeof *notice);
+    notice->type = (int32_t)type;
+    notice->unix_ms = msy_clock_unix_of(mailbox->notices->clock);
+}
+
+bool msy_mailbox_take(struct msy_mailbox *mailbox, struct msy_notice *notice)
+{
+    struct msy_notices *notices = mailbox->notices;
+    bool got = true;
     (void)pthread_mutex_lock(&notices->lock);
-    if (mailbox->count > 0) {
-        *notice = mailbox->ring[mailbox->first];
-        mailbox->first = (mailbox->first + 1) % mailbox->cap;
+    mailbox_free_mail(mailbox, mailbox->taken);
+    mailbox->taken = NULL;
+    struct msy_mail *mail = mailbox->first;
+    if (mailbox->woken) {
+        mailbox_own(mailbox, notice, MESHSYNC_EVENT_WOKEN);
+        mailbox->woken = false;
+    } else if (mail != NULL) {
+        mailbox->first = mail->next;
+        mailbox->last = mail->next == NULL ? &mailbox->first : mailbox->last;
         mailbox->count -= 1;
-        got = true;
+        mailbox->taken = mail;
+        *notice = mail->notice;
     } else if (mailbox->overflow) {
-        memset(notice, 0, sizeof *notice);
-        notice->type = MESHSYNC_EVENT_OVERFLOW;
-        notice->unix_ms = msy_clock_unix_ms();
+        mailbox_own(mailbox, notice, MESHSYNC_EVENT_OVERFLOW);
         mailbox->overflow = false;
-        got = true;
+    } else {
+        got = false;
     }
     (void)pthread_mutex_unlock(&notices->lock);
     return got;
+}
+
+/* ---- Results of commits ---- */
+
+meshsync_status msy_mail_expect(struct msy_mailbox *mailbox, meshsync_event_type type,
+                                uint64_t number, uint32_t space, struct msy_mail **out,
+                                meshsync_error *error)
+{
+    struct msy_notices *notices = mailbox->notices;
+    const struct msy_notice notice = {.type = (int32_t)type, .number = number, .space = space};
+    (void)pthread_mutex_lock(&notices->lock);
+    bool full = mailbox_full(mailbox);
+    *out = full ? NULL : mail_new(mailbox, &notice, MESHSYNC_ERROR_MESSAGE_BYTES_MAX);
+    mailbox->awaited += *out != NULL ? 1 : 0;
+    (void)pthread_mutex_unlock(&notices->lock);
+    if (full) {
+        return msy_fail(error, MESHSYNC_E_BUSY,
+                        "the queue is full: take some of its %d events, then try again",
+                        MESHSYNC_QUEUE_EVENTS_MAX);
+    }
+    return *out != NULL ? MESHSYNC_OK : msy_fail(error, MESHSYNC_E_NO_MEMORY, "queue: no memory");
+}
+
+void msy_mail_arrive(struct msy_mail *mail, meshsync_status status, const meshsync_token *token,
+                     const char *words)
+{
+    struct msy_mailbox *mailbox = mail->to;
+    struct msy_notices *notices = mailbox->notices;
+    struct msy_notice *notice = &mail->notice;
+    (void)pthread_mutex_lock(&notices->lock);
+    mailbox->awaited -= 1;
+    if (mailbox->closed) {
+        mailbox_free_mail(mailbox, mail);
+        mailbox_leave(mailbox);
+    } else {
+        notice->code = status;
+        notice->unix_ms = msy_clock_unix_of(notices->clock);
+        if (token->len <= sizeof notice->version) {
+            memcpy(notice->version, token->bytes, token->len);
+            notice->version_len = token->len;
+        }
+        mail_say(mail, words);
+        mailbox_add(mailbox, mail);
+    }
+    (void)pthread_mutex_unlock(&notices->lock);
+}
+
+void msy_mail_forgo(struct msy_mail *mail)
+{
+    struct msy_mailbox *mailbox = mail->to;
+    struct msy_notices *notices = mailbox->notices;
+    (void)pthread_mutex_lock(&notices->lock);
+    mailbox->awaited -= 1;
+    mailbox_free_mail(mailbox, mail);
+    mailbox_leave(mailbox);
+    (void)pthread_mutex_unlock(&notices->lock);
 }

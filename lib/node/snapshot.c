@@ -1,34 +1,61 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/snapshot.h"
 
-#include "node/clock.h"
+#include "state/state.h"
 
-meshsync_status msy_snapshot_pin(meshsync_snapshot *snapshot, meshsync_space *space,
-                                 struct msy_store_txn *over, meshsync_error *error)
+/* Shows what snapshot->txn reads, and ends that after a failure. */
+static meshsync_status snapshot_show(meshsync_snapshot *snapshot, struct msy_store_txn *over,
+                                     meshsync_error *error)
 {
-    meshsync_node *node = space->node;
+    meshsync_node *node = snapshot->space->node;
     struct msy_merge_port merges = msy_node_merges(node);
-    snapshot->space = space;
-    snapshot->opened_ms = msy_clock_mono_ms();
-    snapshot->handle = msy_handle_new(MSY_HANDLE_SNAPSHOT, snapshot);
-    if (snapshot->handle == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "snapshot: no memory");
-    }
-    meshsync_status status = msy_node_begin_read(node, &snapshot->txn, error);
-    if (status != MESHSYNC_OK) {
-        msy_handle_end(snapshot->handle, false);
-        return status;
-    }
-    status =
-        msy_view_init(&snapshot->view, &node->alloc, snapshot->txn, over, space->number, &merges);
+    meshsync_status status = msy_view_init(&snapshot->view, &node->alloc, snapshot->txn, over,
+                                           snapshot->space->number, &merges);
     if (status != MESHSYNC_OK) {
         msy_node_end_read(snapshot->txn);
         snapshot->txn = NULL;
-        msy_handle_end(snapshot->handle, false);
         return msy_fail(error, status, "snapshot: %s", meshsync_strerror(status));
     }
     snapshot->open = true;
     return MESHSYNC_OK;
+}
+
+/* Begins to read the current state. */
+static meshsync_status snapshot_begin(meshsync_snapshot *snapshot, struct msy_store_txn *over,
+                                      meshsync_error *error)
+{
+    snapshot->opened_ms = msy_node_mono_ms(snapshot->space->node);
+    meshsync_status status = msy_node_begin_read(snapshot->space->node, &snapshot->txn, error);
+    return status == MESHSYNC_OK ? snapshot_show(snapshot, over, error) : status;
+}
+
+/* Begins to read what another snapshot reads. */
+static meshsync_status snapshot_join(meshsync_snapshot *snapshot, const meshsync_snapshot *other,
+                                     meshsync_error *error)
+{
+    snapshot->opened_ms = other->opened_ms;
+    meshsync_status status = msy_store_share(other->txn, &snapshot->txn);
+    return status == MESHSYNC_OK
+               ? snapshot_show(snapshot, NULL, error)
+               : msy_fail(error, status, "sharing the snapshot: %s", meshsync_strerror(status));
+}
+
+meshsync_status msy_snapshot_pin(meshsync_snapshot *snapshot, meshsync_space *space,
+                                 struct msy_store_txn *over, meshsync_error *error)
+{
+    snapshot->space = space;
+    snapshot->handle = msy_handle_new(MSY_HANDLE_SNAPSHOT, snapshot);
+    if (snapshot->handle == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "snapshot: no memory");
+    }
+    meshsync_status status = snapshot->joins != NULL
+                                 ? snapshot_join(snapshot, snapshot->joins, error)
+                                 : snapshot_begin(snapshot, over, error);
+    snapshot->joins = NULL;
+    if (status != MESHSYNC_OK) {
+        msy_handle_end(snapshot->handle, false);
+    }
+    return status;
 }
 
 static void scan_end(meshsync_scan *scan)
@@ -39,11 +66,21 @@ static void scan_end(meshsync_scan *scan)
     }
 }
 
+static void snapshot_end_look(meshsync_snapshot *snapshot)
+{
+    if (snapshot->without != NULL) {
+        msy_without_fini(snapshot->without);
+        msy_free(&snapshot->space->node->alloc, snapshot->without, sizeof *snapshot->without);
+        snapshot->without = NULL;
+    }
+}
+
 void msy_snapshot_unpin(meshsync_snapshot *snapshot)
 {
     for (meshsync_scan *scan = snapshot->scans; scan != NULL; scan = scan->next) {
         scan_end(scan);
     }
+    snapshot_end_look(snapshot);
     if (snapshot->open) {
         msy_view_fini(&snapshot->view);
         msy_node_end_read(snapshot->txn);
@@ -53,18 +90,59 @@ void msy_snapshot_unpin(meshsync_snapshot *snapshot)
     }
 }
 
+meshsync_status msy_snapshot_renew(meshsync_snapshot *snapshot, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    if (snapshot->open && msy_store_is_newest(snapshot->txn)) {
+        snapshot->opened_ms = msy_node_mono_ms(snapshot->space->node);
+    } else if (atomic_load(&snapshot->holds) > 0) {
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "the snapshot is held: let it go, or open another");
+    } else {
+        msy_snapshot_unpin(snapshot);
+        status = snapshot_begin(snapshot, NULL, error);
+    }
+    if (status == MESHSYNC_OK) {
+        atomic_store(&snapshot->owned.pinned_ms, snapshot->opened_ms);
+    }
+    return status;
+}
+
+void msy_snapshot_hold(meshsync_snapshot *snapshot)
+{
+    if (atomic_fetch_add(&snapshot->holds, 1) == 0) {
+        (void)atomic_fetch_add(&snapshot->space->node->snapshots_held, 1);
+    }
+}
+
+void msy_snapshot_let_go(meshsync_snapshot *snapshot)
+{
+    uint32_t holds = atomic_load(&snapshot->holds);
+    while (holds > 0 && !atomic_compare_exchange_weak(&snapshot->holds, &holds, holds - 1)) {
+    }
+    if (holds == 1) {
+        (void)atomic_fetch_sub(&snapshot->space->node->snapshots_held, 1);
+    }
+}
+
 static void snapshot_release(struct msy_owned *owned)
 {
     meshsync_snapshot *snapshot = (meshsync_snapshot *)(void *)owned; /* First member. */
     struct msy_alloc *alloc = &snapshot->space->node->alloc;
+    while (atomic_load(&snapshot->holds) > 0) {
+        msy_snapshot_let_go(snapshot);
+    }
     msy_snapshot_unpin(snapshot);
     msy_snapshot_free_scans(snapshot);
+    if (snapshot->past) {
+        msy_cut_fini(&snapshot->cut);
+    }
     msy_handle_end(snapshot->handle, snapshot->space->node->finishing);
     msy_free(alloc, snapshot, sizeof *snapshot);
 }
 
-meshsync_status msy_snapshot_new(meshsync_space *space, meshsync_snapshot **out,
-                                 meshsync_error *error)
+meshsync_status msy_snapshot_new(meshsync_space *space, const meshsync_snapshot *other,
+                                 meshsync_snapshot **out, meshsync_error *error)
 {
     meshsync_node *node = space->node;
     meshsync_snapshot *snapshot = (meshsync_snapshot *)msy_new(&node->alloc, sizeof *snapshot);
@@ -72,16 +150,41 @@ meshsync_status msy_snapshot_new(meshsync_space *space, meshsync_snapshot **out,
     if (snapshot == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "snapshot: no memory");
     }
+    snapshot->joins = other;
     meshsync_status status = msy_snapshot_pin(snapshot, space, NULL, error);
     if (status != MESHSYNC_OK) {
         msy_free(&node->alloc, snapshot, sizeof *snapshot);
         return status;
     }
-    snapshot->user = &snapshot->single;
+    snapshot->user = &snapshot->exclusive;
     snapshot->owned.release = snapshot_release;
     atomic_store(&snapshot->owned.pinned_ms, snapshot->opened_ms);
     msy_node_own(node, &snapshot->owned);
     *out = snapshot;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_snapshot_look_back(meshsync_snapshot *snapshot, const struct msy_cut *cut,
+                                       meshsync_error *error)
+{
+    struct msy_alloc *alloc = &snapshot->space->node->alloc;
+    snapshot->past = true;
+    msy_cut_init(&snapshot->cut, alloc);
+    snapshot->without = (struct msy_without *)msy_new(alloc, sizeof *snapshot->without);
+    if (snapshot->without == NULL ||
+        msy_without_init(snapshot->without, alloc, snapshot->txn, snapshot->space->number) !=
+            MESHSYNC_OK ||
+        msy_cut_copy(&snapshot->cut, cut) != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "snapshot: no memory");
+    }
+    msy_cut_apply(&snapshot->cut, snapshot->without);
+    if (msy_cut_kept(cut, snapshot->txn, snapshot->space->number) != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_FORGOTTEN,
+                        "the version was forgotten here while it was being opened");
+    }
+    snapshot->view.without = snapshot->without;
+    snapshot->view.then = true;
+    snapshot->view.cut = &snapshot->cut;
     return MESHSYNC_OK;
 }
 
@@ -94,7 +197,9 @@ void msy_snapshot_free(meshsync_snapshot *snapshot)
 meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *error)
 {
     uint64_t age_ms_max = snapshot->space->node->options.snapshot_ms_max;
-    if (snapshot->open && msy_clock_mono_ms() - snapshot->opened_ms <= age_ms_max) {
+    if (snapshot->open &&
+        (atomic_load_explicit(&snapshot->holds, memory_order_relaxed) > 0 ||
+         msy_node_mono_ms(snapshot->space->node) - snapshot->opened_ms <= age_ms_max)) {
         return MESHSYNC_OK;
     }
     msy_snapshot_unpin(snapshot);

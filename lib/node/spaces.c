@@ -3,15 +3,23 @@
 
 #include <string.h>
 
-#include "log/history.h"
-#include "node/node.h"
+#include "base/array.h"
+#include "log/log.h"
+#include "node/common.h"
 #include "secure/crypto.h"
+#include "state/state.h"
 
 meshsync_status msy_spaces_init(struct msy_spaces *spaces)
 {
     memset(spaces, 0, sizeof *spaces);
-    atomic_store(&spaces->stale, true);
-    return pthread_mutex_init(&spaces->lock, NULL) == 0 ? MESHSYNC_OK : MESHSYNC_E_RESOURCE;
+    if (pthread_mutex_init(&spaces->lock, NULL) != 0) {
+        return MESHSYNC_E_RESOURCE;
+    }
+    if (pthread_mutex_init(&spaces->judging, NULL) != 0) {
+        (void)pthread_mutex_destroy(&spaces->lock);
+        return MESHSYNC_E_RESOURCE;
+    }
+    return MESHSYNC_OK;
 }
 
 void msy_spaces_fini(struct msy_spaces *spaces, struct msy_alloc *alloc)
@@ -21,12 +29,20 @@ void msy_spaces_fini(struct msy_spaces *spaces, struct msy_alloc *alloc)
         msy_free(alloc, spaces->items[i], sizeof *spaces->items[i]);
     }
     msy_free(alloc, spaces->items, spaces->cap * sizeof(struct meshsync_space *));
+    msy_judges_fini(&spaces->judges);
+    (void)pthread_mutex_destroy(&spaces->judging);
     (void)pthread_mutex_destroy(&spaces->lock);
 }
 
-void msy_spaces_touch(struct msy_spaces *spaces)
+meshsync_status msy_spaces_may(meshsync_node *node, struct msy_store_txn *txn, uint32_t number,
+                               const uint8_t device[32], struct msy_access *access)
 {
-    atomic_store(&spaces->stale, true);
+    struct msy_spaces *spaces = &node->spaces;
+    (void)pthread_mutex_lock(&spaces->judging);
+    spaces->judges.alloc = &node->alloc;
+    meshsync_status status = msy_judges_may(&spaces->judges, txn, number, device, access);
+    (void)pthread_mutex_unlock(&spaces->judging);
+    return status;
 }
 
 static meshsync_space *spaces_find(const struct msy_spaces *spaces, uint32_t number)
@@ -43,16 +59,9 @@ static meshsync_status spaces_add(meshsync_node *node, uint32_t number,
                                   const struct msy_space_row_descriptor *row)
 {
     struct msy_spaces *spaces = &node->spaces;
-    if (spaces->count == spaces->cap) {
-        uint32_t cap = spaces->cap == 0 ? 8 : spaces->cap * 2;
-        struct meshsync_space **grown = (struct meshsync_space **)msy_resize(
-            &node->alloc, spaces->items, spaces->cap * sizeof(struct meshsync_space *),
-            cap * sizeof(struct meshsync_space *));
-        if (grown == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        spaces->items = grown;
-        spaces->cap = cap;
+    if (!msy_array_grow(&node->alloc, &spaces->items, &spaces->cap, spaces->count + 1,
+                        sizeof *spaces->items)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     meshsync_space *space = (meshsync_space *)msy_new(&node->alloc, sizeof *space);
     if (space == NULL) {
@@ -67,6 +76,9 @@ static meshsync_status spaces_add(meshsync_node *node, uint32_t number,
     space->number = number;
     memcpy(space->id, row->id, sizeof space->id);
     memcpy(space->name, row->name, sizeof space->name);
+    bool earlier = !row->joining && row->created_lsn <= spaces->lsn_opened;
+    atomic_store(&space->synced,
+                 earlier || memcmp(row->founder, node->id, sizeof row->founder) == 0);
     spaces->items[spaces->count] = space; /* Always the last place, because numbers ascend. */
     spaces->count += 1;
     return MESHSYNC_OK;
@@ -92,8 +104,9 @@ static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error
      * are marked when they are erased. */
     uint32_t at = node->read_only ? 0 : spaces->count;
     uint32_t number = at == 0 ? 0 : spaces->items[at - 1]->number;
+    uint64_t generation = atomic_load(&node->schema_generation);
     /* A node opened for reading gets no news, so it always reads the store. */
-    if (!atomic_exchange(&spaces->stale, false) && !node->read_only) {
+    if (spaces->generation == generation && !node->read_only) {
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_node_begin_read(node, &txn, error);
@@ -113,11 +126,11 @@ static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error
     if (txn != NULL) {
         msy_node_end_read(txn);
     }
-    if (status == MESHSYNC_E_END) {
-        return MESHSYNC_OK;
+    if (status != MESHSYNC_E_END) {
+        return msy_fail(error, status, "reading the list of spaces");
     }
-    atomic_store(&spaces->stale, true);
-    return msy_fail(error, status, "reading the list of spaces");
+    spaces->generation = generation;
+    return MESHSYNC_OK;
 }
 
 meshsync_status msy_spaces_by_name(meshsync_node *node, const char *name, meshsync_space **space,
@@ -170,4 +183,23 @@ meshsync_status msy_spaces_at(meshsync_node *node, uint32_t index, meshsync_spac
     }
     (void)pthread_mutex_unlock(&spaces->lock);
     return status == MESHSYNC_OK && *space == NULL ? MESHSYNC_E_END : status;
+}
+
+void msy_spaces_synced(meshsync_node *node, uint32_t number)
+{
+    meshsync_space *space = NULL;
+    struct msy_store_txn *txn = NULL;
+    struct msy_access access = {.member = false};
+    if (msy_spaces_by_number(node, number, &space, NULL) != MESHSYNC_OK ||
+        atomic_load(&space->synced) || msy_node_begin_read(node, &txn, NULL) != MESHSYNC_OK) {
+        return;
+    }
+    /* A peer that is as new as this node does not count: it has no record of the membership either.
+     * After an error the next peer decides. */
+    (void)msy_spaces_may(node, txn, number, node->id, &access);
+    msy_node_end_read(txn);
+    if (access.member) {
+        atomic_store(&space->synced, true);
+        msy_news_raise(&node->news, MSY_NEWS_PEERS);
+    }
 }

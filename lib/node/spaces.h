@@ -10,7 +10,7 @@
 
 #include <meshsync/space.h>
 
-#include "base/alloc.h"
+#include "state/state.h"
 
 /* Place of a caller that asks for one collection after the other. */
 struct msy_space_cursor {
@@ -26,7 +26,8 @@ struct meshsync_space {
     uint32_t number;     /* Local number of the space. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
-    _Atomic bool gone; /* The space was erased. Its object stays, so that late calls get an
+    _Atomic bool synced; /* This node has, or once had, all that one peer had. */
+    _Atomic bool gone;   /* The space was erased. Its object stays, so that late calls get an
                           error. */
     struct msy_space_cursor cursor; /* Guarded by the table's lock. */
 };
@@ -35,18 +36,24 @@ struct msy_spaces {
     pthread_mutex_t lock;          /* Guards the table. */
     struct meshsync_space **items; /* Owned, in ascending number. */
     uint32_t count, cap;
-    _Atomic bool stale; /* The spaces in the store may differ from this table. */
+    uint64_t lsn_opened;     /* Last LSN when the node was opened. */
+    uint64_t generation;     /* The node's schema_generation of which this table is; 0: none yet. */
+    pthread_mutex_t judging; /* Guards the judges, for callers on any thread. */
+    struct msy_judges judges; /* Owned. */
 };
 
 meshsync_status msy_spaces_init(struct msy_spaces *spaces);
 void msy_spaces_fini(struct msy_spaces *spaces, struct msy_alloc *alloc);
-/* Marks the table as stale. */
-void msy_spaces_touch(struct msy_spaces *spaces);
-/* Finds a space by name. E_NOT_FOUND. Reads the store first if the table is stale. */
+/* Finds a space by name. E_NOT_FOUND. Reads the store first if spaces may have changed. */
 meshsync_status msy_spaces_by_name(meshsync_node *node, const char *name, meshsync_space **space,
                                    meshsync_error *error);
 meshsync_status msy_spaces_by_number(meshsync_node *node, uint32_t number, meshsync_space **space,
                                      meshsync_error *error);
+/* The same as msy_access_may(), but what decisions say is kept until there are others. */
+meshsync_status msy_spaces_may(meshsync_node *node, struct msy_store_txn *txn, uint32_t number,
+                               const uint8_t device[32], struct msy_access *access);
+/* A peer has nothing more for this node: a space that was joined has its first data now. */
+void msy_spaces_synced(meshsync_node *node, uint32_t number);
 /* Finds a space by its index among those not erased. E_END. */
 meshsync_status msy_spaces_at(meshsync_node *node, uint32_t index, meshsync_space **space,
                               meshsync_error *error);

@@ -3,6 +3,8 @@
 
 #include <stddef.h>
 
+#include "wire/lineage.h"
+#include "wire/msgpack_pack.h"
 #include "wire/value.h"
 
 /* ---- The pool ---- */
@@ -38,6 +40,7 @@ static void txn_free(struct msy_owned *owned)
     msy_request_fini(&txn->work.request);
     msy_buf_fini(&txn->work.bytes);
     msy_buf_fini(&txn->value);
+    msy_buf_fini(&txn->meta);
     msy_free(alloc, txn, sizeof *txn);
 }
 
@@ -72,6 +75,8 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
         msy_work_init(&txn->work, node, txn_release);
         /* Room for the largest value with its msgpack header. */
         msy_buf_init(&txn->value, &node->alloc, MESHSYNC_VALUE_BYTES_MAX + 16);
+        /* One more byte than may be in it, so that too much is seen. */
+        msy_buf_init(&txn->meta, &node->alloc, MSY_CHANGE_META_BYTES_MAX + 1);
         txn->owned.release = txn_free;
         msy_node_own(node, &txn->owned);
     }
@@ -82,7 +87,7 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "transaction: no memory");
     }
     txn->over_index = 0;
-    msy_exclusive_give(&txn->single);
+    msy_exclusive_give(&txn->exclusive);
     *out = txn;
     return MESHSYNC_OK;
 }
@@ -102,6 +107,7 @@ static void txn_reset(meshsync_txn *txn)
         msy_buf_fini(&txn->value);
         msy_buf_init(&txn->value, alloc, MESHSYNC_VALUE_BYTES_MAX + 16);
     }
+    msy_buf_reset(&txn->meta);
     work->next = NULL;
     work->answer = NULL;
     work->callback = NULL;
@@ -185,6 +191,18 @@ meshsync_status msy_txn_encode(meshsync_txn *txn, const meshsync_value *value,
     return status;
 }
 
+meshsync_status msy_txn_pack(meshsync_bytes msgpack, struct msy_buf *out, meshsync_error *error)
+{
+    return msy_msgpack_pack(msgpack, out, error);
+}
+
+meshsync_status msy_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage,
+                                meshsync_error *error)
+{
+    static const meshsync_lineage nothing = {.size = sizeof nothing};
+    return msy_lineage_write(lineage == NULL ? &nothing : lineage, &txn->meta, error);
+}
+
 /* ---- Intents and own writes ---- */
 
 meshsync_status msy_txn_add(meshsync_txn *txn, const struct msy_intent *intent,
@@ -233,7 +251,7 @@ meshsync_status msy_txn_pin(meshsync_txn *txn, meshsync_error *error)
     if (status == MESHSYNC_OK) {
         memset(&txn->snapshot, 0, sizeof txn->snapshot);
         txn->snapshot.of_txn = true;
-        txn->snapshot.user = &txn->single;
+        txn->snapshot.user = &txn->exclusive;
         status = msy_snapshot_pin(&txn->snapshot, txn->space, txn->over, error);
     }
     if (status == MESHSYNC_OK) {
@@ -259,4 +277,5 @@ void msy_txn_prepare(meshsync_txn *txn)
     work->event.early = work->ack == MESHSYNC_ACK_QUEUED ? 1 : 0;
     work->event.request = &work->request;
     work->request.explicit_txn = work->request.intents_count > 1;
+    work->request.meta = msy_buf_bytes(&txn->meta);
 }

@@ -22,11 +22,13 @@ struct meshsync_txn {
     struct msy_work work;   /* The work that the writer gets. */
     struct msy_owned owned; /* Valid from the creation of the object until the node closes. */
     struct meshsync_txn *idle_next;
-    meshsync_space *space;       /* Lent. */
-    void *handle;                /* The application's handle; a new one each time the object is
+    meshsync_space *space; /* Lent. */
+    void *handle;          /* The application's handle; a new one each time the object is
                                     reused. */
-    struct msy_exclusive single; /* An ended transaction stays taken until its object is reused. */
-    struct msy_buf value;        /* The value being encoded. */
+    struct msy_exclusive
+        exclusive;        /* An ended transaction stays taken until its object is reused. */
+    struct msy_buf value; /* The value being encoded. */
+    struct msy_buf meta;  /* The lineage, as the change will have it. */
     struct msy_txn_type types[MSY_TXN_TYPES_MAX];
     uint32_t type_next;
     meshsync_snapshot snapshot; /* Open after meshsync_txn_snapshot(). */
@@ -49,6 +51,11 @@ meshsync_status msy_txn_pin(meshsync_txn *txn, meshsync_error *error);
 /* Encodes value as msgpack. The payload is valid until the next call. */
 meshsync_status msy_txn_encode(meshsync_txn *txn, const meshsync_value *value,
                                meshsync_bytes *payload, meshsync_error *error);
+/* Sets what the change will say of why it was made. E_INVALID, E_LIMIT, with words. */
+meshsync_status msy_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage,
+                                meshsync_error *error);
+/* Appends the canonical form of any msgpack, for values. E_INVALID, with words. */
+meshsync_status msy_txn_pack(meshsync_bytes msgpack, struct msy_buf *out, meshsync_error *error);
 /* Fills in the event for the writer. It is explicit if there is more than one intent. */
 void msy_txn_prepare(meshsync_txn *txn);
 

@@ -4,54 +4,186 @@
 
 #include <time.h>
 
-#include "node/clock.h"
+#include "node/common.h"
+#include "system/clock.h"
 
-/* ---- Asynchronous commits, on the loop's thread ---- */
+/* ---- What is here, and what peers hold ---- */
 
-static void wait_end(struct msy_network *net, struct msy_work *work, meshsync_status status)
+/* Checks whether this node has accepted all tips. */
+static meshsync_status wait_here(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
+                                 bool *here)
 {
-    (void)pthread_mutex_lock(&net->lock);
-    net->waits_count -= 1;
-    (void)pthread_mutex_unlock(&net->lock);
-    net->in_callback = true;
+    struct msy_store_txn *txn = NULL;
+    struct msy_vector own;
+    *here = false;
+    meshsync_status status = msy_node_begin_read(node, &txn, NULL);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_vector_init(&own, &node->alloc);
+    status = msy_history_vector(txn, space, &own);
+    *here = status == MESHSYNC_OK;
+    for (uint32_t i = 0; i < wait->count && status == MESHSYNC_OK && *here; i++) {
+        const struct msy_tip *tip = &wait->tips[i];
+        status = msy_history_covers(txn, space, &own, &tip->actor, tip->seq, here);
+    }
+    msy_vector_fini(&own);
+    msy_node_end_read(txn);
+    return status;
+}
+
+/* Checks whether k peers have each of the tips, which are here. */
+static meshsync_status wait_held(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
+                                 bool *held)
+{
+    meshsync_status status = MESHSYNC_OK;
+    bool ours = wait->peer != NULL && memcmp(wait->peer, node->id, sizeof node->id) == 0;
+    uint32_t k = ours ? 0 : wait->k;
+    *held = true;
+    for (uint32_t i = 0; i < wait->count && k > 0 && *held && status == MESHSYNC_OK; i++) {
+        uint32_t holders = 0;
+        status = msy_network_holders(node->network, space, &wait->tips[i], wait->peer, &holders);
+        *held = holders >= k;
+    }
+    /* While the mesh machine restarts, no peer counts as a holder. */
+    return status == MESHSYNC_E_UNREACHABLE ? MESHSYNC_OK : status;
+}
+
+/* ---- Asynchronous commits ---- */
+
+meshsync_status msy_waits_init(struct msy_waits *waits)
+{
+    waits->at_ms = UINT64_MAX;
+    return pthread_mutex_init(&waits->lock, NULL) == 0 ? MESHSYNC_OK : MESHSYNC_E_RESOURCE;
+}
+
+void msy_waits_fini(struct msy_waits *waits)
+{
+    (void)pthread_mutex_destroy(&waits->lock);
+}
+
+static void waits_set_open(struct msy_waits *waits, bool open)
+{
+    (void)pthread_mutex_lock(&waits->lock);
+    waits->open = open;
+    (void)pthread_mutex_unlock(&waits->lock);
+}
+
+void msy_waits_open(struct msy_waits *waits)
+{
+    waits_set_open(waits, true);
+}
+
+bool msy_waits_add(meshsync_node *node, struct msy_work *work)
+{
+    struct msy_waits *waits = &node->waits;
+    (void)pthread_mutex_lock(&waits->lock);
+    bool taken = waits->open && waits->count < MSY_WAITS_MAX;
+    if (taken) {
+        work->next = waits->added;
+        waits->added = work;
+        waits->count += 1;
+    }
+    (void)pthread_mutex_unlock(&waits->lock);
+    if (taken) {
+        msy_network_again(node->network);
+    }
+    return taken;
+}
+
+/* Takes over what other threads have added. */
+static void waits_adopt(struct msy_waits *waits)
+{
+    (void)pthread_mutex_lock(&waits->lock);
+    struct msy_work *work = waits->added;
+    waits->added = NULL;
+    (void)pthread_mutex_unlock(&waits->lock);
+    while (work != NULL) {
+        struct msy_work *next = work->next;
+        work->next = waits->works;
+        waits->works = work;
+        atomic_store(&waits->due, true);
+        work = next;
+    }
+}
+
+static void wait_end(meshsync_node *node, struct msy_work *work, meshsync_status status)
+{
+    struct msy_waits *waits = &node->waits;
+    (void)pthread_mutex_lock(&waits->lock);
+    waits->count -= 1;
+    (void)pthread_mutex_unlock(&waits->lock);
+    node->in_callback = true;
     msy_work_answer(work, status, &work->tip, work->event.space, NULL);
-    net->in_callback = false;
+    node->in_callback = false;
     work->release(work);
 }
 
-void msy_network_check_waits(struct msy_network *net)
+/* True when the wait is over. Commits that wait have one tip, which is here; versions have theirs
+ * in bytes, and after them the peer, if it is one. */
+static bool wait_reached(meshsync_node *node, const struct msy_work *work)
 {
-    uint64_t now_ms = msy_clock_mono_ms();
-    struct msy_work *work = net->waits;
-    /* A callback may start another commit, which arrives later through the inbox. */
-    net->waits = NULL;
-    net->waits_due = false;
-    net->waits_at_ms = UINT64_MAX;
+    struct msy_wait wait = {
+        .tips = &work->tip, .count = 1, .k = (uint32_t)work->ack, .peer = work->peer};
+    bool here = true;
+    bool held = false;
+    meshsync_status status = MESHSYNC_OK;
+    if (work->bytes.len > 0) {
+        wait.tips = (const struct msy_tip *)(const void *)work->bytes.data;
+        wait.count = (uint32_t)(work->bytes.len / sizeof *wait.tips); /* The peer is shorter. */
+        status = wait_here(node, work->event.space, &wait, &here);
+    }
+    if (status == MESHSYNC_OK && here) {
+        status = wait_held(node, work->event.space, &wait, &held);
+    }
+    return status == MESHSYNC_OK && held;
+}
+
+static void waits_check(meshsync_node *node, uint64_t now_ms)
+{
+    struct msy_waits *waits = &node->waits;
+    struct msy_work *work = waits->works;
+    /* A callback may start another commit, which arrives later through the writer. */
+    waits->works = NULL;
+    waits->at_ms = UINT64_MAX;
+    waits->version = false;
     while (work != NULL) {
         struct msy_work *next = work->next;
-        uint32_t count = 0;
-        meshsync_status status = msy_network_holders(net, work->event.space, &work->tip, &count);
-        if (status == MESHSYNC_OK && count >= (uint32_t)work->ack) {
-            wait_end(net, work, MESHSYNC_OK);
+        if (wait_reached(node, work)) {
+            wait_end(node, work, MESHSYNC_OK);
         } else if (now_ms >= work->deadline_ms) {
-            wait_end(net, work, MESHSYNC_E_TIMEOUT);
+            wait_end(node, work, MESHSYNC_E_TIMEOUT);
         } else {
-            net->waits_at_ms =
-                work->deadline_ms < net->waits_at_ms ? work->deadline_ms : net->waits_at_ms;
-            work->next = net->waits;
-            net->waits = work;
+            waits->at_ms = work->deadline_ms < waits->at_ms ? work->deadline_ms : waits->at_ms;
+            waits->version = waits->version || work->bytes.len > 0;
+            work->next = waits->works;
+            waits->works = work;
         }
         work = next;
     }
 }
 
-void msy_network_cancel_waits(struct msy_network *net)
+uint64_t msy_waits_run(meshsync_node *node, bool committed)
 {
-    struct msy_work *work = net->waits;
-    net->waits = NULL;
+    struct msy_waits *waits = &node->waits;
+    uint64_t now_ms = msy_clock_mono_ms();
+    waits_adopt(waits);
+    if (atomic_exchange(&waits->due, false) || (committed && waits->version) ||
+        waits->at_ms <= now_ms) {
+        waits_check(node, now_ms);
+    }
+    return waits->at_ms;
+}
+
+void msy_waits_end(meshsync_node *node)
+{
+    waits_set_open(&node->waits, false);
+    waits_adopt(&node->waits);
+    struct msy_work *work = node->waits.works;
+    node->waits.works = NULL;
     while (work != NULL) {
         struct msy_work *next = work->next;
-        wait_end(net, work, MESHSYNC_E_CANCELLED);
+        wait_end(node, work, MESHSYNC_E_CANCELLED);
         work = next;
     }
 }
@@ -62,7 +194,7 @@ meshsync_status msy_wait_news(meshsync_node *node, enum msy_news_kind what, uint
                               uint64_t deadline_ms)
 {
     if (!node->read_only) {
-        return msy_news_wait(&node->board, what, version, deadline_ms);
+        return msy_news_wait(&node->news, what, version, deadline_ms);
     }
     uint64_t now_ms = msy_clock_mono_ms();
     uint64_t left_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 0;
@@ -72,7 +204,7 @@ meshsync_status msy_wait_news(meshsync_node *node, enum msy_news_kind what, uint
         return MESHSYNC_E_TIMEOUT;
     }
     (void)nanosleep(&pause, NULL); /* A signal only shortens the pause. */
-    return msy_news_closing(&node->board) ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
+    return msy_news_closing(&node->news) ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
 }
 
 meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
@@ -90,69 +222,47 @@ meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
                                             meshsync_strerror(status));
 }
 
-/* Checks whether this node has accepted all tips. */
-static meshsync_status wait_here(meshsync_space *space, const struct msy_tip *tips, uint32_t count,
-                                 bool *here, meshsync_error *error)
+static meshsync_status wait_over(const struct msy_wait *wait, bool here, meshsync_error *error)
 {
-    struct msy_store_txn *txn = NULL;
-    struct msy_vector own;
-    *here = false;
-    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
-    if (status != MESHSYNC_OK) {
-        return status;
+    if (here && wait->peer != NULL) {
+        return msy_fail(error, MESHSYNC_E_TIMEOUT,
+                        "the peer has not said that it holds the version");
     }
-    msy_vector_init(&own, &space->node->alloc);
-    status = msy_history_vector(txn, space->number, &own);
-    *here = status == MESHSYNC_OK;
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK && *here; i++) {
-        status = msy_history_covers(txn, space->number, &own, &tips[i].actor, tips[i].seq, here);
-    }
-    msy_vector_fini(&own);
-    msy_node_end_read(txn);
-    return status == MESHSYNC_OK ? MESHSYNC_OK
-                                 : msy_fail(error, status, "the versions of \"%s\": %s",
-                                            space->name, meshsync_strerror(status));
+    return msy_fail(error, MESHSYNC_E_TIMEOUT,
+                    here ? "fewer than %u peers said in time that they hold the version"
+                         : "the version did not come in time (%u peers were asked for)",
+                    (unsigned)wait->k);
 }
 
-static meshsync_status wait_held(meshsync_space *space, const struct msy_tip *tips, uint32_t count,
-                                 uint32_t k, bool *held)
-{
-    meshsync_status status = MESHSYNC_OK;
-    *held = true;
-    for (uint32_t i = 0; i < count && k > 0 && *held && status == MESHSYNC_OK; i++) {
-        uint32_t holders = 0;
-        status = msy_network_holders(&space->node->network, space->number, &tips[i], &holders);
-        *held = holders >= k;
-    }
-    /* While the mesh machine restarts, no peer counts as a holder. */
-    return status == MESHSYNC_E_UNREACHABLE ? MESHSYNC_OK : status;
-}
-
-static meshsync_status wait_loop(meshsync_space *space, const struct msy_tip *tips, uint32_t count,
-                                 uint32_t k, uint64_t deadline_ms, meshsync_error *error)
+static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *wait,
+                                 meshsync_error *error)
 {
     meshsync_node *node = space->node;
     bool here = false;
     bool held = false;
     for (;;) {
-        uint64_t version = msy_news_version(&node->board);
+        uint64_t version = msy_news_version(&node->news);
         meshsync_status status = MESHSYNC_OK;
         if (!here) {
-            status = wait_here(space, tips, count, &here, error);
+            status = wait_here(node, space->number, wait, &here);
         }
         if (status == MESHSYNC_OK && here) {
-            status = wait_held(space, tips, count, k, &held);
+            status = wait_held(node, space->number, wait, &held);
         }
-        if (status != MESHSYNC_OK || (here && held)) {
-            return status;
+        if (status != MESHSYNC_OK) {
+            return msy_fail(error, status, "the versions of \"%s\": %s", space->name,
+                            meshsync_strerror(status));
         }
-        status =
-            msy_wait_news(node, here ? MSY_NEWS_PEERS : MSY_NEWS_COMMITS, version, deadline_ms);
+        if (here && held) {
+            return MESHSYNC_OK;
+        }
+        /* After the deadline other news is no reason to look again. */
+        status = msy_clock_mono_ms() >= wait->deadline_ms
+                     ? MESHSYNC_E_TIMEOUT
+                     : msy_wait_news(node, here ? MSY_NEWS_PEERS : MSY_NEWS_COMMITS, version,
+                                     wait->deadline_ms);
         if (status == MESHSYNC_E_TIMEOUT) {
-            return msy_fail(error, status,
-                            here ? "fewer than %u peers said in time that they hold the version"
-                                 : "the version did not come in time (%u peers were asked for)",
-                            (unsigned)k);
+            return wait_over(wait, here, error);
         }
         if (status != MESHSYNC_OK) {
             return msy_fail(error, status, "the node is closing");
@@ -160,30 +270,98 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_tip *ti
     }
 }
 
-meshsync_status msy_wait_for(meshsync_space *space, const struct msy_tip *tips, uint32_t count,
-                             uint32_t k, uint64_t deadline_ms, meshsync_error *error)
+meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
+                             meshsync_error *error)
 {
     meshsync_node *node = space->node;
+    struct msy_wait full = *wait;
     struct msy_vector heads;
     meshsync_status status = MESHSYNC_OK;
-    if (k > 0 && !atomic_load(&node->network.started)) {
+    /* A simulated node has peers without a network of its own. */
+    if (wait->k > 0 && node->simulation == NULL && !msy_network_started(node->network)) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE,
-                        "%u peers were asked for, and the node is not started", (unsigned)k);
+                        "%u peers were asked for, and the node is not started", (unsigned)wait->k);
     }
-    status = msy_news_enter(&node->board);
+    status = msy_news_enter(&node->news);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the node is closing");
     }
     msy_vector_init(&heads, &node->alloc);
-    if (count == 0) {
+    if (wait->count == 0) {
         status = msy_wait_heads(space, &heads, error);
-        tips = heads.tips;
-        count = heads.count;
+        full.tips = heads.tips;
+        full.count = heads.count;
     }
     if (status == MESHSYNC_OK) {
-        status = wait_loop(space, tips, count, k, deadline_ms, error);
+        status = wait_loop(space, &full, error);
     }
     msy_vector_fini(&heads);
-    msy_news_leave(&node->board);
+    msy_news_leave(&node->news);
     return status;
+}
+
+meshsync_status msy_wait_later(meshsync_space *space, const struct msy_wait *wait,
+                               meshsync_commit_fn callback, void *user, meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    meshsync_status status = msy_node_not_simulated(
+        node, "meshsync_sim_run_for(), then meshsync_wait() with a timeout_ms of 0", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (!msy_network_started(node->network)) {
+        return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the node is not started");
+    }
+    struct msy_work *work = msy_work_new(node); /* The writer never sees it. */
+    if (work == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "wait: no memory");
+    }
+    work->event.space = space->number;
+    work->ack = (int32_t)wait->k;
+    work->deadline_ms = wait->deadline_ms;
+    work->callback = callback;
+    work->user = user;
+    size_t tips_bytes = wait->count * sizeof *wait->tips;
+    status = msy_buf_append(&work->bytes, wait->tips, tips_bytes);
+    if (status == MESHSYNC_OK && wait->peer != NULL) {
+        status = msy_buf_append(&work->bytes, wait->peer, sizeof node->id);
+        work->peer = work->bytes.data + tips_bytes;
+    }
+    if (status == MESHSYNC_OK && !msy_waits_add(node, work)) {
+        status = MESHSYNC_E_BUSY;
+    }
+    if (status != MESHSYNC_OK) {
+        work->release(work);
+        return msy_fail(error, status, "wait: %s", meshsync_strerror(status));
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    meshsync_status status = MESHSYNC_OK;
+    if (atomic_load(&space->synced)) {
+        return MESHSYNC_OK;
+    }
+    if (!msy_network_started(node->network)) {
+        return msy_fail(error, MESHSYNC_E_UNREACHABLE,
+                        "\"%s\" has no data yet, and the node is not started", space->name);
+    }
+    if (msy_news_enter(&node->news) != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
+    }
+    while (status == MESHSYNC_OK && !atomic_load(&space->synced)) {
+        uint64_t version = msy_news_version(&node->news);
+        if (!atomic_load(&space->synced)) { /* Look again: the news may be older than version. */
+            status = msy_wait_news(node, MSY_NEWS_PEERS, version, deadline_ms);
+        }
+    }
+    msy_news_leave(&node->news);
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(error, status,
+                                            status == MESHSYNC_E_TIMEOUT
+                                                ? "no peer gave \"%s\" its first data in time"
+                                                : "the node of \"%s\" is closing",
+                                            space->name);
 }

@@ -9,20 +9,20 @@
 
 _Static_assert(sizeof(_Atomic uint32_t) == 4, "what the system waits on has 32 bits");
 
-void msy_wakeup_wait(struct msy_wakeup *bell, const atomic_bool *done)
+void msy_wakeup_wait(struct msy_wakeup *wakeup, const atomic_bool *done)
 {
     while (!atomic_load(done)) {
-        uint32_t rings = atomic_load(&bell->rings);
+        uint32_t rings = atomic_load(&wakeup->rings);
         if (!atomic_load(done)) {
-            /* Returns immediately if the bell rang meanwhile, and also when a signal arrives. So
+            /* Returns immediately if it rang meanwhile, and also when a signal arrives. So
              * the loop checks *done again. */
-            (void)syscall(SYS_futex, &bell->rings, FUTEX_WAIT_PRIVATE, rings, NULL, NULL, 0);
+            (void)syscall(SYS_futex, &wakeup->rings, FUTEX_WAIT_PRIVATE, rings, NULL, NULL, 0);
         }
     }
 }
 
-void msy_wakeup_ring(struct msy_wakeup *bell)
+void msy_wakeup_ring(struct msy_wakeup *wakeup)
 {
-    (void)atomic_fetch_add(&bell->rings, 1);
-    (void)syscall(SYS_futex, &bell->rings, FUTEX_WAKE_PRIVATE, INT_MAX, NULL, NULL, 0);
+    (void)atomic_fetch_add(&wakeup->rings, 1);
+    (void)syscall(SYS_futex, &wakeup->rings, FUTEX_WAKE_PRIVATE, INT_MAX, NULL, NULL, 0);
 }

@@ -14,9 +14,9 @@ struct msy_wakeup {
     _Atomic uint32_t rings; /* Needs no init: zeroed memory is valid. */
 };
 
-/* Waits until *done is true. The thread that sets *done then calls msy_wakeup_ring(), and the bell
- * must exist until that call ends. A waiting thread does not touch the bell once *done is true. */
-void msy_wakeup_wait(struct msy_wakeup *bell, const atomic_bool *done);
-void msy_wakeup_ring(struct msy_wakeup *bell);
+/* Waits until *done is true. The thread that sets *done then calls msy_wakeup_ring(), and *wakeup
+ * must exist until that call ends. A waiting thread does not touch it once *done is true. */
+void msy_wakeup_wait(struct msy_wakeup *wakeup, const atomic_bool *done);
+void msy_wakeup_ring(struct msy_wakeup *wakeup);
 
 #endif

@@ -2,59 +2,58 @@
 #include "node/watch.h"
 
 #include "base/call.h"
+#include "node/common.h"
 
-void msy_watch_add(struct msy_network *net, struct meshsync_watch *watch)
+meshsync_status msy_watches_init(struct msy_watches *watches)
 {
+    return pthread_mutex_init(&watches->lock, NULL) == 0 ? MESHSYNC_OK : MESHSYNC_E_RESOURCE;
+}
+
+void msy_watches_fini(struct msy_watches *watches)
+{
+    (void)pthread_mutex_destroy(&watches->lock);
+}
+
+void msy_watch_start(meshsync_node *node, struct meshsync_watch *watch)
+{
+    struct msy_watches *watches = &node->watches;
     watch->due = true;
-    (void)pthread_mutex_lock(&net->lock);
-    watch->next = net->watches_new;
-    net->watches_new = watch;
-    if (net->awake) {
-        (void)uv_async_send(&net->async);
-    }
-    (void)pthread_mutex_unlock(&net->lock);
+    (void)pthread_mutex_lock(&watches->lock);
+    watch->next = watches->added;
+    watches->added = watch;
+    (void)pthread_mutex_unlock(&watches->lock);
+    msy_network_again(node->network);
 }
 
 void msy_watch_stop(struct meshsync_watch *watch)
 {
     /* Read this first: the loop's thread frees the watch as soon as `stopping` is set. */
-    struct msy_network *net = &watch->space->node->network;
+    struct msy_network *net = watch->space->node->network;
     atomic_store(&watch->stopping, true);
-    msy_network_committed(net);
+    msy_network_again(net);
 }
 
-void msy_watches_adopt(struct msy_network *net, struct meshsync_watch *watches)
-{
-    while (watches != NULL) {
-        struct meshsync_watch *next = watches->next;
-        watches->next = net->watches;
-        net->watches = watches;
-        net->watches_due = true;
-        watches = next;
-    }
-}
-
-static void watch_tell(struct msy_network *net, struct meshsync_watch *watch,
+static void watch_tell(meshsync_node *node, struct meshsync_watch *watch,
                        const meshsync_event *event)
 {
-    net->in_callback = true;
-    msy_call_event(watch->callback, watch->user, (meshsync_node *)net->node->handle, event);
-    net->in_callback = false;
+    node->in_callback = true;
+    msy_call_event(watch->callback, watch->user, (meshsync_node *)node->handle, event);
+    node->in_callback = false;
 }
 
-static void watch_end(struct msy_network *net, struct meshsync_watch *watch)
+static void watch_end(meshsync_node *node, struct meshsync_watch *watch)
 {
     meshsync_event event = {
         .size = sizeof event, .space = watch->space->handle, .type = MESHSYNC_EVENT_END};
-    msy_handle_end(watch->handle, net->phase != MSY_NET_OPEN);
-    watch_tell(net, watch, &event);
+    msy_handle_end(watch->handle, node->watches.closing);
+    watch_tell(node, watch, &event);
     msy_feed_fini(&watch->reader);
-    msy_free(&net->node->alloc, watch, sizeof *watch);
+    msy_free(&node->alloc, watch, sizeof *watch);
 }
 
 /* Gives some events to a watch. Sets due when there are more. The events point into the reader's
  * own copies, so no transaction stays open while the application's callback runs. */
-static void watch_run(struct msy_network *net, struct meshsync_watch *watch)
+static void watch_run(meshsync_node *node, struct meshsync_watch *watch)
 {
     meshsync_status status = MESHSYNC_OK;
     watch->due = false;
@@ -66,37 +65,55 @@ static void watch_run(struct msy_network *net, struct meshsync_watch *watch)
             watch->due = true;
             return;
         }
-        status = msy_node_begin_read(net->node, &txn, &error);
+        status = msy_node_begin_read(node, &txn, &error);
         if (status == MESHSYNC_OK) {
             status = msy_feed_read(&watch->reader, txn, &event, &error);
             msy_node_end_read(txn);
         }
         if (status == MESHSYNC_OK) {
             event.space = (meshsync_space *)watch->space->handle;
-            watch_tell(net, watch, &event);
+            watch_tell(node, watch, &event);
         } else if (status != MESHSYNC_E_END) {
-            msy_log_write(&net->node->log, MSY_LOG_ERROR, "watch", "%s", error.message);
-            msy_node_notice(net->node, MESHSYNC_EVENT_ALARM, watch->space->number, NULL,
+            msy_log_write(&node->log, MSY_LOG_ERROR, "watch", "%s", error.message);
+            msy_node_notice(node, MESHSYNC_EVENT_ALARM, watch->space->number, NULL,
                             "a watch ended: the log could not be read");
             atomic_store(&watch->stopping, true);
         }
     }
 }
 
-bool msy_watches_run(struct msy_network *net)
+/* Takes over what other threads have started. */
+static void watches_adopt(struct msy_watches *watches)
 {
-    bool all = net->watches_due;
+    (void)pthread_mutex_lock(&watches->lock);
+    struct meshsync_watch *watch = watches->added;
+    watches->added = NULL;
+    (void)pthread_mutex_unlock(&watches->lock);
+    while (watch != NULL) {
+        struct meshsync_watch *next = watch->next;
+        watch->next = watches->items;
+        watches->items = watch;
+        watch = next;
+    }
+}
+
+bool msy_watches_run(meshsync_node *node, bool committed)
+{
+    struct meshsync_watch **at = &node->watches.items;
     bool more = false;
-    struct meshsync_watch **at = &net->watches;
-    net->watches_due = false;
+    if (node->watches.closing) {
+        msy_watches_end(node); /* Some may have come since. */
+        return false;
+    }
+    watches_adopt(&node->watches);
     while (*at != NULL) {
         struct meshsync_watch *watch = *at;
-        if (all || watch->due) {
-            watch_run(net, watch);
+        if (committed || watch->due) {
+            watch_run(node, watch);
         }
         if (atomic_load(&watch->stopping)) {
             *at = watch->next;
-            watch_end(net, watch);
+            watch_end(node, watch);
         } else {
             more = more || watch->due;
             at = &watch->next;
@@ -105,11 +122,14 @@ bool msy_watches_run(struct msy_network *net)
     return more;
 }
 
-void msy_watches_end(struct msy_network *net)
+void msy_watches_end(meshsync_node *node)
 {
-    while (net->watches != NULL) {
-        struct meshsync_watch *watch = net->watches;
-        net->watches = watch->next;
-        watch_end(net, watch);
+    struct msy_watches *watches = &node->watches;
+    watches->closing = true;
+    watches_adopt(watches);
+    while (watches->items != NULL) {
+        struct meshsync_watch *watch = watches->items;
+        watches->items = watch->next;
+        watch_end(node, watch);
     }
 }

@@ -4,9 +4,9 @@
 #ifndef MSY_NODE_WATCH_H
 #define MSY_NODE_WATCH_H
 
+#include <pthread.h>
 #include <stdatomic.h>
 
-#include "node/node.h"
 #include "state/state.h"
 
 struct meshsync_watch {
@@ -20,14 +20,25 @@ struct meshsync_watch {
     bool due;              /* The feed may have new events. */
 };
 
-/* Passes a watch to the loop's thread. The watch waits until the network is started. */
-void msy_watch_add(struct msy_network *net, struct meshsync_watch *watch);
+struct msy_watches {
+    /* Only the network's thread uses the members from here to lock. */
+    struct meshsync_watch *items; /* Owned. */
+    bool closing;                 /* Watches get no more events except END. */
+
+    pthread_mutex_t lock;         /* Guards the rest. */
+    struct meshsync_watch *added; /* Not yet among items; owned. */
+};
+
+meshsync_status msy_watches_init(struct msy_watches *watches);
+void msy_watches_fini(struct msy_watches *watches);
+/* From any thread: takes a watch, which waits until the network is started; and ends one. */
+void msy_watch_start(meshsync_node *node, struct meshsync_watch *watch);
 void msy_watch_stop(struct meshsync_watch *watch);
-/* On the loop's thread. */
-void msy_watches_adopt(struct msy_network *net, struct meshsync_watch *watches);
-/* Gives some events to each watch. True when a watch has more. */
-bool msy_watches_run(struct msy_network *net);
-/* Ends all watches and gives each its last event. */
-void msy_watches_end(struct msy_network *net);
+/* On the network's thread: gives some events to each watch. committed: there was a commit. True
+ * when a watch has more. */
+bool msy_watches_run(meshsync_node *node, bool committed);
+/* Ends all watches, also those that come later, and gives each its last event. On the network's
+ * thread, or without one. */
+void msy_watches_end(meshsync_node *node);
 
 #endif

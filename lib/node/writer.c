@@ -3,78 +3,19 @@
 
 #include <errno.h>
 
-#include "base/call.h"
-#include "node/clock.h"
-#include "node/node.h"
-
-/* ---- Work ---- */
-
-void msy_work_init(struct msy_work *work, meshsync_node *node,
-                   void (*release)(struct msy_work *work))
-{
-    memset(work, 0, sizeof *work);
-    work->node = node;
-    work->release = release;
-    msy_request_init(&work->request, &node->alloc);
-    msy_buf_init(&work->bytes, &node->alloc, MSY_INBOX_BYTES_MAX);
-}
-
-static void work_free(struct msy_work *work)
-{
-    struct msy_alloc *alloc = &work->node->alloc;
-    msy_request_fini(&work->request);
-    msy_buf_fini(&work->bytes);
-    msy_free(alloc, work, sizeof *work);
-}
-
-struct msy_work *msy_work_new(meshsync_node *node)
-{
-    struct msy_work *work = (struct msy_work *)msy_new(&node->alloc, sizeof *work);
-    if (work != NULL) {
-        msy_work_init(work, node, work_free);
-    }
-    return work;
-}
-
-void msy_work_answer(struct msy_work *work, meshsync_status status, const struct msy_tip *tip,
-                     uint32_t space, const meshsync_error *error)
-{
-    meshsync_error words;
-    if (error == NULL || error->status != status) {
-        (void)msy_fail(&words, status, "%s", meshsync_strerror(status));
-        error = &words;
-    }
-    if (work->answer != NULL) {
-        struct msy_answer *answer = work->answer;
-        work->answer = NULL;
-        answer->status = status;
-        answer->space = space;
-        if (tip != NULL) {
-            answer->tip = *tip;
-        }
-        answer->error = *error;
-        work->node->writer.bells_due |= 1u << answer->bell;
-        atomic_store(&answer->done, true); /* Now the caller owns the answer again. */
-    } else if (work->callback != NULL) {
-        meshsync_commit_fn callback = work->callback;
-        meshsync_token token = {0};
-        work->callback = NULL;
-        if (tip != NULL && tip->seq > 0) {
-            (void)msy_token_make(tip, 1, &token); /* One tip always fits. */
-        }
-        msy_call_commit(callback, work->user, status, &token, status == MESHSYNC_OK ? NULL : error);
-    }
-}
+#include "couple/couple.h"
+#include "node/common.h"
+#include "system/clock.h"
 
 /* Wakes all callers whose answer is ready. */
 static void writer_ring(struct msy_writer *writer)
 {
-    for (uint32_t i = 0; i < MSY_WRITER_BELLS; i++) {
-        if ((writer->bells_due & 1u << i) != 0) {
-            msy_wakeup_ring(&writer->bells[i]);
+    for (uint32_t i = 0; i < MSY_WRITER_WAKEUPS; i++) {
+        if ((writer->wakeups_due & 1u << i) != 0) {
+            msy_wakeup_ring(&writer->wakeups[i]);
         }
     }
-    writer->bells_due = 0;
+    writer->wakeups_due = 0;
 }
 
 /* ---- The inbox ---- */
@@ -85,11 +26,11 @@ static bool writer_full(const struct msy_writer *writer, const struct msy_work *
            (writer->inbox_count > 0 && writer->inbox_bytes + work->weight > MSY_INBOX_BYTES_MAX);
 }
 
-/* Adds work to the inbox, under the lock. Callers that wait for the same batch share a bell. */
+/* Adds work to the inbox, under the lock. Callers that wait for the same batch share a wakeup. */
 static void writer_add(struct msy_writer *writer, struct msy_work *work)
 {
     if (work->answer != NULL) {
-        work->answer->bell = writer->takes % MSY_WRITER_BELLS;
+        work->answer->wakeup = writer->takes % MSY_WRITER_WAKEUPS;
     }
     work->next = NULL;
     *writer->last = work;
@@ -106,6 +47,9 @@ static void writer_weigh(struct msy_work *work)
 meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
                                enum msy_writer_put how)
 {
+    if (writer->simulation != NULL) {
+        return writer->simulation->put(writer->simulation->user, work);
+    }
     meshsync_status status = MESHSYNC_OK;
     bool wake = false;
     writer_weigh(work);
@@ -141,21 +85,23 @@ meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
     return status;
 }
 
-bool msy_writer_pauses(struct msy_writer *writer)
+bool msy_writer_busy(struct msy_writer *writer)
 {
     (void)pthread_mutex_lock(&writer->lock);
-    bool pauses = writer->inbox_bytes > MSY_INBOX_BYTES_HIGH && !writer->stopping;
-    writer->paused = writer->paused || pauses;
+    writer->paused =
+        writer->paused || (writer->inbox_bytes > MSY_INBOX_BYTES_HIGH && !writer->stopping);
+    bool busy = writer->paused;
     (void)pthread_mutex_unlock(&writer->lock);
-    return pauses;
+    return busy;
 }
 
-bool msy_writer_still_paused(struct msy_writer *writer)
+bool msy_writer_ended(struct msy_writer *writer)
 {
-    (void)pthread_mutex_lock(&writer->lock);
-    bool paused = writer->paused;
-    (void)pthread_mutex_unlock(&writer->lock);
-    return paused;
+    if (!atomic_load(&writer->ended)) {
+        return false;
+    }
+    msy_writer_join(writer); /* The thread makes its last call, so this hardly blocks. */
+    return true;
 }
 
 bool msy_writer_here(const struct msy_writer *writer)
@@ -165,6 +111,10 @@ bool msy_writer_here(const struct msy_writer *writer)
 
 void msy_writer_get_stats(struct msy_writer *writer, struct msy_replica_stats *stats)
 {
+    if (writer->simulation != NULL) {
+        writer->simulation->get_stats(writer->simulation->user, stats);
+        return;
+    }
     (void)pthread_mutex_lock(&writer->lock);
     *stats = writer->stats;
     (void)pthread_mutex_unlock(&writer->lock);
@@ -211,6 +161,18 @@ static struct msy_work *writer_work_of(struct msy_writer *writer, uint64_t id)
                : NULL;
 }
 
+/* Tells the mesh machine what follows from an effect. work: the work that the effect answers; may
+ * be NULL. */
+static void writer_tell(struct msy_writer *writer, const struct msy_replica_effect *effect,
+                        const struct msy_work *work)
+{
+    struct msy_mesh_event event;
+    uint64_t submit_id = work != NULL ? work->submit_id : 0;
+    if (msy_couple_to_mesh(effect, work != NULL ? &work->event : NULL, submit_id, &event)) {
+        msy_network_tell(writer->node->network, &event);
+    }
+}
+
 /* Performs the effects that need not wait for the store's commit: answers of MESHSYNC_ACK_QUEUED,
  * and changes of others that may be forwarded. */
 static void writer_early(void *user, const struct msy_replica_effects *early)
@@ -220,10 +182,7 @@ static void writer_early(void *user, const struct msy_replica_effects *early)
         const struct msy_replica_effect *effect = &early->items[i];
         struct msy_work *work = writer_work_of(writer, effect->id);
         if (work != NULL && effect->type == MSY_REPLICA_VERIFIED) {
-            struct msy_mesh_event event = {.type = MSY_MESH_VERIFIED,
-                                           .space = effect->space,
-                                           .bytes = msy_buf_bytes(&work->bytes)};
-            msy_network_tell(&writer->node->network, &event);
+            writer_tell(writer, effect, work);
         } else if (work != NULL && work->ack == MESHSYNC_ACK_QUEUED) {
             msy_work_answer(work, MESHSYNC_OK, &effect->tip, effect->space, NULL);
         }
@@ -231,25 +190,13 @@ static void writer_early(void *user, const struct msy_replica_effects *early)
     writer_ring(writer);
 }
 
-static void writer_received(struct msy_writer *writer, const struct msy_replica_effect *effect,
-                            meshsync_status status)
+static void writer_received(struct msy_writer *writer, const struct msy_replica_effect *effect)
 {
     struct msy_work *work = writer_work_of(writer, effect->id);
-    struct msy_mesh_event event = {.type = MSY_MESH_RECEIVED,
-                                   .space = effect->space,
-                                   .status = status,
-                                   .accepted_count = effect->accepted,
-                                   .duplicate_count = effect->duplicate,
-                                   .rejected_count = effect->rejected};
     if (work != NULL && work->answer != NULL) { /* A caller waits, not a session. */
-        work->answer->received.accepted = effect->accepted;
-        work->answer->received.duplicate = effect->duplicate;
-        work->answer->received.pending = effect->pending;
-        work->answer->received.rejected = effect->rejected;
-        msy_work_answer(work, status, NULL, effect->space, NULL);
-    } else if (work != NULL) {
-        event.id = work->submit_id;
-        msy_network_tell(&writer->node->network, &event);
+        msy_work_done(work, effect);
+    } else {
+        writer_tell(writer, effect, work);
     }
 }
 
@@ -263,65 +210,54 @@ static void writer_done(struct msy_writer *writer, const struct msy_replica_effe
         effect->tip.seq > 0) {
         work->tip = effect->tip;
         work->event.space = effect->space;
-        if (msy_network_await(&writer->node->network, work)) {
+        if (msy_waits_add(writer->node, work)) {
             writer->works[effect->id - writer->id_first] = NULL; /* The network owns it. */
             return;
         }
         msy_work_answer(work, MESHSYNC_E_TIMEOUT, &effect->tip, effect->space, NULL);
         return;
     }
-    msy_work_answer(work, effect->status, &effect->tip, effect->space, &effect->error);
+    msy_work_done(work, effect);
 }
 
 static void writer_perform_one(struct msy_writer *writer, const struct msy_replica_effect *effect)
 {
     meshsync_node *node = writer->node;
-    struct msy_mesh_event event = {.space = effect->space,
-                                   .tip = effect->tip,
-                                   .lsn_first = effect->lsn_first,
-                                   .lsn_last = effect->lsn_last};
     switch (effect->type) {
     case MSY_REPLICA_DONE: writer_done(writer, effect); return;
     case MSY_REPLICA_VERIFIED:
     case MSY_REPLICA_QUEUED: return; /* writer_early() has performed this. */
-    case MSY_REPLICA_RECEIVED: writer_received(writer, effect, effect->status); return;
-    case MSY_REPLICA_COMMITTED: event.type = MSY_MESH_COMMITTED; break;
-    case MSY_REPLICA_SPACES: event.type = MSY_MESH_SPACES; break;
-    case MSY_REPLICA_MISSING: event.type = MSY_MESH_MISSING; break;
+    case MSY_REPLICA_RECEIVED: writer_received(writer, effect); return;
+    case MSY_REPLICA_COMMITTED:
+    case MSY_REPLICA_SPACES:
+    case MSY_REPLICA_MISSING: break;
     case MSY_REPLICA_LATER:
-        event.type = MSY_MESH_LATER;
         if (effect->error.message[0] != '\0') {
             msy_node_notice(node, MESHSYNC_EVENT_HELD, effect->space, NULL, effect->error.message);
             msy_log_write(&node->log, MSY_LOG_WARN, "replica", "%s", effect->error.message);
         }
         break;
     case MSY_REPLICA_AHEAD:
-        if (msy_network_lacking(&node->network, effect->space, &effect->tip)) {
+        if (msy_network_lacking(node->network, effect->space, &effect->tip)) {
             msy_replica_put_right(writer->replica);
         }
         return;
     case MSY_REPLICA_ALARM: msy_node_alarm(node, effect->space, &effect->error); return;
+    case MSY_REPLICA_GUARD: msy_node_guard(node, effect); return;
     }
-    msy_network_tell(&node->network, &event);
+    writer_tell(writer, effect, NULL);
+}
+
+static void writer_add_stats(struct msy_replica_stats *sum, const struct msy_replica_stats *one)
+{
+    MESHSYNC_STATS_MAP(MSY_STATS_ADD)
 }
 
 static void writer_publish_stats(struct msy_writer *writer)
 {
-    struct msy_replica_stats now = writer->base;
-    struct msy_replica_stats of_machine;
-    msy_replica_get_stats(writer->replica, &of_machine);
-    now.changes_local += of_machine.changes_local;
-    now.changes_in += of_machine.changes_in;
-    now.changes_duplicate += of_machine.changes_duplicate;
-    now.changes_rejected += of_machine.changes_rejected;
-    now.changes_pending = of_machine.changes_pending;
-    now.changes_held = of_machine.changes_held;
-    now.held_until_ms = of_machine.held_until_ms;
-    now.ops_local += of_machine.ops_local;
-    now.ops_in += of_machine.ops_in;
-    now.conflicts += of_machine.conflicts;
-    now.commits += of_machine.commits;
-    now.alarms += of_machine.alarms;
+    struct msy_replica_stats now;
+    msy_replica_get_stats(writer->replica, &now);
+    writer_add_stats(&now, &writer->base);
     (void)pthread_mutex_lock(&writer->lock);
     writer->stats = now;
     (void)pthread_mutex_unlock(&writer->lock);
@@ -333,29 +269,15 @@ static void writer_perform(struct msy_writer *writer)
 {
     meshsync_node *node = writer->node;
     const struct msy_replica_effects *effects = &writer->effects;
-    bool committed = false;
-    bool spaces = false;
-    for (uint32_t i = 0; i < effects->count; i++) {
-        committed = committed || effects->items[i].type == MSY_REPLICA_COMMITTED;
-        spaces = spaces || effects->items[i].type == MSY_REPLICA_SPACES;
-    }
-    if (spaces) {
-        msy_spaces_touch(&node->spaces);
-        (void)atomic_fetch_add(&node->schema_generation, 1);
-    }
     writer_publish_stats(writer);
-    if (committed) {
-        msy_notices_committed(&node->notices);
-    }
+    bool news = msy_node_show(node, effects);
     for (uint32_t i = 0; i < effects->count; i++) {
         writer_perform_one(writer, &effects->items[i]);
     }
     writer_ring(writer);
-    if (committed) {
-        msy_network_committed(&node->network);
-    }
-    if (committed || spaces) {
-        msy_news_raise(&node->board, MSY_NEWS_COMMITS);
+    if (news) {
+        msy_network_committed(node->network);
+        msy_news_raise(&node->news, MSY_NEWS_COMMITS);
     }
 }
 
@@ -363,10 +285,9 @@ static meshsync_status writer_step(struct msy_writer *writer,
                                    const struct msy_replica_event *events, uint32_t count)
 {
     uint64_t unix_ms = msy_clock_unix_ms();
-    struct msy_peer_time wall;
-    msy_network_get_wall(&writer->node->network, &wall);
-    struct msy_peer_time_time time = msy_peer_time_time(&wall, unix_ms, msy_clock_mono_ms());
-    msy_replica_set_time(writer->replica, time.at_least_ms, time.at_most_ms, time.agree);
+    struct msy_peer_time at_peers;
+    msy_network_get_peer_time(writer->node->network, &at_peers);
+    msy_couple_time(writer->replica, &at_peers, unix_ms, msy_clock_mono_ms());
     return msy_replica_step(writer->replica, events, count, unix_ms, writer_early, writer,
                             &writer->effects);
 }
@@ -403,7 +324,7 @@ static meshsync_status writer_open_machine(struct msy_writer *writer, meshsync_e
         .entropy = node->entropy,
         .log = &node->log,
         .clock_ahead_ms_max = node->options.clock_ahead_ms_max,
-        .crew = &writer->crew.port,
+        .helper = &writer->helper.port,
     };
     if (!writer->checked && msy_store_is_suspect(node->store)) {
         options.check_entries_max = MSY_CHECK_ENTRIES_MAX;
@@ -420,9 +341,6 @@ static void writer_drop_machine(struct msy_writer *writer)
     writer->replica = NULL;
     (void)pthread_mutex_lock(&writer->lock);
     writer->base = writer->stats;
-    writer->base.changes_pending = 0;
-    writer->base.changes_held = 0;
-    writer->base.held_until_ms = 0;
     (void)pthread_mutex_unlock(&writer->lock);
 }
 
@@ -466,10 +384,10 @@ static void writer_failed(struct msy_writer *writer, meshsync_status status, mes
         writer_freeze(writer, status);
     }
     if (writer_is_full(status)) {
-        msy_network_restart_full(&writer->node->network);
+        msy_network_restart_full(writer->node->network);
         writer_remove(writer);
     } else {
-        msy_network_restart(&writer->node->network);
+        msy_network_restart(writer->node->network);
     }
     for (uint32_t i = 0; i < writer->count; i++) {
         if (writer->works[i] != NULL) {
@@ -565,6 +483,10 @@ meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work
 {
     memset(answer, 0, sizeof *answer);
     work->answer = answer;
+    if (writer->simulation != NULL) {
+        writer->simulation->call(writer->simulation->user, work);
+        return answer->status;
+    }
     meshsync_status status =
         writer_lead(writer, work) ? MESHSYNC_OK : msy_writer_put(writer, work, MSY_WRITER_BLOCK);
     if (status != MESHSYNC_OK) {
@@ -573,7 +495,7 @@ meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work
         answer->status =
             msy_fail(&answer->error, status, "the writer: %s", meshsync_strerror(status));
     } else {
-        msy_wakeup_wait(&writer->bells[answer->bell], &answer->done);
+        msy_wakeup_wait(&writer->wakeups[answer->wakeup], &answer->done);
     }
     return answer->status;
 }
@@ -692,7 +614,7 @@ static void *writer_main(void *user)
     atomic_store(&writer->self, pthread_self());
     while (writer_wait(writer, tick_at_ms, &resume)) {
         if (resume) {
-            msy_network_resume(&writer->node->network);
+            msy_network_again(writer->node->network);
         }
         if (writer->count > 0) {
             uint64_t start_us = msy_clock_mono_us();
@@ -709,7 +631,8 @@ static void *writer_main(void *user)
     if (writer->replica != NULL && writer->frozen == MESHSYNC_OK) {
         msy_replica_rest(writer->replica);
     }
-    msy_network_writer_done(&writer->node->network);
+    atomic_store(&writer->ended, true);
+    msy_network_again(writer->node->network);
     return NULL;
 }
 
@@ -748,7 +671,7 @@ meshsync_status msy_writer_init(struct msy_writer *writer, meshsync_node *node,
     if (writer->events == NULL || writer->works == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "writer: no memory");
     }
-    status = msy_helper_init(&writer->crew, error);
+    status = msy_helper_init(&writer->helper, error);
     return status == MESHSYNC_OK ? writer_open_machine(writer, error) : status;
 }
 
@@ -787,7 +710,7 @@ void msy_writer_fini(struct msy_writer *writer)
     }
     struct msy_alloc *alloc = &writer->node->alloc;
     msy_replica_close(writer->replica);
-    msy_helper_fini(&writer->crew);
+    msy_helper_fini(&writer->helper);
     msy_replica_effects_fini(&writer->effects);
     msy_free(alloc, writer->events, MSY_BATCH_COUNT_MAX * sizeof *writer->events);
     msy_free(alloc, writer->works, MSY_BATCH_COUNT_MAX * sizeof(struct msy_work *));

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bounds of the mesh machine that nobody else needs, with unit and reason; others are in
+/* Bounds that only the mesh machine needs, with unit and reason; others are in
  * base/limits.h. */
 #ifndef MSY_PEER_BOUNDS_H
 #define MSY_PEER_BOUNDS_H
 
 #include "base/limits.h"
 
-/* Accepted links that have not proved who they are; beyond it one of them, at random, goes. */
+/* Accepted links that are not authenticated yet. One more, and a random one of them is closed. */
 #define MSY_HALF_OPEN_MAX 64
 /* One handshake message with its payload, bytes. */
 #define MSY_GREETING_BYTES_MAX 1024
@@ -33,9 +33,9 @@
 /* Tips remembered of one peer in one space, and tips wanted in one space. */
 #define MSY_PEER_TIPS_MAX 65536u
 #define MSY_WANTS_MAX 65536u
-/* Of one actor, beside the greatest: after a fork branches are wanted one by one. */
+/* Of one actor, beside the greatest: after a fork its fork lines are wanted one by one. */
 #define MSY_WANTS_ACTOR_MAX 16u
-/* A cause that nobody has after so many tries is no longer asked for: a tip will name it. */
+/* Tries to fetch a cause that no peer has. After that only a tip that names it starts again. */
 #define MSY_WANT_TRIES_MAX 10
 /* Peers, and spaces of one, whose durable vectors are kept when no session is there. */
 #define MSY_KNOWN_MAX 1024u
@@ -65,8 +65,8 @@
 #define MSY_NOTE_MS 5u
 #define MSY_NOTE_CHANGES_PER_MS 500u
 #define MSY_NOTE_BUSY_MS_MAX 40u
-/* Who had the changes in hand before they were durable here needs the word only to count holders,
- * and is told after, ms: */
+/* A peer that had the changes before they were durable here needs the note only to count holders.
+ * It gets the note after, ms: */
 #define MSY_NOTE_EARLY_MS 250u
 /* And longer on slow links, where a note of so many bytes, and more for each tip, takes its time.
  * */
@@ -141,7 +141,7 @@
 #define MSY_PARTS_MAX 64u
 #define MSY_PARTS_BYTES_MAX (8u << 20)
 /* Spaces that are fetched in parts at one time: others are from one peer meanwhile. */
-#define MSY_FETCH_PARTSS_MAX 2u
+#define MSY_FETCH_PARTS_MAX 2u
 /* Parts that one peer is asked for at once: at least, and at most; else as many as it delivers in
  * the time that a question may be on its way, ms. */
 #define MSY_PULL_MIN 2u
@@ -157,6 +157,15 @@
 /* A share that does not move is given up after, and not begun again for, ms. */
 #define MSY_FETCH_PARTS_STUCK_MS 6000u
 #define MSY_FETCH_PARTS_REST_MS 10000u
+/* A roll call: how long a peer has for an answer; how long changes may take that it had and we
+ * lack, and how often its question is then asked again; how soon after new changes that is looked
+ * at; and how long a peer that did not help is not asked, doubling. All in ms. */
+#define MSY_ROLL_ANSWER_MS 10000u
+#define MSY_ROLL_WAIT_MS 3000u
+#define MSY_ROLL_REPEATS_MAX 8u
+#define MSY_ROLL_LOOK_MS 20u
+#define MSY_ROLL_REST_MS_MIN 500u
+#define MSY_ROLL_REST_MS_MAX 3600000u
 /* Back-off of a wanted tip that did not come, ms. */
 #define MSY_WANT_BACKOFF_MS_MIN 50u
 #define MSY_WANT_BACKOFF_MS_MAX 30000u
@@ -168,8 +177,8 @@
 #define MSY_RECHECK_MS 50u
 /* Where two meet again, what only a longer session needs is said after this time, ms. */
 #define MSY_REST_MS 250u
-/* What a peer lacks that has nobody else to ask is pushed to it unasked, up to so many bytes: about
- * what a new connection carries before its first answer; and records of the log looked through. */
+/* A peer with no other session gets what it lacks without asking, up to so many bytes: about what a
+ * new connection carries before its first answer. The second bound: records read to find that. */
 #define MSY_LACKS_BYTES_MAX 16384u
 #define MSY_LACKS_RECORDS_MAX 256u
 /* Addresses are told this long after news of them, ms. */
@@ -195,7 +204,7 @@
 #define MSY_SERVE_ORDER_RECORDS_MAX 4096u
 #define MSY_SERVE_ORDER_MS_MIN 50u
 #define MSY_SERVE_ORDER_RECORDS_PER_MS 256u
-/* Bytes by which somebody may be ahead of others that wait for the same rate. */
+/* Bytes by which one link may be ahead of others that wait for the same rate. */
 #define MSY_TURN_BYTES 65536u
 /* Where a round trip is shorter than the clock can tell, microseconds. */
 #define MSY_RTT_US_MIN 500u
@@ -203,7 +212,7 @@
 #define MSY_NEIGHBOURS_ACTIVE_MIN 5u
 #define MSY_NEIGHBOURS_ACTIVE_MAX 8u
 /* Neighbours that are never displaced: some that we dialled, each in another part of the network,
- * so that nobody can surround us by dialling; and the nearest. */
+ * so that an attacker cannot surround us by dialling; and the nearest. */
 #define MSY_NEIGHBOURS_DIALLED_MIN 2u
 #define MSY_NEIGHBOURS_NEAREST 2u
 /* Others known beside them, and devices that the node was told to join by. */
@@ -223,7 +232,7 @@
 #define MSY_NEIGHBOURS_ASKS_MAX 3u
 #define MSY_NEIGHBOURS_ANSWER_MS 1000u
 #define MSY_NEIGHBOURS_FAILS_MAX 2u
-/* Who refused, or let us go, is not asked again for, ms. */
+/* A device that refused us, or dropped us, is not asked again for, ms. */
 #define MSY_NEIGHBOURS_REFUSED_MS 10000u
 /* Neighbours make room for newcomers at most once in, ms: a crowd must not turn all away. */
 #define MSY_NEIGHBOURS_EVICT_MS 200u
@@ -242,8 +251,8 @@
 #define MSY_NEIGHBOURS_POST_MS 5000u
 /* Sessions that a space needs: random graphs of three links from each node are of one piece. */
 #define MSY_KEEP_SPACE_MIN 3u
-/* How often it is looked at which sessions are needed, how long one lasts that nobody needs, and
- * how often members are sought for spaces with too few sessions, ms. */
+/* How often a node checks which sessions it needs, how long a session lasts that neither side
+ * needs, and how often members are sought for spaces with too few sessions, ms. */
 #define MSY_KEEP_MS 1000u
 #define MSY_KEEP_SPARE_MS 5000u
 #define MSY_KEEP_SEEK_MS 5000u
@@ -255,14 +264,14 @@
 /* How long a peer, then the replica, has for a damaged record's change, ms. */
 #define MSY_MEND_ANSWER_MS 5000u
 #define MSY_MEND_LANDS_MS 1000u
-/* Between looks for somebody to ask; back-off of a damaged record that nobody could mend, ms. */
+/* Between searches for a peer to ask; back-off of a damaged record that no peer could mend, ms. */
 #define MSY_MEND_ALONE_MS 2000u
 #define MSY_MEND_BACKOFF_MS_MIN 500u
 #define MSY_MEND_BACKOFF_MS_MAX 60000u
 /* Devices that are known as alive, suspect, dead or left; others are not taken in. */
 #define MSY_SWIM_MEMBERS_MAX 16384u
-/* An incarnation ends by itself after, and is taught to nobody new in its last hour, ms: while some
- * have forgotten it and others not yet, it must not come back to the first. */
+/* An incarnation expires after, ms. In its last hour no new device learns it: nodes that have
+ * forgotten it must not learn it again from those that have not. */
 #define MSY_SWIM_LEASE_MS (48u * 3600000u)
 #define MSY_SWIM_TEACH_MS (47u * 3600000u)
 /* How far a word may raise an incarnation: a liar must not use up all there are. */
@@ -290,7 +299,7 @@
 /* Patience that a slow node may ask for, s, and how long it is kept after the last time, ms. */
 #define MSY_SWIM_PATIENCE_S_MAX 30u
 #define MSY_SWIM_PATIENCE_KEPT_MS 300000u
-/* After a change of who may know whom, tallies are compared once in, ms. */
+/* After a change of members, tallies are compared once in, ms. */
 #define MSY_SWIM_LOOK_MS 1000u
 /* What one step can bring; the rest comes with the next. */
 #define MSY_SWIM_SENDS_MAX 32u

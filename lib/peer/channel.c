@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Channels: one space in one session. Each side says by OPEN whether it lets the other in; who is
- * let in is told of the space and may fetch from it.
+ * Channels: one space in one session. Each side says by OPEN whether it lets the other in. A peer
+ * that is let in is told of the space and may fetch from it.
  *
  *                 its grant                                 its grant
  *      REFUSED <------------> LISTENS            TELLS <------------> OPEN
@@ -13,8 +13,8 @@
 
 #include <string.h>
 
+#include "base/array.h"
 #include "base/error.h"
-#include "peer/array.h"
 #include "peer/machine.h"
 
 static const struct msy_sm_row channel_rows[MSY_CHANNEL_STATE_COUNT] = {
@@ -64,13 +64,11 @@ struct msy_channel *msy_channel_make(struct msy_mesh *mesh, struct msy_mesh_link
         return channel;
     }
     uint32_t at = channel_lower(link, space);
-    void *array = link->channels;
     if (link->channels_count >= MSY_SESSION_SPACES_MAX ||
-        !msy_array_room(mesh->alloc, &array, &link->channels_cap, link->channels_count,
+        !msy_array_grow(mesh->alloc, &link->channels, &link->channels_cap, link->channels_count + 1,
                         sizeof *link->channels)) {
         return NULL;
     }
-    link->channels = array;
     channel = msy_new(mesh->alloc, sizeof *channel);
     if (channel == NULL) {
         return NULL;
@@ -78,10 +76,6 @@ struct msy_channel *msy_channel_make(struct msy_mesh *mesh, struct msy_mesh_link
     channel->space = space;
     msy_vector_init(&channel->durable, mesh->alloc);
     msy_vector_init(&channel->sent, mesh->alloc);
-    msy_vector_init(&channel->early, mesh->alloc);
-    msy_vector_init(&channel->owed, mesh->alloc);
-    msy_vector_init(&channel->served, mesh->alloc);
-    msy_stream_init(&channel->stream, mesh->alloc);
     memmove(&link->channels[at + 1], &link->channels[at],
             (link->channels_count - at) * sizeof *link->channels);
     link->channels[at] = channel;
@@ -138,7 +132,6 @@ meshsync_status msy_channel_slot(const struct msy_mesh_link *link, uint64_t numb
 meshsync_status msy_channel_set_slot(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      struct msy_channel *channel, uint64_t number)
 {
-    void *slots = link->slots;
     if (channel != NULL && channel->has_theirs && channel->theirs != number) {
         return MESHSYNC_E_PROTOCOL; /* A space keeps its number for the whole session. */
     }
@@ -159,11 +152,10 @@ meshsync_status msy_channel_set_slot(struct msy_mesh *mesh, struct msy_mesh_link
     if (link->slots_count >= 2 * MSY_SESSION_SPACES_MAX) {
         return MESHSYNC_E_LIMIT;
     }
-    if (!msy_array_room(mesh->alloc, &slots, &link->slots_cap, link->slots_count,
+    if (!msy_array_grow(mesh->alloc, &link->slots, &link->slots_cap, link->slots_count + 1,
                         sizeof *link->slots)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    link->slots = slots;
     link->slots[link->slots_count] = channel;
     link->slots_count += 1;
     if (channel != NULL) {

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "peer/array.h"
+#include "base/array.h"
 #include "peer/machine.h"
 #include "peer/wake.h"
 
@@ -62,13 +62,11 @@ void msy_mesh_effects_fini(struct msy_mesh_effects *effects)
 struct msy_mesh_effect *msy_effect_add(struct msy_mesh *mesh, enum msy_mesh_effect_type type)
 {
     struct msy_mesh_effects *effects = mesh->effects;
-    void *items = effects->items;
-    if (!msy_array_room(effects->alloc, &items, &effects->cap, effects->count,
+    if (!msy_array_grow(effects->alloc, &effects->items, &effects->cap, effects->count + 1,
                         sizeof *effects->items)) {
         msy_mesh_fail(mesh, MESHSYNC_E_NO_MEMORY);
         return NULL;
     }
-    effects->items = items;
     struct msy_mesh_effect *effect = &effects->items[effects->count];
     effects->count += 1;
     memset(effect, 0, sizeof *effect);

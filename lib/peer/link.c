@@ -12,8 +12,8 @@
 
 #include <string.h>
 
+#include "base/array.h"
 #include "base/error.h"
-#include "peer/array.h"
 #include "peer/machine.h"
 #include "peer/wake.h"
 
@@ -76,14 +76,12 @@ static void link_init(struct msy_mesh *mesh, struct msy_mesh_link *link)
 struct msy_mesh_link *msy_mesh_link_new(struct msy_mesh *mesh, uint32_t number, bool accepted)
 {
     uint32_t at = link_lower(mesh, number);
-    void *array = mesh->links;
     if (mesh->links_count >= MSY_SESSIONS_MAX ||
         (at < mesh->links_count && mesh->links[at]->number == number)) {
         return NULL;
     }
-    bool room = msy_array_room(mesh->alloc, &array, &mesh->links_cap, mesh->links_count,
+    bool room = msy_array_grow(mesh->alloc, &mesh->links, &mesh->links_cap, mesh->links_count + 1,
                                sizeof *mesh->links);
-    mesh->links = array;
     struct msy_mesh_link *link = room ? msy_new(mesh->alloc, sizeof *link) : NULL;
     if (link == NULL) {
         msy_mesh_fail(mesh, MESHSYNC_E_NO_MEMORY);

@@ -5,14 +5,14 @@
 
 bool msy_pace_metered_cost(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    return mesh->metered != MESHSYNC_METERED_NOT || link->terms.beat_ms > 0;
+    return mesh->metered != MESHSYNC_METERED_NOT || link->peer_beat_ms > 0;
 }
 
 uint64_t msy_pace_metered_beat_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     uint64_t beat_ms = mesh->keepalive_ms;
-    if (link->terms.told && beat_ms < MSY_METERED_BEAT_MS) {
+    if (link->beat_told && beat_ms < MSY_METERED_BEAT_MS) {
         beat_ms = MSY_METERED_BEAT_MS;
     }
-    return link->terms.beat_ms > beat_ms ? link->terms.beat_ms : beat_ms;
+    return link->peer_beat_ms > beat_ms ? link->peer_beat_ms : beat_ms;
 }

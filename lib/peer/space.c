@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "peer/array.h"
+#include "base/array.h"
 #include "peer/machine.h"
 
 static uint32_t space_lower(const struct msy_mesh *mesh, uint32_t number)
@@ -33,32 +33,34 @@ struct msy_mesh_space *msy_space_find(struct msy_mesh *mesh, uint32_t number)
 struct msy_mesh_space *msy_space_new(struct msy_mesh *mesh, uint32_t number)
 {
     uint32_t at = space_lower(mesh, number);
-    void *array = mesh->spaces;
-    bool room = msy_array_room(mesh->alloc, &array, &mesh->spaces_cap, mesh->spaces_count,
-                               sizeof *mesh->spaces);
-    mesh->spaces = array;
+    bool room = msy_array_grow(mesh->alloc, &mesh->spaces, &mesh->spaces_cap,
+                               mesh->spaces_count + 1, sizeof *mesh->spaces);
     struct msy_mesh_space *space = room ? msy_new(mesh->alloc, sizeof *space) : NULL;
     if (space == NULL) {
         return NULL;
     }
     space->number = number;
     space->stale = true;
-    space->ranks = (struct msy_ranks){.stale = true, .whole = MSY_RANK_NORMAL};
-    space->changed_ms = mesh->now_ms;
     space->wants_at_ms = MSY_NEVER;
-    space->share_at_ms = MSY_NEVER;
+    space->parts_at_ms = MSY_NEVER;
+    space->roll_at_ms = MSY_NEVER;
     space->note_at_ms = MSY_NEVER;
     space->recheck_at_ms = MSY_NEVER;
     space->digest_at_ms = MSY_NEVER;
     msy_vector_init(&space->vector, mesh->alloc);
-    msy_vector_init(&space->fresh, mesh->alloc);
-    msy_vector_init(&space->branched, mesh->alloc);
-    msy_vector_init(&space->flying, mesh->alloc);
     memmove(&mesh->spaces[at + 1], &mesh->spaces[at],
             (mesh->spaces_count - at) * sizeof *mesh->spaces);
     mesh->spaces[at] = space;
     mesh->spaces_count += 1;
     return space;
+}
+
+void msy_space_take_out(struct msy_mesh *mesh, const struct msy_mesh_space *space)
+{
+    uint32_t at = space_lower(mesh, space->number);
+    mesh->spaces_count -= 1;
+    memmove(&mesh->spaces[at], &mesh->spaces[at + 1],
+            (mesh->spaces_count - at) * sizeof *mesh->spaces);
 }
 
 meshsync_status msy_space_vector(struct msy_mesh *mesh, struct msy_store_txn *txn,

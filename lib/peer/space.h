@@ -10,6 +10,8 @@ struct msy_store_txn;
 struct msy_mesh_space *msy_space_find(struct msy_mesh *mesh, uint32_t number);
 /* For a number that is not there yet; NULL: no memory. */
 struct msy_mesh_space *msy_space_new(struct msy_mesh *mesh, uint32_t number);
+/* The list no longer has it; the caller does, and frees it. */
+void msy_space_take_out(struct msy_mesh *mesh, const struct msy_mesh_space *space);
 /* The durable vector of a space, read again when it must be. */
 meshsync_status msy_space_vector(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_mesh_space *space);

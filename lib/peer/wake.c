@@ -10,6 +10,15 @@ void msy_mesh_fail(struct msy_mesh *mesh, meshsync_status status)
     }
 }
 
+bool msy_timer_rings(const struct msy_mesh *mesh, uint64_t *timer_ms)
+{
+    if (*timer_ms > mesh->now_ms) {
+        return false;
+    }
+    *timer_ms = MSY_NEVER;
+    return true;
+}
+
 void msy_mesh_link_wake(struct msy_mesh *mesh, uint64_t *timer_ms, uint64_t at_ms)
 {
     *timer_ms = msy_min_u64(*timer_ms, at_ms);

@@ -4,6 +4,13 @@
 #include "peer/link.h"
 #include "peer/machine.h"
 
+void msy_buf_trim(struct msy_buf *buf)
+{
+    if (buf->len == 0 && buf->cap > MSY_SESSION_KEPT_BYTES_MAX) {
+        msy_buf_fini(buf);
+    }
+}
+
 uint64_t msy_session_backlog(const struct msy_mesh_link *link)
 {
     return link->out_bytes + link->out.len + link->plain.len;
@@ -22,6 +29,34 @@ void msy_session_numbers(struct msy_mesh *mesh, struct msy_mesh_link *link,
                          enum msy_message_type type, const uint64_t *numbers, uint32_t count)
 {
     msy_session_wrote(mesh, link, msy_message_put_numbers(&link->plain, type, numbers, count));
+}
+
+meshsync_status msy_session_change(struct msy_mesh_link *link, const struct msy_channel *channel,
+                                   uint32_t flags, meshsync_bytes change)
+{
+    size_t start = link->changes_start;
+    bool extends =
+        link->changes_end == link->plain.len && link->changes_end > 0 &&
+        link->plain.data[start + MSY_MESSAGE_HEAD_BYTES] == flags &&
+        msy_get_be32(link->plain.data + start + MSY_MESSAGE_HEAD_BYTES + 1) == channel->ours &&
+        link->plain.len - start + change.len + 4 <= MSY_CHANGES_BYTES_GOOD;
+    meshsync_status status = MESHSYNC_OK;
+    if (!extends) {
+        start = link->plain.len;
+        status = msy_message_begin_changes(&link->plain, channel->ours, flags);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_message_put_change(&link->plain, start, change);
+    }
+    if (status != MESHSYNC_OK) {
+        if (!extends) {
+            link->plain.len = start; /* Leave no message without changes. */
+        }
+        return status;
+    }
+    link->changes_start = start;
+    link->changes_end = link->plain.len;
+    return MESHSYNC_OK;
 }
 
 void msy_session_ping(struct msy_mesh *mesh, struct msy_mesh_link *link)

@@ -8,14 +8,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "peer/array.h"
-#include "peer/effect.h"
-#include "peer/link.h"
-#include "peer/machine.h"
-#include "peer/wake.h"
-#include "presence/neighbour_sessions.h"
+#include "base/array.h"
+#include "peer/peer.h"
+#include "presence/neighbour_state.h"
 #include "presence/neighbours.h"
-#include "presence/presence.h"
+#include "presence/state.h"
 #include "presence/swim_table.h"
 
 /* Longer than the shell takes at most: for a name 30 s, and then 5 s to connect. */
@@ -55,10 +52,10 @@ bool msy_mesh_address_is_local(const char *text)
 static uint32_t address_lower(const struct msy_mesh *mesh, const char *text)
 {
     uint32_t low = 0;
-    uint32_t high = mesh->addresses_count;
+    uint32_t high = mesh->presence->addresses_count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
-        if (strcmp(mesh->addresses[middle]->text, text) < 0) {
+        if (strcmp(mesh->presence->addresses[middle]->text, text) < 0) {
             low = middle + 1;
         } else {
             high = middle;
@@ -70,17 +67,18 @@ static uint32_t address_lower(const struct msy_mesh *mesh, const char *text)
 struct msy_mesh_address *msy_mesh_address_find(struct msy_mesh *mesh, const char *text)
 {
     uint32_t at = address_lower(mesh, text);
-    if (at < mesh->addresses_count && strcmp(mesh->addresses[at]->text, text) == 0) {
-        return mesh->addresses[at];
+    if (at < mesh->presence->addresses_count &&
+        strcmp(mesh->presence->addresses[at]->text, text) == 0) {
+        return mesh->presence->addresses[at];
     }
     return NULL;
 }
 
 static struct msy_mesh_address *address_of_link(struct msy_mesh *mesh, uint32_t link)
 {
-    for (uint32_t i = 0; i < mesh->addresses_count; i++) {
-        if (mesh->addresses[i]->link == link) {
-            return mesh->addresses[i];
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        if (mesh->presence->addresses[i]->link == link) {
+            return mesh->presence->addresses[i];
         }
     }
     return NULL;
@@ -89,38 +87,39 @@ static struct msy_mesh_address *address_of_link(struct msy_mesh *mesh, uint32_t 
 void msy_mesh_address_remove(struct msy_mesh *mesh, struct msy_mesh_address *address)
 {
     uint32_t at = address_lower(mesh, address->text);
-    mesh->addresses_count -= 1;
-    memmove(&mesh->addresses[at], &mesh->addresses[at + 1],
-            (mesh->addresses_count - at) * sizeof *mesh->addresses);
+    mesh->presence->addresses_count -= 1;
+    memmove(&mesh->presence->addresses[at], &mesh->presence->addresses[at + 1],
+            (mesh->presence->addresses_count - at) * sizeof *mesh->presence->addresses);
     msy_free(mesh->alloc, address, sizeof *address);
 }
 
 void msy_mesh_address_free(struct msy_mesh *mesh)
 {
-    for (uint32_t i = 0; i < mesh->addresses_count; i++) {
-        msy_free(mesh->alloc, mesh->addresses[i], sizeof *mesh->addresses[i]);
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        msy_free(mesh->alloc, mesh->presence->addresses[i], sizeof *mesh->presence->addresses[i]);
     }
-    msy_free(mesh->alloc, mesh->addresses, mesh->addresses_cap * sizeof *mesh->addresses);
-    mesh->addresses = NULL;
-    mesh->addresses_count = 0;
+    msy_free(mesh->alloc, mesh->presence->addresses,
+             mesh->presence->addresses_cap * sizeof *mesh->presence->addresses);
+    mesh->presence->addresses = NULL;
+    mesh->presence->addresses_count = 0;
 }
 
 static void address_wake(struct msy_mesh *mesh, uint64_t at_ms)
 {
-    mesh->addresses_at_ms = msy_min_u64(mesh->addresses_at_ms, at_ms);
+    mesh->presence->addresses_at_ms = msy_min_u64(mesh->presence->addresses_at_ms, at_ms);
 }
 
 /* In a large mesh ever new addresses are told: those of devices that are in no view make room. */
 static void address_make_room(struct msy_mesh *mesh)
 {
-    uint32_t count = mesh->addresses_count;
+    uint32_t count = mesh->presence->addresses_count;
     uint32_t first = count > 0 ? (uint32_t)msy_prng_below(&mesh->prng, count) : 0;
     for (uint32_t i = 0; i < count && count >= MSY_ADDRESSES_GOOD; i++) {
-        struct msy_mesh_address *address = mesh->addresses[(first + i) % count];
+        struct msy_mesh_address *address = mesh->presence->addresses[(first + i) % count];
         struct msy_neighbours_device device;
         memcpy(device.key, address->device, sizeof device.key);
         if (address->has_device && !address->seed && !address->self && address->link == 0 &&
-            !address->sought && !msy_neighbours_knows(&mesh->neighbours.near, &device) &&
+            !address->sought && !msy_neighbours_knows(&mesh->presence->neighbours.near, &device) &&
             !msy_neighbour_asks(mesh, address->device)) {
             msy_mesh_address_remove(mesh, address);
             return;
@@ -135,37 +134,37 @@ struct msy_mesh_address *msy_mesh_address_make(struct msy_mesh *mesh, const char
         address_make_room(mesh);
     }
     uint32_t at = address_lower(mesh, text);
-    void *array = mesh->addresses;
-    if (address != NULL || mesh->addresses_count >= MSY_ADDRESSES_MAX) {
+    if (address != NULL || mesh->presence->addresses_count >= MSY_ADDRESSES_MAX) {
         return address;
     }
-    bool room = msy_array_room(mesh->alloc, &array, &mesh->addresses_cap, mesh->addresses_count,
-                               sizeof *mesh->addresses);
-    mesh->addresses = array;
+    bool room =
+        msy_array_grow(mesh->alloc, &mesh->presence->addresses, &mesh->presence->addresses_cap,
+                       mesh->presence->addresses_count + 1, sizeof *mesh->presence->addresses);
     address = room ? msy_new(mesh->alloc, sizeof *address) : NULL;
     if (address == NULL) {
         return NULL;
     }
     memcpy(address->text, text, strlen(text) + 1);
     address->retry_at_ms = mesh->now_ms;
-    memmove(&mesh->addresses[at + 1], &mesh->addresses[at],
-            (mesh->addresses_count - at) * sizeof *mesh->addresses);
-    mesh->addresses[at] = address;
-    mesh->addresses_count += 1;
+    memmove(&mesh->presence->addresses[at + 1], &mesh->presence->addresses[at],
+            (mesh->presence->addresses_count - at) * sizeof *mesh->presence->addresses);
+    mesh->presence->addresses[at] = address;
+    mesh->presence->addresses_count += 1;
     return address;
 }
 
-meshsync_status msy_mesh_address_add_seed(struct msy_mesh *mesh, const char *text)
+static meshsync_status address_add_seed(struct msy_mesh *mesh, const char *text)
 {
     if (text == NULL || text[0] == '\0' || strlen(text) >= MSY_ADDRESS_BYTES_MAX) {
         return MESHSYNC_E_INVALID;
     }
     struct msy_mesh_address *address = msy_mesh_address_make(mesh, text);
     if (address == NULL) {
-        return mesh->addresses_count >= MSY_ADDRESSES_MAX ? MESHSYNC_E_LIMIT : MESHSYNC_E_NO_MEMORY;
+        return mesh->presence->addresses_count >= MSY_ADDRESSES_MAX ? MESHSYNC_E_LIMIT
+                                                                    : MESHSYNC_E_NO_MEMORY;
     }
     address->seed = true;
-    address->near = false; /* Who asks for it gets to see it. */
+    address->near = false; /* The user asked for it, and gets to see it. */
     if (address->link == 0) {
         address->retry_at_ms = mesh->now_ms;
         address_wake(mesh, mesh->now_ms);
@@ -178,7 +177,7 @@ bool msy_mesh_address_known(struct msy_mesh *mesh, const char *text)
     return msy_mesh_address_find(mesh, text) != NULL;
 }
 
-meshsync_status msy_mesh_address_remove_seed(struct msy_mesh *mesh, const char *text)
+static meshsync_status address_remove_seed(struct msy_mesh *mesh, const char *text)
 {
     struct msy_mesh_address *address = text == NULL ? NULL : msy_mesh_address_find(mesh, text);
     if (address == NULL || !address->seed) {
@@ -193,21 +192,32 @@ meshsync_status msy_mesh_address_remove_seed(struct msy_mesh *mesh, const char *
     return MESHSYNC_OK;
 }
 
+void msy_mesh_address_seed(struct msy_mesh *mesh, const struct msy_mesh_event *event)
+{
+    msy_mesh_fail(mesh, event->type == MSY_MESH_PEER_ADD ? address_add_seed(mesh, event->text)
+                                                         : address_remove_seed(mesh, event->text));
+}
+
+void msy_mesh_address_spotted(struct msy_mesh *mesh, const struct msy_mesh_event *event)
+{
+    msy_mesh_address_candidate(mesh, event->text);
+}
+
 /* --- dialling -------------------------------------------------------------------------------- */
 
 /* Its device said that it listens there, and does not answer: it is looked for now and then, and
- * as seeds are while nobody else is there. */
+ * as seeds are while no other peer is there. */
 static bool address_rests(const struct msy_mesh_address *address)
 {
     return !address->seed && address->own_word && address->failures >= MSY_LEARNT_FAILURES_MAX;
 }
 
-/* Is it known that nobody is there? Then it is dialled rarely; but it is dialled, for two halves of
+/* Is the device known to be gone? Then it is dialled rarely; but it is dialled, for two halves of
  * a mesh that take each other for dead would never meet again. */
 static uint32_t address_failures(const struct msy_mesh *mesh,
                                  const struct msy_mesh_address *address)
 {
-    bool gone = address->has_device && msy_presence_is_gone(mesh, address->device);
+    bool gone = address->has_device && msy_swim_is_gone(&mesh->presence->swim, address->device);
     return gone ? ADDRESS_SHIFT_MAX : address->failures;
 }
 
@@ -235,8 +245,9 @@ void msy_mesh_address_candidate(struct msy_mesh *mesh, const char *text)
         msy_mesh_address_find(mesh, text) != NULL) {
         return;
     }
-    for (uint32_t i = 0; i < mesh->addresses_count; i++) {
-        count += mesh->addresses[i]->seed || mesh->addresses[i]->has_device ? 0 : 1;
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        count +=
+            mesh->presence->addresses[i]->seed || mesh->presence->addresses[i]->has_device ? 0 : 1;
     }
     struct msy_mesh_address *address =
         count < MSY_CANDIDATES_MAX ? msy_mesh_address_make(mesh, text) : NULL;
@@ -263,7 +274,7 @@ static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address
         if (effect != NULL) {
             mesh->effects->count -= 1; /* A call without a number to call. */
         }
-        link->lost = true; /* Nobody outside knows of it. */
+        link->lost = true; /* No effect has told of it. */
         msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "no memory to dial");
         return;
     }
@@ -271,8 +282,8 @@ static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address
     effect->text = text;
 }
 
-/* Is whom it leads to here already? For a seed only the same run of the device counts: the other
- * may be a clone that must be reached too. */
+/* Is the device that it leads to here already? For a seed only the same run of the device counts:
+ * the other may be a clone that must be reached too. */
 static bool address_is_met(const struct msy_mesh *mesh, const struct msy_mesh_address *address)
 {
     for (uint32_t i = 0; i < mesh->links_count && address->has_device; i++) {
@@ -312,16 +323,17 @@ static uint32_t address_busy(const struct msy_mesh *mesh)
     return count;
 }
 
-/* Does it lead to somebody who does not answer there? In a mesh that is too large for all to be
- * neighbours: who seems to be dead; who left is not looked for. */
+/* Does it lead to a device that does not answer there? In a mesh too large for all to be neighbours
+ * that is a device that seems dead. A device that left is not looked for. */
 static bool address_is_lost(const struct msy_mesh *mesh, const struct msy_mesh_address *address)
 {
     if (address_rests(address) && !msy_neighbour_crowd(mesh)) {
         return !address_is_met(mesh, address);
     }
-    const struct msy_swim_member *member = address->has_device && msy_neighbour_crowd(mesh)
-                                               ? msy_swim_find(&mesh->swim, address->device)
-                                               : NULL;
+    const struct msy_swim_member *member =
+        address->has_device && msy_neighbour_crowd(mesh)
+            ? msy_swim_get(&mesh->presence->swim, address->device)
+            : NULL;
     return member != NULL && member->shown == MSY_WORD_DEAD;
 }
 
@@ -331,32 +343,33 @@ static uint64_t address_reunite(struct msy_mesh *mesh)
 {
     struct msy_mesh_address *chosen = NULL;
     uint32_t count = 0;
-    for (uint32_t i = 0; i < mesh->addresses_count && !mesh->stopping; i++) {
-        struct msy_mesh_address *address = mesh->addresses[i];
+    for (uint32_t i = 0; i < mesh->presence->addresses_count && !mesh->stopping; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
         if (!address->self && address->link == 0 && address_is_lost(mesh, address)) {
             count += 1;
             chosen = msy_prng_below(&mesh->prng, count) == 0 ? address : chosen;
         }
     }
     if (chosen == NULL) {
-        mesh->reunite_at_ms = MSY_NEVER;
+        mesh->presence->reunite_at_ms = MSY_NEVER;
         return MSY_NEVER;
     }
-    if (mesh->reunite_at_ms <= mesh->now_ms) {
+    if (mesh->presence->reunite_at_ms <= mesh->now_ms) {
         address_dial(mesh, chosen);
     }
-    if (mesh->reunite_at_ms <= mesh->now_ms || mesh->reunite_at_ms == MSY_NEVER) {
-        mesh->reunite_at_ms = mesh->now_ms + address_backoff(mesh, ADDRESS_SHIFT_MAX);
+    if (mesh->presence->reunite_at_ms <= mesh->now_ms ||
+        mesh->presence->reunite_at_ms == MSY_NEVER) {
+        mesh->presence->reunite_at_ms = mesh->now_ms + address_backoff(mesh, ADDRESS_SHIFT_MAX);
     }
-    return mesh->reunite_at_ms;
+    return mesh->presence->reunite_at_ms;
 }
 
 void msy_mesh_address_due(struct msy_mesh *mesh)
 {
     uint32_t busy = address_busy(mesh);
     uint64_t next_ms = MSY_NEVER;
-    for (uint32_t i = 0; i < mesh->addresses_count; i++) {
-        struct msy_mesh_address *address = mesh->addresses[i];
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
         uint64_t at_ms = address_wants(mesh, address, busy < MSY_LEARNT_SESSIONS_MAX);
         if (at_ms <= mesh->now_ms) {
             address_dial(mesh, address);
@@ -365,7 +378,7 @@ void msy_mesh_address_due(struct msy_mesh *mesh)
         }
         next_ms = msy_min_u64(next_ms, at_ms);
     }
-    mesh->addresses_at_ms = msy_min_u64(next_ms, address_reunite(mesh));
+    mesh->presence->addresses_at_ms = msy_min_u64(next_ms, address_reunite(mesh));
 }
 
 void msy_mesh_address_found(struct msy_mesh *mesh, const struct msy_mesh_link *link)
@@ -399,13 +412,13 @@ void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *l
 {
     struct msy_mesh_address *address = address_of_link(mesh, link->number);
     uint64_t good_ms = mesh->keepalive_ms * MSY_SILENT_KEEPALIVES;
-    mesh->addresses_at_ms = mesh->now_ms; /* One session less: others may be dialled. */
+    mesh->presence->addresses_at_ms = mesh->now_ms; /* One session less: others may be dialled. */
     if (address == NULL) {
         return;
     }
     bool lasted = link->live_ms != 0 && mesh->now_ms - link->live_ms >= good_ms;
     address->link = 0;
-    address->near = link->live_ms != 0 ? link->lean.met : address->near;
+    address->near = link->presence != NULL ? link->presence->keep.met : address->near;
     address->heard_unix_ms =
         link->heard_unix_ms != 0 ? link->heard_unix_ms : address->heard_unix_ms;
     if (status != MESHSYNC_E_EXISTS) {
@@ -425,21 +438,21 @@ void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *l
 
 void msy_mesh_address_device_gone(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
 {
-    for (uint32_t i = 0; i < mesh->addresses_count; i++) {
-        struct msy_mesh_address *address = mesh->addresses[i];
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
         if (address->has_device && address->link == 0 && address->retry_at_ms <= mesh->now_ms &&
             memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
             address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address->failures);
         }
     }
-    mesh->addresses_at_ms = mesh->now_ms;
+    mesh->presence->addresses_at_ms = mesh->now_ms;
 }
 
 void msy_mesh_address_turned(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
                              bool alive)
 {
-    for (uint32_t i = 0; i < mesh->addresses_count; i++) {
-        struct msy_mesh_address *address = mesh->addresses[i];
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
         if (address->has_device && address->link == 0 &&
             memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
             address->failures = alive ? 0 : address->failures;
@@ -454,9 +467,9 @@ void msy_mesh_address_turned(struct msy_mesh *mesh, const uint8_t device[MSY_DEV
 
 bool msy_mesh_address_has(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
 {
-    for (uint32_t i = 0; i < mesh->addresses_count; i++) {
-        if (mesh->addresses[i]->has_device &&
-            memcmp(mesh->addresses[i]->device, device, MSY_DEVICE_BYTES) == 0) {
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        if (mesh->presence->addresses[i]->has_device &&
+            memcmp(mesh->presence->addresses[i]->device, device, MSY_DEVICE_BYTES) == 0) {
             return true;
         }
     }
@@ -465,8 +478,8 @@ bool msy_mesh_address_has(const struct msy_mesh *mesh, const uint8_t device[MSY_
 
 bool msy_mesh_address_is_seed(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
 {
-    for (uint32_t i = 0; i < mesh->addresses_count; i++) {
-        const struct msy_mesh_address *address = mesh->addresses[i];
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        const struct msy_mesh_address *address = mesh->presence->addresses[i];
         if (address->seed && address->has_device &&
             memcmp(address->device, device, MSY_DEVICE_BYTES) == 0) {
             return true;
@@ -490,10 +503,10 @@ uint32_t msy_mesh_address_group(const char *text)
 uint32_t msy_mesh_address_group_of(const struct msy_mesh *mesh,
                                    const uint8_t device[MSY_DEVICE_BYTES])
 {
-    for (uint32_t i = 0; i < mesh->addresses_count; i++) {
-        if (mesh->addresses[i]->has_device &&
-            memcmp(mesh->addresses[i]->device, device, MSY_DEVICE_BYTES) == 0) {
-            return msy_mesh_address_group(mesh->addresses[i]->text);
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        if (mesh->presence->addresses[i]->has_device &&
+            memcmp(mesh->presence->addresses[i]->device, device, MSY_DEVICE_BYTES) == 0) {
+            return msy_mesh_address_group(mesh->presence->addresses[i]->text);
         }
     }
     return 0;

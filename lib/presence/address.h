@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Addresses: the book and whom to dial (address.c), what peers are told of them (told.c), and where
- * a router lets others in (outside.c). */
+/* Addresses: the book and whom to dial (address.c), what peers are told of them
+ * (address_gossip.c), and where * a router lets others in (outside.c). */
 #ifndef MSY_PRESENCE_ADDRESS_H
 #define MSY_PRESENCE_ADDRESS_H
 
-#include "mesh/mesh.h"
+#include "peer/peer.h"
 #include "wire/message.h"
 
-struct msy_mesh_link;
 struct msy_mesh_address;
 
 /* --- address.c -------------------------------------------------------------------------------- */
 
-meshsync_status msy_mesh_address_add_seed(struct msy_mesh *mesh, const char *text);
-meshsync_status msy_mesh_address_remove_seed(struct msy_mesh *mesh, const char *text);
+/* PEER_ADD and PEER_REMOVE; FOUND. */
+void msy_mesh_address_seed(struct msy_mesh *mesh, const struct msy_mesh_event *event);
+void msy_mesh_address_spotted(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 /* Dials what is due. */
 void msy_mesh_address_due(struct msy_mesh *mesh);
-/* The link that was dialled for an address: whom it led to, or how it ended. */
+/* The link that was dialled for an address: which device it led to, or how it ended. */
 void msy_mesh_address_found(struct msy_mesh *mesh, const struct msy_mesh_link *link);
 void msy_mesh_address_self(struct msy_mesh *mesh, const struct msy_mesh_link *link);
 void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
@@ -27,7 +27,7 @@ void msy_mesh_address_device_gone(struct msy_mesh *mesh, const uint8_t device[MS
 void msy_mesh_address_turned(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
                              bool alive);
 void msy_mesh_address_free(struct msy_mesh *mesh);
-/* Somebody of ours may listen there. Dropped when too many like it are known. */
+/* A member may listen there. Dropped when too many like it are known. */
 void msy_mesh_address_candidate(struct msy_mesh *mesh, const char *text);
 bool msy_mesh_address_known(struct msy_mesh *mesh, const char *text);
 /* Texts: the host of "host:port", is it any address, is it of this machine. */
@@ -43,7 +43,7 @@ void msy_mesh_address_soon(struct msy_mesh *mesh, struct msy_mesh_address *addre
 
 /* Are listeners of a device known? */
 bool msy_mesh_address_has(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
-/* Was it named by who runs the node? */
+/* Did the user name an address of this device? */
 bool msy_mesh_address_is_seed(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
 /* The addresses of a device are to be dialled, if they may be by now. */
 void msy_mesh_address_wake(struct msy_mesh *mesh);

@@ -9,10 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "peer/effect.h"
-#include "peer/link.h"
-#include "peer/machine.h"
+#include "peer/peer.h"
 #include "presence/address.h"
+#include "presence/state.h"
 
 enum {
     BEACON_NONCE_BYTES = 16,
@@ -50,8 +49,8 @@ static void beacon_mark(const struct msy_mesh_space *space, const uint8_t *head,
 /* The port at which a host's listeners take links; 0: none does. */
 static uint16_t beacon_port(const struct msy_mesh *mesh, const char *host)
 {
-    for (uint32_t i = 0; i < mesh->listening_count; i++) {
-        const char *text = mesh->listening[i];
+    for (uint32_t i = 0; i < mesh->presence->listening_count; i++) {
+        const char *text = mesh->presence->listening[i];
         size_t len = msy_mesh_address_host(text);
         const unsigned long port = len > 0 ? strtoul(text + len + 1, NULL, 10) : 0;
         if (len > 0 && port <= UINT16_MAX &&
@@ -63,24 +62,27 @@ static uint16_t beacon_port(const struct msy_mesh *mesh, const char *host)
     return 0;
 }
 
-void msy_beacon_start(struct msy_mesh *mesh)
+void msy_beacon_start(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 {
-    mesh->beacon_wait_ms = MSY_BEACON_MS_MIN;
-    mesh->beacon_at_ms = mesh->now_ms;
+    (void)event;
+    mesh->presence->beacon_wait_ms = MSY_BEACON_MS_MIN;
+    mesh->presence->beacon_at_ms = mesh->now_ms;
 }
 
 void msy_beacon_due(struct msy_mesh *mesh)
 {
     uint64_t most_ms = msy_session_count(mesh) > 0 ? MSY_BEACON_MS_MAX : MSY_BEACON_LONELY_MS_MAX;
-    uint64_t wait_ms = msy_min_u64(mesh->beacon_wait_ms, most_ms);
+    uint64_t wait_ms = msy_min_u64(mesh->presence->beacon_wait_ms, most_ms);
     if (mesh->stopping) {
-        mesh->beacon_at_ms = MSY_NEVER;
+        mesh->presence->beacon_at_ms = MSY_NEVER;
         return;
     }
-    mesh->entropy.fill(mesh->entropy.user, mesh->beacon_nonce, sizeof mesh->beacon_nonce);
-    mesh->beacon_cursor += BEACON_MARKS_MAX; /* With very many spaces they take turns. */
-    mesh->beacon_wait_ms = wait_ms * 2;
-    mesh->beacon_at_ms = mesh->now_ms + wait_ms / 2 + msy_prng_below(&mesh->prng, wait_ms);
+    mesh->entropy.fill(mesh->entropy.user, mesh->presence->beacon_nonce,
+                       sizeof mesh->presence->beacon_nonce);
+    mesh->presence->beacon_cursor += BEACON_MARKS_MAX; /* With very many spaces they take turns. */
+    mesh->presence->beacon_wait_ms = wait_ms * 2;
+    mesh->presence->beacon_at_ms =
+        mesh->now_ms + wait_ms / 2 + msy_prng_below(&mesh->prng, wait_ms);
     (void)msy_effect_add(mesh, MSY_MESH_BEACON_DUE);
 }
 
@@ -89,11 +91,12 @@ static int beacon_compare(const void *a, const void *b)
     return memcmp(a, b, MSY_BLIND_BYTES);
 }
 
-void msy_beacon_make(struct msy_mesh *mesh, const char *host, uint16_t port)
+void msy_beacon_make(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 {
+    const char *host = event->text;
+    uint16_t port = event->id != 0 ? (uint16_t)event->id : beacon_port(mesh, host);
     uint32_t count = mesh->spaces_count < BEACON_MARKS_MAX ? mesh->spaces_count : BEACON_MARKS_MAX;
     uint32_t padded = BEACON_MARKS_MIN;
-    port = port != 0 ? port : beacon_port(mesh, host);
     if (port == 0 || count == 0) {
         return; /* Others find nothing here; we still find them. */
     }
@@ -108,14 +111,14 @@ void msy_beacon_make(struct msy_mesh *mesh, const char *host, uint16_t port)
         return;
     }
     memcpy(bytes, beacon_magic, sizeof beacon_magic);
-    memcpy(bytes + sizeof beacon_magic, mesh->beacon_nonce, BEACON_NONCE_BYTES);
+    memcpy(bytes + sizeof beacon_magic, mesh->presence->beacon_nonce, BEACON_NONCE_BYTES);
     msy_put_be16(bytes + BEACON_COUNT_AT - 2, port);
     bytes[BEACON_COUNT_AT] = (uint8_t)padded;
     uint8_t *marks = bytes + BEACON_HEAD_BYTES;
     mesh->entropy.fill(mesh->entropy.user, marks, (size_t)padded * MSY_BLIND_BYTES);
     for (uint32_t i = 0; i < count; i++) {
         uint32_t at = mesh->spaces_count > BEACON_MARKS_MAX
-                          ? (mesh->beacon_cursor + i) % mesh->spaces_count
+                          ? (mesh->presence->beacon_cursor + i) % mesh->spaces_count
                           : i;
         beacon_mark(mesh->spaces[at], bytes, host, marks + (size_t)i * MSY_BLIND_BYTES);
     }
@@ -126,12 +129,12 @@ void msy_beacon_make(struct msy_mesh *mesh, const char *host, uint16_t port)
 /* Looking at a beacon costs a hash for each space: a flood of them must not cost more. */
 static bool beacon_in_time(struct msy_mesh *mesh)
 {
-    if (mesh->now_ms - mesh->beacons_since_ms >= 1000) {
-        mesh->beacons_since_ms = mesh->now_ms;
-        mesh->beacons_count = 0;
+    if (mesh->now_ms - mesh->presence->beacons_since_ms >= 1000) {
+        mesh->presence->beacons_since_ms = mesh->now_ms;
+        mesh->presence->beacons_count = 0;
     }
-    mesh->beacons_count += 1;
-    return mesh->beacons_count <= MSY_BEACONS_PER_S_MAX;
+    mesh->presence->beacons_count += 1;
+    return mesh->presence->beacons_count <= MSY_BEACONS_PER_S_MAX;
 }
 
 static bool beacon_is_ours(const struct msy_mesh *mesh, meshsync_bytes bytes, const char *host)
@@ -148,13 +151,16 @@ static bool beacon_is_ours(const struct msy_mesh *mesh, meshsync_bytes bytes, co
     return false;
 }
 
-void msy_beacon_on(struct msy_mesh *mesh, const char *host, meshsync_bytes bytes)
+void msy_beacon_on(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 {
+    const char *host = event->text;
+    meshsync_bytes bytes = event->bytes;
     char text[MSY_ADDRESS_BYTES_MAX];
     if (bytes.len < BEACON_HEAD_BYTES || bytes.len > BEACON_BYTES_MAX ||
         memcmp(bytes.data, beacon_magic, sizeof beacon_magic) != 0 ||
         bytes.len != BEACON_HEAD_BYTES + (size_t)bytes.data[BEACON_COUNT_AT] * MSY_BLIND_BYTES ||
-        memcmp(bytes.data + sizeof beacon_magic, mesh->beacon_nonce, BEACON_NONCE_BYTES) == 0) {
+        memcmp(bytes.data + sizeof beacon_magic, mesh->presence->beacon_nonce,
+               BEACON_NONCE_BYTES) == 0) {
         return; /* Anybody may send anything here; our own come back, too. */
     }
     int len = snprintf(text, sizeof text, "%s:%u", host,

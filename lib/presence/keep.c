@@ -1,43 +1,40 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which sessions stay (docs/protocol.md, section 16): each side says whether it leans on a session,
- * and the side that dialled ends one that neither leans on. Everybody leans on neighbours; who has
- * few of them, on everybody; and on whom a space with few sessions needs. So hubs, spokes, relays
- * and pairs of nodes keep what they have, and a seed that all know is let go.
+ * Decides which sessions stay (docs/protocol.md, section 16). Each side says whether it needs a
+ * session, and the side that dialled ends one that neither needs. A node needs its neighbours, all
+ * sessions while it has few neighbours, and the sessions of spaces that have few. Hubs, spokes,
+ * relays and pairs of nodes therefore keep what they have, and a seed that all know is let go.
  */
 #include "presence/keep.h"
 
-#include "peer/channel.h"
-#include "peer/link.h"
-#include "peer/machine.h"
-#include "peer/space.h"
-#include "peer/wake.h"
-#include "peer/write.h"
+#include "peer/peer.h"
 #include "presence/address.h"
 #include "presence/neighbour_sessions.h"
+#include "presence/neighbour_state.h"
 #include "presence/neighbours.h"
-#include "presence/presence.h"
+#include "presence/state.h"
+#include "presence/swim_table.h"
 
-static void lean_count(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+static void keep_count(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     for (uint32_t i = 0; i < link->channels_count; i++) {
         struct msy_mesh_space *space = link->channels[i]->state == MSY_CHANNEL_OPEN
                                            ? msy_space_find(mesh, link->channels[i]->space)
                                            : NULL;
         if (space != NULL) {
-            space->leans_count += 1;
+            space->kept_count += 1;
         }
     }
 }
 
 /* Would a space that is open in it have too few sessions without it? */
-static bool lean_serves(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+static bool keep_serves(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     for (uint32_t i = 0; i < link->channels_count; i++) {
         const struct msy_mesh_space *space = link->channels[i]->state == MSY_CHANNEL_OPEN
                                                  ? msy_space_find(mesh, link->channels[i]->space)
                                                  : NULL;
-        if (space != NULL && space->leans_count < MSY_KEEP_SPACE_MIN) {
+        if (space != NULL && space->kept_count < MSY_KEEP_SPACE_MIN) {
             return true;
         }
     }
@@ -45,7 +42,7 @@ static bool lean_serves(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 }
 
 /* Something is being fetched in it, or it is not yet known what the peer has. */
-static bool lean_works(const struct msy_mesh_link *link)
+static bool keep_works(const struct msy_mesh_link *link)
 {
     for (uint32_t i = 0; i < link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i];
@@ -57,20 +54,20 @@ static bool lean_works(const struct msy_mesh_link *link)
     return false;
 }
 
-static bool lean_must(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+static bool keep_must(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     struct msy_neighbours_device device;
     memcpy(device.key, link->device, sizeof device.key);
-    return !link->lean.met || !msy_neighbour_enough(mesh) || !msy_channels_open(link) ||
-           msy_neighbours_is_active(&mesh->neighbours.near, &device) || lean_works(link);
+    return !link->presence->keep.met || !msy_neighbour_enough(mesh) || !msy_channels_open(link) ||
+           msy_neighbours_is_active(&mesh->presence->neighbours.near, &device) || keep_works(link);
 }
 
-static void lean_say(struct msy_mesh *mesh, struct msy_mesh_link *link, bool spare)
+static void keep_say(struct msy_mesh *mesh, struct msy_mesh_link *link, bool spare)
 {
     const uint64_t leans = spare ? 0 : 1;
-    if (link->lean.spare != spare) {
-        link->lean.spare = spare;
-        link->lean.spare_ms = mesh->now_ms;
+    if (link->presence->keep.spare != spare) {
+        link->presence->keep.spare = spare;
+        link->presence->keep.spare_ms = mesh->now_ms;
         msy_session_numbers(mesh, link, MSY_MESSAGE_LEAN, &leans, 1);
     }
 }
@@ -83,22 +80,22 @@ meshsync_status msy_keep_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
         leans > 1) {
         return MESHSYNC_E_PROTOCOL;
     }
-    link->lean.spared = leans == 0;
-    link->lean.spare_ms = mesh->now_ms;
-    mesh->neighbours.lean_at_ms =
-        msy_min_u64(mesh->neighbours.lean_at_ms, mesh->now_ms + MSY_KEEP_MS);
+    link->presence->keep.spared = leans == 0;
+    link->presence->keep.spare_ms = mesh->now_ms;
+    mesh->presence->neighbours.keep_at_ms =
+        msy_min_u64(mesh->presence->neighbours.keep_at_ms, mesh->now_ms + MSY_KEEP_MS);
     return MESHSYNC_OK;
 }
 
 /* --- members for spaces with few sessions ---------------------------------------------------- */
 
-static meshsync_status lean_seek_address(struct msy_mesh *mesh, struct msy_store_txn *txn,
+static meshsync_status keep_seek_address(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                          struct msy_mesh_address *address, uint32_t *looks)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < mesh->spaces_count && *looks != 0 && !address->sought; i++) {
         struct msy_mesh_space *space = mesh->spaces[i];
-        if (space->joining || space->leans_count >= MSY_KEEP_SPACE_MIN) {
+        if (space->joining || space->kept_count >= MSY_KEEP_SPACE_MIN) {
             continue;
         }
         *looks -= 1;
@@ -108,37 +105,37 @@ static meshsync_status lean_seek_address(struct msy_mesh *mesh, struct msy_store
             address->sought = false;
             return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
         }
-        space->leans_count += address->sought ? 1 : 0;
+        space->kept_count += address->sought ? 1 : 0;
     }
     return status;
 }
 
 /* Addresses of members of such spaces are dialled, whatever neighbours there are. */
-static void lean_seek(struct msy_mesh *mesh)
+static void keep_seek(struct msy_mesh *mesh)
 {
     struct msy_store_txn *txn = NULL;
     uint32_t looks = MSY_KEEP_LOOKS_MAX;
-    uint32_t count = mesh->addresses_count;
+    uint32_t count = mesh->presence->addresses_count;
     uint32_t first = count > 0 ? (uint32_t)msy_prng_below(&mesh->prng, count) : 0;
     bool few = false;
     for (uint32_t i = 0; i < mesh->spaces_count; i++) {
-        few = few || mesh->spaces[i]->leans_count < MSY_KEEP_SPACE_MIN;
+        few = few || mesh->spaces[i]->kept_count < MSY_KEEP_SPACE_MIN;
     }
     for (uint32_t i = 0; i < count; i++) {
-        mesh->addresses[i]->sought = false;
+        mesh->presence->addresses[i]->sought = false;
     }
-    mesh->neighbours.seek_at_ms = mesh->now_ms + MSY_KEEP_SEEK_MS;
+    mesh->presence->neighbours.seek_at_ms = mesh->now_ms + MSY_KEEP_SEEK_MS;
     if (!few || count == 0) {
         return;
     }
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     for (uint32_t i = 0; i < 2 * count && looks > 0 && status == MESHSYNC_OK; i++) {
         /* The dead are sought last, but they are: a part of the mesh may only seem to be gone. */
-        struct msy_mesh_address *address = mesh->addresses[(first + i) % count];
+        struct msy_mesh_address *address = mesh->presence->addresses[(first + i) % count];
         if (address->has_device && !address->self && !address->sought &&
-            msy_presence_is_gone(mesh, address->device) == (i >= count) &&
+            msy_swim_is_gone(&mesh->presence->swim, address->device) == (i >= count) &&
             msy_session_with(mesh, address->device, NULL) == NULL) {
-            status = lean_seek_address(mesh, txn, address, &looks);
+            status = keep_seek_address(mesh, txn, address, &looks);
         }
     }
     msy_store_abort(txn);
@@ -149,13 +146,13 @@ static void lean_seek(struct msy_mesh *mesh)
 /* --- time ------------------------------------------------------------------------------------ */
 
 /* The side that dialled ends it; the other only if that does not come. */
-static bool lean_ends(struct msy_mesh *mesh, struct msy_mesh_link *link)
+static bool keep_ends(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     uint64_t wait_ms = link->accepted ? 4 * (uint64_t)MSY_KEEP_SPARE_MS : MSY_KEEP_SPARE_MS;
-    if (!link->lean.spare || !link->lean.spared) {
+    if (!link->presence->keep.spare || !link->presence->keep.spared) {
         return false;
     }
-    if (mesh->now_ms - link->lean.spare_ms >= wait_ms) {
+    if (mesh->now_ms - link->presence->keep.spare_ms >= wait_ms) {
         msy_mesh_link_close(mesh, link, MESHSYNC_OK, "not needed now");
     }
     return true;
@@ -167,35 +164,35 @@ void msy_keep_due(struct msy_mesh *mesh)
     bool joins = false;
     msy_neighbour_note(mesh);
     for (uint32_t i = 0; i < mesh->spaces_count; i++) {
-        mesh->spaces[i]->leans_count = 0;
+        mesh->spaces[i]->kept_count = 0;
     }
     for (uint32_t pass = 0; pass < 2; pass++) { /* First those that stay whatever the others do. */
         for (uint32_t i = 0; i < mesh->links_count; i++) {
             struct msy_mesh_link *link = mesh->links[i];
-            if (link->state != MSY_LINK_LIVE || lean_must(mesh, link) != (pass == 0)) {
+            if (link->state != MSY_LINK_LIVE || keep_must(mesh, link) != (pass == 0)) {
                 continue;
             }
-            bool leans = pass == 0 || lean_serves(mesh, link);
-            if (leans) {
-                lean_count(mesh, link);
+            bool needed = pass == 0 || keep_serves(mesh, link);
+            if (needed) {
+                keep_count(mesh, link);
             }
-            lean_say(mesh, link, !leans);
+            keep_say(mesh, link, !needed);
         }
     }
     for (uint32_t i = 0; i < mesh->spaces_count; i++) {
         joins = joins || mesh->spaces[i]->joining;
     }
-    if (joins != mesh->neighbours.joins) {
-        mesh->neighbours.joins = joins;
-        msy_mesh_address_wake(mesh); /* Whoever is known may be the one who lets us in. */
+    if (joins != mesh->presence->neighbours.joins) {
+        mesh->presence->neighbours.joins = joins;
+        msy_mesh_address_wake(mesh); /* Any known device may be the one that lets us in. */
     }
     again = again || joins;
-    if (mesh->neighbours.seek_at_ms <= mesh->now_ms && again) {
-        lean_seek(mesh);
+    if (mesh->presence->neighbours.seek_at_ms <= mesh->now_ms && again) {
+        keep_seek(mesh);
     }
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         again =
-            (mesh->links[i]->state == MSY_LINK_LIVE && lean_ends(mesh, mesh->links[i])) || again;
+            (mesh->links[i]->state == MSY_LINK_LIVE && keep_ends(mesh, mesh->links[i])) || again;
     }
-    mesh->neighbours.lean_at_ms = again ? mesh->now_ms + MSY_KEEP_MS : MSY_NEVER;
+    mesh->presence->neighbours.keep_at_ms = again ? mesh->now_ms + MSY_KEEP_MS : MSY_NEVER;
 }

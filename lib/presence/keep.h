@@ -3,9 +3,9 @@
 #ifndef MSY_PRESENCE_KEEP_H
 #define MSY_PRESENCE_KEEP_H
 
-#include "peer/machine.h"
+#include "peer/peer.h"
 
-/* Says which sessions we lean on, and ends those that nobody does. */
+/* Tells peers which sessions this node needs, and ends those that neither side needs. */
 void msy_keep_due(struct msy_mesh *mesh);
 meshsync_status msy_keep_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
                             meshsync_bytes content);

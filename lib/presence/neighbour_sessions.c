@@ -1,22 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The views (presence/neighbours.h) in sessions (docs/protocol.md, section 16): who is met is told
- * to them, their words go out as NEAR, and where a word needs a session that is not there, its
- * device is dialled.
+ * The views (presence/neighbours.h) in sessions (docs/protocol.md, section 16): tells them which
+ * devices are in session, and sends their messages as NEAR. A device without a session is dialled
+ * when there is a message for it.
  */
 #include "presence/neighbour_sessions.h"
 
 #include <string.h>
 
-#include "peer/channel.h"
-#include "peer/machine.h"
-#include "peer/metered.h"
-#include "peer/wake.h"
-#include "peer/write.h"
+#include "peer/peer.h"
 #include "presence/address.h"
+#include "presence/address_gossip.h"
+#include "presence/neighbour_state.h"
 #include "presence/neighbours.h"
-#include "presence/presence.h"
-#include "presence/told.h"
+#include "presence/state.h"
+#include "presence/swim_table.h"
 
 /* Devices of one message, each with its addresses. */
 enum { NEIGHBOUR_ENTRIES_MAX = (1 + MSY_NEIGHBOURS_SHOWN_MAX) * MSY_DEVICE_ADDRESSES_MAX };
@@ -31,7 +29,7 @@ static struct msy_mesh_link *neighbour_link(const struct msy_mesh *mesh, const u
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         struct msy_mesh_link *link = mesh->links[i];
-        if (link->state == MSY_LINK_LIVE && link->lean.met &&
+        if (link->state == MSY_LINK_LIVE && link->presence->keep.met &&
             memcmp(link->device, device, sizeof link->device) == 0 && msy_channels_open(link)) {
             return link;
         }
@@ -39,32 +37,9 @@ static struct msy_mesh_link *neighbour_link(const struct msy_mesh *mesh, const u
     return NULL;
 }
 
-bool msy_neighbour_crowd(const struct msy_mesh *mesh)
-{
-    const struct msy_neighbours *near = &mesh->neighbours.near;
-    return near->active_count > 0 && !mesh->neighbours.joins &&
-           near->active_count + near->passive_count > MSY_NEIGHBOURS_ACTIVE_MAX;
-}
-
-bool msy_neighbour_enough(const struct msy_mesh *mesh)
-{
-    return msy_neighbour_crowd(mesh) &&
-           mesh->neighbours.near.active_count >= MSY_NEIGHBOURS_ACTIVE_MIN;
-}
-
-bool msy_neighbour_asks(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
-{
-    for (uint32_t i = 0; i < mesh->neighbours.posts_count; i++) {
-        if (memcmp(mesh->neighbours.posts[i].device, device, MSY_DEVICE_BYTES) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void msy_neighbour_note(struct msy_mesh *mesh)
 {
-    struct msy_neighbours *near = &mesh->neighbours.near;
+    struct msy_neighbours *near = &mesh->presence->neighbours.near;
     for (uint32_t i = 0; i < near->active_count + near->passive_count; i++) {
         const struct msy_neighbours_device *device =
             i < near->active_count ? &near->active[i].device
@@ -85,7 +60,7 @@ void msy_neighbour_note(struct msy_mesh *mesh)
 /* --- out ------------------------------------------------------------------------------------- */
 
 /* The devices of a message, with their addresses, into the scratch buffer. *count 0 where there is
- * an origin that nobody could reach. */
+ * an origin that no node could reach. */
 static meshsync_status neighbour_devices(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                          const struct msy_neighbours_message *message,
                                          uint32_t *count)
@@ -120,7 +95,7 @@ static void neighbour_write(struct msy_mesh *mesh, struct msy_mesh_link *link,
         status = neighbour_devices(mesh, link, message, &words.addresses.count);
         if (status != MESHSYNC_OK || words.addresses.count == 0) {
             msy_mesh_fail(mesh, status);
-            return; /* Nobody who may be named there can be reached. */
+            return; /* No device that may be named there can be reached. */
         }
     }
     status = msy_message_begin_near(&link->plain, &words);
@@ -138,18 +113,20 @@ static void neighbour_post(struct msy_mesh *mesh, const struct msy_neighbours_ef
 {
     const struct msy_neighbours_message *message = &effect->message;
     bool reachable = msy_mesh_address_has(mesh, effect->device.key);
-    if (mesh->neighbours.posts_count == MSY_NEIGHBOURS_POSTS_MAX) {
+    if (mesh->presence->neighbours.posts_count == MSY_NEIGHBOURS_POSTS_MAX) {
         return; /* The views ask again. */
     }
-    struct msy_neighbours_post *post = &mesh->neighbours.posts[mesh->neighbours.posts_count];
-    mesh->neighbours.posts_count += 1;
+    struct msy_neighbours_post *post =
+        &mesh->presence->neighbours.posts[mesh->presence->neighbours.posts_count];
+    mesh->presence->neighbours.posts_count += 1;
     memset(post, 0, sizeof *post);
     memcpy(post->device, effect->device.key, sizeof post->device);
     post->words.kind = message->type;
     post->words.word = message->word;
     post->words.hops = message->hops;
     post->until_ms = reachable ? mesh->now_ms + MSY_NEIGHBOURS_POST_MS : mesh->now_ms;
-    mesh->neighbours.look_at_ms = msy_min_u64(mesh->neighbours.look_at_ms, post->until_ms);
+    mesh->presence->neighbours.look_at_ms =
+        msy_min_u64(mesh->presence->neighbours.look_at_ms, post->until_ms);
     msy_mesh_address_wake(mesh);
 }
 
@@ -179,26 +156,27 @@ static void neighbour_step(struct msy_mesh *mesh, enum msy_neighbours_event_type
                            const uint8_t *device, const struct msy_neighbours_message *message)
 {
     struct msy_neighbours_event event = {.type = type, .now_ms = mesh->now_ms, .message = message};
-    const struct msy_neighbours_effects *effects = &mesh->neighbours.effects;
+    const struct msy_neighbours_effects *effects = &mesh->presence->neighbours.effects;
     if (device != NULL) {
         memcpy(event.device.key, device, sizeof event.device.key);
     }
-    msy_neighbours_step(&mesh->neighbours.near, &event, &mesh->neighbours.effects,
-                        &mesh->neighbours.near_at_ms);
+    msy_neighbours_step(&mesh->presence->neighbours.near, &event,
+                        &mesh->presence->neighbours.effects,
+                        &mesh->presence->neighbours.near_at_ms);
     for (uint32_t i = 0; i < effects->count; i++) {
         if (effects->list[i].type == MSY_NEIGHBOURS_SEND) {
             neighbour_send(mesh, &effects->list[i]);
             continue;
         }
-        mesh->neighbours.lean_at_ms =
-            msy_min_u64(mesh->neighbours.lean_at_ms, mesh->now_ms + MSY_KEEP_MS);
+        mesh->presence->neighbours.keep_at_ms =
+            msy_min_u64(mesh->presence->neighbours.keep_at_ms, mesh->now_ms + MSY_KEEP_MS);
         msy_mesh_address_wake(mesh);
     }
 }
 
 void msy_neighbour_turned(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES], bool back)
 {
-    const struct msy_neighbours *near = &mesh->neighbours.near;
+    const struct msy_neighbours *near = &mesh->presence->neighbours.near;
     struct msy_neighbours_device key;
     memcpy(key.key, device, sizeof key.key);
     if (mesh->stopping || msy_neighbours_is_active(near, &key)) {
@@ -215,7 +193,7 @@ void msy_neighbour_turned(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE
 
 /* --- in -------------------------------------------------------------------------------------- */
 
-/* Who is named, and where they are. *good false: the origin is nobody to know. */
+/* The named devices and their addresses. *good false: the origin may not be known. */
 static meshsync_status neighbour_read(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                       struct msy_addresses *addresses,
                                       struct msy_neighbours_message *message, bool *good)
@@ -241,7 +219,7 @@ static meshsync_status neighbour_read(struct msy_mesh *mesh, const struct msy_me
         bool again =
             last > 0 && memcmp(message->devices[last - 1].key, device, MSY_DEVICE_BYTES) == 0;
         if (known && !again && last < MSY_NEIGHBOURS_SHOWN_MAX &&
-            !msy_presence_is_gone(mesh, device)) {
+            !msy_swim_is_gone(&mesh->presence->swim, device)) {
             memcpy(message->devices[last].key, device, MSY_DEVICE_BYTES);
             message->devices_count += 1;
         }
@@ -262,7 +240,7 @@ meshsync_status msy_neighbour_on(struct msy_mesh *mesh, struct msy_mesh_link *li
         return MESHSYNC_E_PROTOCOL;
     }
     if (!msy_channels_open(link) || neighbour_is_self(mesh, link->device) || mesh->stopping) {
-        return MESHSYNC_OK; /* Who shares no space with us is no neighbour. */
+        return MESHSYNC_OK; /* A device that shares no space with us is no neighbour. */
     }
     struct msy_neighbours_message message = {.type = (enum msy_neighbours_message_type)words.kind,
                                              .word = (enum msy_neighbours_word)words.word,
@@ -277,32 +255,21 @@ meshsync_status msy_neighbour_on(struct msy_mesh *mesh, struct msy_mesh_link *li
 
 /* --- sessions that come and go --------------------------------------------------------------- */
 
-void msy_neighbour_met(struct msy_mesh *mesh, struct msy_mesh_link *link)
-{
-    if (link->lean.met || (link->features & MSY_FEATURE_NEAR) == 0 ||
-        neighbour_is_self(mesh, link->device)) {
-        return;
-    }
-    link->lean.met = true;
-    link->lean.met_now = true;
-    mesh->neighbours.look_at_ms = mesh->now_ms;
-}
-
 static void neighbour_greet(struct msy_mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         struct msy_mesh_link *link = mesh->links[i];
-        if (!link->lean.met_now || link->state != MSY_LINK_LIVE) {
+        if (link->state != MSY_LINK_LIVE || !link->presence->keep.met_now) {
             continue;
         }
-        link->lean.met_now = false;
+        link->presence->keep.met_now = false;
         if (msy_mesh_address_is_seed(mesh, link->device)) {
             neighbour_step(mesh, MSY_NEIGHBOURS_CONTACT, link->device, NULL);
         }
         neighbour_step(mesh, MSY_NEIGHBOURS_KNOWN, link->device, NULL);
         if (msy_neighbour_enough(mesh)) {
-            mesh->neighbours.lean_at_ms =
-                mesh->now_ms; /* Nobody needs to hear of who only passes by. */
+            mesh->presence->neighbours.keep_at_ms =
+                mesh->now_ms; /* Peers need not hear of a device that only passes by. */
         }
     }
 }
@@ -311,14 +278,15 @@ static void neighbour_greet(struct msy_mesh *mesh)
 static void neighbour_miss(struct msy_mesh *mesh)
 {
     uint32_t i = 0;
-    while (i < mesh->neighbours.near.active_count) {
-        const struct msy_neighbours_device device = mesh->neighbours.near.active[i].device;
+    while (i < mesh->presence->neighbours.near.active_count) {
+        const struct msy_neighbours_device device =
+            mesh->presence->neighbours.near.active[i].device;
         if (neighbour_link(mesh, device.key) != NULL) {
             i += 1;
             continue;
         }
         neighbour_step(mesh, MSY_NEIGHBOURS_LOST, device.key, NULL);
-        if (msy_neighbours_is_active(&mesh->neighbours.near, &device)) {
+        if (msy_neighbours_is_active(&mesh->presence->neighbours.near, &device)) {
             return; /* It cannot be; but this loop must end. */
         }
     }
@@ -328,9 +296,9 @@ static void neighbour_miss(struct msy_mesh *mesh)
 static void neighbour_deliver(struct msy_mesh *mesh)
 {
     struct msy_neighbours_post posts[MSY_NEIGHBOURS_POSTS_MAX];
-    uint32_t count = mesh->neighbours.posts_count;
-    memcpy(posts, mesh->neighbours.posts, count * sizeof posts[0]);
-    mesh->neighbours.posts_count = 0;
+    uint32_t count = mesh->presence->neighbours.posts_count;
+    memcpy(posts, mesh->presence->neighbours.posts, count * sizeof posts[0]);
+    mesh->presence->neighbours.posts_count = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct msy_neighbours_post *post = &posts[i];
         struct msy_mesh_link *link = neighbour_link(mesh, post->device);
@@ -343,20 +311,21 @@ static void neighbour_deliver(struct msy_mesh *mesh)
             neighbour_write(mesh, link, &message);
         } else if (post->until_ms <= mesh->now_ms) {
             neighbour_step(mesh, MSY_NEIGHBOURS_LOST, post->device, NULL);
-        } else if (mesh->neighbours.posts_count < MSY_NEIGHBOURS_POSTS_MAX) {
-            mesh->neighbours.posts[mesh->neighbours.posts_count] = *post;
-            mesh->neighbours.posts_count += 1;
-            mesh->neighbours.look_at_ms = msy_min_u64(mesh->neighbours.look_at_ms, post->until_ms);
+        } else if (mesh->presence->neighbours.posts_count < MSY_NEIGHBOURS_POSTS_MAX) {
+            mesh->presence->neighbours.posts[mesh->presence->neighbours.posts_count] = *post;
+            mesh->presence->neighbours.posts_count += 1;
+            mesh->presence->neighbours.look_at_ms =
+                msy_min_u64(mesh->presence->neighbours.look_at_ms, post->until_ms);
         }
     }
 }
 
 void msy_neighbour_due(struct msy_mesh *mesh)
 {
-    bool look = mesh->neighbours.look_at_ms <= mesh->now_ms;
-    mesh->neighbours.look_at_ms = MSY_NEVER;
+    bool look = mesh->presence->neighbours.look_at_ms <= mesh->now_ms;
+    mesh->presence->neighbours.look_at_ms = MSY_NEVER;
     if (mesh->stopping) {
-        mesh->neighbours.near_at_ms = MSY_NEVER;
+        mesh->presence->neighbours.near_at_ms = MSY_NEVER;
         return;
     }
     if (look) {
@@ -364,7 +333,7 @@ void msy_neighbour_due(struct msy_mesh *mesh)
         neighbour_miss(mesh);
         neighbour_deliver(mesh);
     }
-    if (mesh->neighbours.near_at_ms <= mesh->now_ms) {
+    if (mesh->presence->neighbours.near_at_ms <= mesh->now_ms) {
         neighbour_step(mesh, MSY_NEIGHBOURS_TICK, NULL, NULL);
     }
 }
@@ -373,9 +342,9 @@ void msy_neighbour_init(struct msy_mesh *mesh)
 {
     struct msy_neighbours_device self;
     memcpy(self.key, mesh->device, sizeof self.key);
-    msy_neighbours_init(&mesh->neighbours.near, &self, msy_prng_below(&mesh->prng, UINT64_MAX),
-                        mesh->now_ms);
-    mesh->neighbours.near_at_ms = MSY_NEVER; /* Until somebody is met. */
-    mesh->neighbours.look_at_ms = MSY_NEVER;
-    mesh->neighbours.lean_at_ms = MSY_NEVER;
+    msy_neighbours_init(&mesh->presence->neighbours.near, &self,
+                        msy_prng_below(&mesh->prng, UINT64_MAX), mesh->now_ms);
+    mesh->presence->neighbours.near_at_ms = MSY_NEVER; /* Until the first device is in session. */
+    mesh->presence->neighbours.look_at_ms = MSY_NEVER;
+    mesh->presence->neighbours.keep_at_ms = MSY_NEVER;
 }

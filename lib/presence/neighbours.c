@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Neighbours: who is one, who is asked next, who is told of whom. */
+/* Neighbours: which devices are neighbours, which is asked next, which devices a shuffle shows. */
 #include "presence/neighbours.h"
 
 #include <string.h>
@@ -120,7 +120,7 @@ static void near_forget(struct msy_neighbours *view, uint32_t at)
     view->passive[at] = view->passive[--view->passive_count];
 }
 
-/* Who goes when there is no room: what the last shuffle gave away, else anybody. */
+/* Which device goes when there is no room: one that the last shuffle gave away, else any. */
 static uint32_t near_victim(struct msy_neighbours *view)
 {
     for (uint32_t i = 0; i < view->shown_count; i++) {
@@ -183,7 +183,7 @@ static bool near_has_room(const struct msy_neighbours *view)
            view->now_ms >= view->evicted_at_ms + MSY_NEIGHBOURS_EVICT_MS;
 }
 
-/* --- who stays, and who is sought ------------------------------------------------------------- */
+/* --- which neighbours stay, and which are sought ---------------------------------------------- */
 
 /* Marks some neighbours that we dialled, in different groups where there are some; their number. */
 static uint32_t near_mark_dialled(const struct msy_neighbours *view,
@@ -205,8 +205,8 @@ static uint32_t near_mark_dialled(const struct msy_neighbours *view,
     return count;
 }
 
-/* Who makes room for a newcomer: anybody but some that we dialled ourselves, which nobody could
- * push upon us, and the nearest. */
+/* Which neighbour makes room for a newcomer: any but the nearest, and some that we dialled
+ * ourselves, which no attacker could push upon us. */
 static uint32_t near_leaver(struct msy_neighbours *view)
 {
     bool stays[MSY_NEIGHBOURS_ACTIVE_MAX];
@@ -289,7 +289,8 @@ static void near_ask(struct near_step *step, struct msy_neighbours_peer *peer,
     near_say(step, &peer->device, word);
 }
 
-/* A question without an answer. Who reaches nobody does not conclude that all are gone. */
+/* A question without an answer. A node that reaches no device does not conclude that all are
+ * gone. */
 static void near_unanswered(struct msy_neighbours *view, uint32_t at, bool lost)
 {
     struct msy_neighbours_peer *peer = &view->passive[at];
@@ -302,8 +303,8 @@ static void near_unanswered(struct msy_neighbours *view, uint32_t at, bool lost)
     peer->at_ms = near_later(view, MSY_NEIGHBOURS_REFUSED_MS);
 }
 
-/* Where all who are known have room, all are wanted. Else some; and more than these while all of
- * them chose us, and we nobody. */
+/* If all known devices fit, all are wanted. Else some; and more while all of them chose us and we
+ * chose none. */
 static uint32_t near_wanted(const struct msy_neighbours *view)
 {
     uint32_t known = view->active_count + view->passive_count;
@@ -320,8 +321,8 @@ static uint32_t near_wanted(const struct msy_neighbours *view)
     return wanted < MSY_NEIGHBOURS_ACTIVE_MAX ? wanted : MSY_NEIGHBOURS_ACTIVE_MAX;
 }
 
-/* Is peer to be asked before other? By turns the nearer one, and who is elsewhere than those that
- * we dialled; the rest is chance, which holds a mesh together. */
+/* Is peer to be asked before other? In turn the nearer one, and one in another part of the network
+ * than those that we dialled; the rest is chance, which holds a mesh together. */
 static bool near_prefers(const struct msy_neighbours *view, const struct msy_neighbours_peer *peer,
                          const struct msy_neighbours_peer *other)
 {
@@ -527,8 +528,9 @@ static void near_on_join(struct near_step *step, const struct msy_neighbours_dev
     (void)near_remember(view, from);
 }
 
-/* May a walk that ends here bring a neighbour? Who has some already seldom displaces others: trees
- * of pushes would break for it all the time; but two full halves must still find together. */
+/* May a walk that ends here bring a neighbour? A newcomer that has neighbours already seldom
+ * displaces one of ours, which would break trees of pushes all the time. But two full halves of a
+ * mesh must still find together. */
 static bool near_may_take(struct msy_neighbours *view, enum msy_neighbours_word word)
 {
     if (view->active_count < MSY_NEIGHBOURS_ACTIVE_MAX) {

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Whom a node of a large mesh keeps sessions with: a few neighbours (the active view), and some
- * others it may turn to when one of them fails (the passive view). After HyParView (Leitão,
- * Pereira, Rodrigues, 2007): newcomers are led to neighbours by walks, passive views are mixed by
- * shuffles, who lost a neighbour asks others, and who has none cannot be refused. Where everybody
- * who is known fits into the active view, everybody is a neighbour: a small mesh is all-to-all.
+ * Chooses the sessions of a node in a large mesh: a few neighbours (the active view), and spare
+ * devices for when one of them fails (the passive view). After HyParView (Leitão, Pereira,
+ * Rodrigues, 2007): walks lead newcomers to neighbours, and shuffles mix the passive views. A node
+ * that lost a neighbour asks others; a node that has none cannot be refused. If all known devices
+ * fit into the active view, all are neighbours: a small mesh is all-to-all.
  *
  * It is a machine without sockets, clocks or memory of its own: an event goes in, effects come out.
- * How a device is reached is not its matter. Who sends to a device without a session opens one; if
- * it cannot be had, or ends, that is MSY_NEIGHBOURS_LOST. Messages of one session come in order.
+ * The caller reaches the devices: for a message to a device without a session it opens one. If that
+ * fails, or the session ends, the machine gets MSY_NEIGHBOURS_LOST. Messages of one session come in
+ * order.
  */
 #ifndef MSY_PRESENCE_NEIGHBOURS_H
 #define MSY_PRESENCE_NEIGHBOURS_H
@@ -18,7 +19,7 @@
 #include <stdint.h>
 
 #include "base/entropy.h"
-#include "peer/bounds.h"
+#include "peer/peer.h"
 
 #define MSY_NEIGHBOURS_DEVICE_BYTES 32
 
@@ -54,13 +55,12 @@ struct msy_neighbours_message {
 };
 
 enum msy_neighbours_event_type {
-    MSY_NEIGHBOURS_TICK = 1, /* Nothing but that it is now_ms. */
-    MSY_NEIGHBOURS_CONTACT =
-        2,                    /* device was named by who runs the node: by it the mesh is joined. */
-    MSY_NEIGHBOURS_LOST = 3,  /* The session with device ended, or could not be had. */
-    MSY_NEIGHBOURS_HEARD = 4, /* device sent message. */
-    MSY_NEIGHBOURS_STOP = 5,  /* The node stops: neighbours are told. */
-    MSY_NEIGHBOURS_KNOWN = 6  /* device is somebody who may be asked. */
+    MSY_NEIGHBOURS_TICK = 1,    /* Nothing but that it is now_ms. */
+    MSY_NEIGHBOURS_CONTACT = 2, /* The user named device: the node joins the mesh by it. */
+    MSY_NEIGHBOURS_LOST = 3,    /* The session with device ended, or could not be had. */
+    MSY_NEIGHBOURS_HEARD = 4,   /* device sent message. */
+    MSY_NEIGHBOURS_STOP = 5,    /* The node stops: neighbours are told. */
+    MSY_NEIGHBOURS_KNOWN = 6    /* device may be asked to be a neighbour. */
 };
 
 struct msy_neighbours_event {
@@ -118,7 +118,7 @@ struct msy_neighbours {
     uint64_t shuffle_at_ms, shuffle_ms; /* The next one, and how long after the last. */
     uint32_t shuffles_count;
     uint64_t join_at_ms, join_ms; /* When a contact may be asked again. */
-    uint64_t evicted_at_ms;       /* When somebody had to make room for a newcomer. */
+    uint64_t evicted_at_ms;       /* When a neighbour last had to make room for a newcomer. */
     uint64_t joins_until_ms;      /* The second in which joins_count were led on. */
     uint32_t joins_count;
     uint64_t refused_count; /* Newcomers beyond the bound. */

@@ -3,9 +3,9 @@
 #ifndef MSY_PRESENCE_OUTSIDE_H
 #define MSY_PRESENCE_OUTSIDE_H
 
-#include "peer/machine.h"
+#include "peer/peer.h"
 
 /* As LISTENING, but told first, until it is gone. */
-void msy_mesh_address_outside(struct msy_mesh *mesh, const char *text, bool gone);
+void msy_mesh_address_outside(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 
 #endif

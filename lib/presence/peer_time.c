@@ -4,18 +4,15 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "peer/effect.h"
-#include "peer/link.h"
-#include "peer/machine.h"
-#include "peer/space.h"
-#include "peer/write.h"
+#include "peer/peer.h"
+#include "presence/state.h"
 
 enum {
     WALL_RTT_MS_MAX = 5000, /* Votes that a round trip blurs by more are no votes. */
     WALL_JUMP_MS_MIN = 1000 /* Less is no jump, however low the limit is. */
 };
 
-static int64_t wall_offset(uint64_t unix_ms, uint64_t now_ms)
+static int64_t time_offset(uint64_t unix_ms, uint64_t now_ms)
 {
     unix_ms = unix_ms < MSY_PEER_TIME_UNIX_MS_MAX ? unix_ms : MSY_PEER_TIME_UNIX_MS_MAX;
     now_ms = now_ms < MSY_PEER_TIME_UNIX_MS_MAX ? now_ms : MSY_PEER_TIME_UNIX_MS_MAX;
@@ -23,10 +20,10 @@ static int64_t wall_offset(uint64_t unix_ms, uint64_t now_ms)
 }
 
 /* By more than half the limit: a smaller jump does not change the verdict much. */
-static bool wall_apart(const struct msy_peer_time *wall, int64_t a, int64_t b)
+static bool time_apart(const struct msy_peer_time *times, int64_t a, int64_t b)
 {
     uint64_t distance = a > b ? (uint64_t)(a - b) : (uint64_t)(b - a);
-    uint64_t half = wall->ahead_ms_max / 2;
+    uint64_t half = times->ahead_ms_max / 2;
     return distance > (half > WALL_JUMP_MS_MIN ? half : WALL_JUMP_MS_MIN);
 }
 
@@ -37,21 +34,21 @@ bool msy_peer_time_hear(struct msy_peer_time_vote *vote, uint64_t peer_unix_ms, 
         return false;
     }
     vote->known = peer_unix_ms >= MSY_PEER_TIME_UNIX_MS_MIN;
-    vote->peer_ms = wall_offset(peer_unix_ms, now_ms);
-    vote->own_ms = wall_offset(unix_ms, now_ms);
+    vote->peer_ms = time_offset(peer_unix_ms, now_ms);
+    vote->own_ms = time_offset(unix_ms, now_ms);
     vote->at_ms = now_ms;
     return true;
 }
 
-void msy_peer_time_count(struct msy_peer_time *wall, struct msy_peer_time_vote *votes,
+void msy_peer_time_count(struct msy_peer_time *times, struct msy_peer_time_vote *votes,
                          uint32_t count, uint64_t unix_ms, uint64_t now_ms)
 {
     uint32_t kept = 0;
-    wall->own_ms = wall_offset(unix_ms, now_ms);
+    times->own_ms = time_offset(unix_ms, now_ms);
     for (uint32_t i = 0; i < count; i++) { /* Sorts by insertion: they are few. */
         struct msy_peer_time_vote vote = votes[i];
         uint32_t at = kept;
-        if (!vote.known || wall_apart(wall, vote.own_ms, wall->own_ms)) {
+        if (!vote.known || time_apart(times, vote.own_ms, times->own_ms)) {
             continue;
         }
         for (; at > 0 && votes[at - 1].peer_ms > vote.peer_ms; at--) {
@@ -60,54 +57,54 @@ void msy_peer_time_count(struct msy_peer_time *wall, struct msy_peer_time_vote *
         votes[at] = vote;
         kept++;
     }
-    wall->votes = kept;
-    wall->low_ms = kept > 0 ? votes[(kept - 1) / 2].peer_ms : 0;
-    wall->high_ms = kept > 0 ? votes[kept / 2].peer_ms : 0;
+    times->votes = kept;
+    times->low_ms = kept > 0 ? votes[(kept - 1) / 2].peer_ms : 0;
+    times->high_ms = kept > 0 ? votes[kept / 2].peer_ms : 0;
 }
 
-bool msy_peer_time_jumped(const struct msy_peer_time *wall, uint64_t unix_ms, uint64_t now_ms)
+bool msy_peer_time_jumped(const struct msy_peer_time *times, uint64_t unix_ms, uint64_t now_ms)
 {
-    return wall_apart(wall, wall_offset(unix_ms, now_ms), wall->own_ms);
+    return time_apart(times, time_offset(unix_ms, now_ms), times->own_ms);
 }
 
-struct msy_peer_time_time msy_peer_time_time(const struct msy_peer_time *wall, uint64_t unix_ms,
-                                             uint64_t now_ms)
+struct msy_peer_time_range msy_peer_time_range(const struct msy_peer_time *times, uint64_t unix_ms,
+                                               uint64_t now_ms)
 {
-    struct msy_peer_time_time time = {0};
-    if (wall->votes == 0 || msy_peer_time_jumped(wall, unix_ms, now_ms)) {
+    struct msy_peer_time_range time = {0};
+    if (times->votes == 0 || msy_peer_time_jumped(times, unix_ms, now_ms)) {
         return time;
     }
-    /* Of two clocks that differ nobody can tell which is right, unless one was never set. */
-    if (wall->votes > 1 || unix_ms < MSY_PEER_TIME_UNIX_MS_MIN) {
-        time.at_least_ms = (uint64_t)(wall->low_ms + (int64_t)now_ms);
+    /* If two clocks differ, it is unknown which one is right, unless one was never set. */
+    if (times->votes > 1 || unix_ms < MSY_PEER_TIME_UNIX_MS_MIN) {
+        time.at_least_ms = (uint64_t)(times->low_ms + (int64_t)now_ms);
     }
-    if (wall->votes > 1) {
-        time.at_most_ms = (uint64_t)(wall->high_ms + (int64_t)now_ms);
+    if (times->votes > 1) {
+        time.at_most_ms = (uint64_t)(times->high_ms + (int64_t)now_ms);
     }
     time.agree = unix_ms >= MSY_PEER_TIME_UNIX_MS_MIN &&
-                 !wall_apart(wall, msy_peer_time_ahead_ms(wall, unix_ms, now_ms), 0);
+                 !time_apart(times, msy_peer_time_ahead_ms(times, unix_ms, now_ms), 0);
     return time;
 }
 
-int64_t msy_peer_time_ahead_ms(const struct msy_peer_time *wall, uint64_t unix_ms, uint64_t now_ms)
+int64_t msy_peer_time_ahead_ms(const struct msy_peer_time *times, uint64_t unix_ms, uint64_t now_ms)
 {
-    int64_t own_ms = wall_offset(unix_ms, now_ms);
-    if (wall->votes == 0 || msy_peer_time_jumped(wall, unix_ms, now_ms)) {
+    int64_t own_ms = time_offset(unix_ms, now_ms);
+    if (times->votes == 0 || msy_peer_time_jumped(times, unix_ms, now_ms)) {
         return 0;
     }
-    if (own_ms > wall->high_ms) {
-        return own_ms - wall->high_ms;
+    if (own_ms > times->high_ms) {
+        return own_ms - times->high_ms;
     }
-    return own_ms < wall->low_ms ? own_ms - wall->low_ms : 0;
+    return own_ms < times->low_ms ? own_ms - times->low_ms : 0;
 }
 
 /* ---- In the machine ---- */
 
 /* One vote per device, and only of members: a stranger's clock is nothing to us. */
-static bool wall_votes(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+static bool time_votes(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     bool member = false;
-    if (link->state != MSY_LINK_LIVE || !link->wall.known ||
+    if (link->state != MSY_LINK_LIVE || !link->presence->peer_time.known ||
         memcmp(link->device, mesh->device, sizeof mesh->device) == 0 ||
         msy_session_with(mesh, link->device, NULL) != link) {
         return false;
@@ -115,49 +112,51 @@ static bool wall_votes(struct msy_mesh *mesh, const struct msy_mesh_link *link)
     for (uint32_t i = 0; i < link->channels_count && !member; i++) {
         const struct msy_mesh_space *space = msy_space_find(mesh, link->channels[i]->space);
         member = space != NULL && !space->joining && msy_channel_is(link->channels[i], MSY_WAY_OUT);
-        /* Who joins sees whether the others agree among themselves. */
+        /* A node that joins sees whether the others agree among themselves. */
         member = member ||
                  (space != NULL && space->joining && msy_channel_is(link->channels[i], MSY_WAY_IN));
     }
     return member;
 }
 
-static void wall_collect(struct msy_mesh *mesh)
+static void time_collect(struct msy_mesh *mesh)
 {
     struct msy_peer_time_vote votes[MSY_PEER_TIME_VOTES_MAX];
     uint32_t count = 0;
     for (uint32_t i = 0; i < mesh->links_count && count < MSY_PEER_TIME_VOTES_MAX; i++) {
-        if (wall_votes(mesh, mesh->links[i])) {
-            votes[count] = mesh->links[i]->wall;
+        if (time_votes(mesh, mesh->links[i])) {
+            votes[count] = mesh->links[i]->presence->peer_time;
             count++;
         }
     }
-    msy_peer_time_count(&mesh->wall, votes, count, mesh->unix_ms, mesh->now_ms);
+    msy_peer_time_count(&mesh->presence->peer_time, votes, count, mesh->unix_ms, mesh->now_ms);
 }
 
-static void wall_judge(struct msy_mesh *mesh)
+static void time_judge(struct msy_mesh *mesh)
 {
     char words[128];
-    int64_t ahead_ms = msy_peer_time_ahead_ms(&mesh->wall, mesh->unix_ms, mesh->now_ms);
+    int64_t ahead_ms =
+        msy_peer_time_ahead_ms(&mesh->presence->peer_time, mesh->unix_ms, mesh->now_ms);
     uint64_t off_ms = ahead_ms < 0 ? (uint64_t)-ahead_ms : (uint64_t)ahead_ms;
-    if (mesh->wall.votes == 0) {
+    if (mesh->presence->peer_time.votes == 0) {
         return;
     }
-    if (mesh->wall_off && off_ms <= mesh->wall.ahead_ms_max / 2) {
-        mesh->wall_off = false;
+    if (mesh->presence->clock_off && off_ms <= mesh->presence->peer_time.ahead_ms_max / 2) {
+        mesh->presence->clock_off = false;
         msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "this machine's clock is right again");
-    } else if (!mesh->wall_off && off_ms > mesh->wall.ahead_ms_max) {
-        mesh->wall_off = true;
+    } else if (!mesh->presence->clock_off && off_ms > mesh->presence->peer_time.ahead_ms_max) {
+        mesh->presence->clock_off = true;
         (void)snprintf(words, sizeof words, MSY_PEER_TIME_WORDS " is %llu s %s %s%s",
                        (unsigned long long)(off_ms / 1000), ahead_ms < 0 ? "behind" : "ahead of",
-                       mesh->wall.votes > 1 ? "its peers'" : "its only peer's",
-                       ahead_ms > 0 && mesh->wall.votes > 1 ? ": it commits nothing" : "");
+                       mesh->presence->peer_time.votes > 1 ? "its peers'" : "its only peer's",
+                       ahead_ms > 0 && mesh->presence->peer_time.votes > 1 ? ": it commits nothing"
+                                                                           : "");
         msy_effect_alarm(mesh, 0, words);
     }
 }
 
 /* Our own clock jumped, or the machine slept: what is known of the others' is not sure. */
-static void wall_ask_all(struct msy_mesh *mesh)
+static void time_ask_all(struct msy_mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         if (mesh->links[i]->state == MSY_LINK_LIVE) {
@@ -169,35 +168,36 @@ static void wall_ask_all(struct msy_mesh *mesh)
 
 void msy_peer_time_look(struct msy_mesh *mesh)
 {
-    bool jumped = msy_peer_time_jumped(&mesh->wall, mesh->unix_ms, mesh->now_ms);
-    if (mesh->wall.ahead_ms_max == 0 || (!jumped && mesh->now_ms < mesh->wall_at_ms)) {
+    bool jumped = msy_peer_time_jumped(&mesh->presence->peer_time, mesh->unix_ms, mesh->now_ms);
+    if (mesh->presence->peer_time.ahead_ms_max == 0 ||
+        (!jumped && mesh->now_ms < mesh->presence->peer_time_at_ms)) {
         return;
     }
-    mesh->wall_at_ms = mesh->now_ms + MSY_PEER_TIME_COUNT_MS;
-    wall_collect(mesh);
+    mesh->presence->peer_time_at_ms = mesh->now_ms + MSY_PEER_TIME_COUNT_MS;
+    time_collect(mesh);
     if (jumped) {
-        wall_ask_all(mesh);
+        time_ask_all(mesh);
     }
-    wall_judge(mesh);
+    time_judge(mesh);
 }
 
 void msy_peer_time_start(const struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    link->clock_at_ms = mesh->wall.ahead_ms_max > 0 ? mesh->now_ms : MSY_NEVER;
+    link->clock_at_ms = mesh->presence->peer_time.ahead_ms_max > 0 ? mesh->now_ms : MSY_NEVER;
 }
 
 void msy_peer_time_on_pong(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t peer_unix_ms)
 {
-    if (msy_peer_time_hear(&link->wall, peer_unix_ms, mesh->unix_ms, mesh->now_ms,
+    if (msy_peer_time_hear(&link->presence->peer_time, peer_unix_ms, mesh->unix_ms, mesh->now_ms,
                            mesh->now_ms - link->ping_ms)) {
-        mesh->wall_at_ms = 0;
+        mesh->presence->peer_time_at_ms = 0;
         if (link->clock_at_ms != MSY_NEVER) {
             link->clock_at_ms = mesh->now_ms + MSY_PEER_TIME_ASK_MS;
         }
     }
 }
 
-void msy_mesh_get_wall(const struct msy_mesh *mesh, struct msy_peer_time *wall)
+void msy_peer_time_get(const struct msy_mesh *mesh, struct msy_peer_time *times)
 {
-    *wall = mesh->wall;
+    *times = mesh->presence->peer_time;
 }

@@ -28,11 +28,14 @@ struct msy_peer_time {
 };
 
 /* Peers' time as the replica takes it, Unix ms; 0: not known, or not sure enough. */
-struct msy_peer_time_time {
+struct msy_peer_time_range {
     uint64_t at_least_ms; /* Stamps up to here are not of the future, whatever our clock says. */
     uint64_t at_most_ms;  /* A clock far beyond is wrong. */
     bool agree;           /* Ours is set, and no further from theirs than it may be. */
 };
+
+/* What an alarm about our own clock begins with. */
+#define MSY_PEER_TIME_WORDS "this machine's clock"
 
 /* A clock that shows less is not set: the library is younger. 2020-01-01. */
 #define MSY_PEER_TIME_UNIX_MS_MIN UINT64_C(1577836800000)
@@ -43,14 +46,15 @@ struct msy_peer_time_time {
 bool msy_peer_time_hear(struct msy_peer_time_vote *vote, uint64_t peer_unix_ms, uint64_t unix_ms,
                         uint64_t now_ms, uint64_t rtt_ms);
 /* The middle of votes (reordered). Those taken before our own clock jumped do not count. */
-void msy_peer_time_count(struct msy_peer_time *wall, struct msy_peer_time_vote *votes,
+void msy_peer_time_count(struct msy_peer_time *times, struct msy_peer_time_vote *votes,
                          uint32_t count, uint64_t unix_ms, uint64_t now_ms);
 /* Did our wall clock jump since the votes were counted? */
-bool msy_peer_time_jumped(const struct msy_peer_time *wall, uint64_t unix_ms, uint64_t now_ms);
-struct msy_peer_time_time msy_peer_time_time(const struct msy_peer_time *wall, uint64_t unix_ms,
-                                             uint64_t now_ms);
+bool msy_peer_time_jumped(const struct msy_peer_time *times, uint64_t unix_ms, uint64_t now_ms);
+struct msy_peer_time_range msy_peer_time_range(const struct msy_peer_time *times, uint64_t unix_ms,
+                                               uint64_t now_ms);
 /* How far our clock is ahead of the votes' middle, ms; below 0: behind; 0 when nothing is known. */
-int64_t msy_peer_time_ahead_ms(const struct msy_peer_time *wall, uint64_t unix_ms, uint64_t now_ms);
+int64_t msy_peer_time_ahead_ms(const struct msy_peer_time *times, uint64_t unix_ms,
+                               uint64_t now_ms);
 
 /* ---- In the machine ---- */
 
@@ -64,5 +68,7 @@ void msy_peer_time_start(const struct msy_mesh *mesh, struct msy_mesh_link *link
 /* The answer to our last PING showed the peer's clock. */
 void msy_peer_time_on_pong(struct msy_mesh *mesh, struct msy_mesh_link *link,
                            uint64_t peer_unix_ms);
+/* What time the peers have; good until the next step. */
+void msy_peer_time_get(const struct msy_mesh *mesh, struct msy_peer_time *times);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who is alive, in the mesh machine (docs/protocol.md, section 15): sessions tell swim.c whom they
+ * Which devices are alive (docs/protocol.md, section 15): sessions tell swim.c which devices they
  * hear, and carry its messages. A member is a device that has an open space in common with us.
  */
 #include "presence/presence.h"
@@ -8,18 +8,18 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "peer/effect.h"
-#include "peer/link.h"
-#include "peer/machine.h"
-#include "peer/metered.h"
-#include "peer/space.h"
-#include "peer/write.h"
+#include "peer/peer.h"
 #include "presence/address.h"
+#include "presence/address_gossip.h"
+#include "presence/beacon.h"
+#include "presence/keep.h"
 #include "presence/neighbour_sessions.h"
+#include "presence/outside.h"
+#include "presence/state.h"
 #include "presence/swim.h"
 #include "presence/swim_table.h"
 
-/* And lasts: who only looks in hears nothing of others. */
+/* And lasts: a peer in a short session hears nothing of others. */
 static bool member_has_open(const struct msy_mesh_link *link)
 {
     if (link->rest_at_ms != MSY_NEVER) {
@@ -33,32 +33,33 @@ static bool member_has_open(const struct msy_mesh_link *link)
     return false;
 }
 
-/* --- who may know whom ----------------------------------------------------------------------- */
+/* --- which devices may know each other ------------------------------------------------------- */
 
 static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
                          const uint8_t device[MSY_DEVICE_BYTES])
 {
     bool has = false;
-    struct msy_swim_member *member = msy_swim_get(&mesh->swim, device);
-    if (member != NULL && member->in_space == space && member->in_look == mesh->members_looks) {
+    struct msy_swim_member *member = msy_swim_get(&mesh->presence->swim, device);
+    if (member != NULL && member->in_space == space &&
+        member->in_look == mesh->presence->members_looks) {
         return true; /* A tally asks this of all: reading their records takes too long. */
     }
-    if (mesh->members_txn == NULL &&
-        msy_store_begin(mesh->store, MSY_TXN_READ, &mesh->members_txn) != MESHSYNC_OK) {
-        mesh->members_txn = NULL;
+    if (mesh->presence->members_txn == NULL &&
+        msy_store_begin(mesh->store, MSY_TXN_READ, &mesh->presence->members_txn) != MESHSYNC_OK) {
+        mesh->presence->members_txn = NULL;
         return false; /* Not to be known now: tallies are compared again. */
     }
     meshsync_status status =
-        mesh->ports.is_member(mesh->ports.user, mesh->members_txn, space, device, &has);
+        mesh->ports.is_member(mesh->ports.user, mesh->presence->members_txn, space, device, &has);
     if (status == MESHSYNC_OK && has && member != NULL) {
         member->in_space = space;
-        member->in_look = mesh->members_looks;
+        member->in_look = mesh->presence->members_looks;
     }
     return status == MESHSYNC_OK && has;
 }
 
-/* Both must be members of one space that is open between the peer and us. Who joins a space cannot
- * know its members yet: it believes who let it in, and tells nobody. */
+/* Both must be members of one space that is open between the peer and us. A node that joins
+ * a space cannot know its members yet: it believes the peer that let it in, and tells no other. */
 static bool member_may(void *user, const uint8_t peer[MSY_DEVICE_BYTES],
                        const uint8_t device[MSY_DEVICE_BYTES], bool told)
 {
@@ -89,7 +90,8 @@ static void member_send(struct msy_mesh *mesh, const struct msy_swim_send *send)
     switch (send->type) {
     case MSY_SWIM_SEND_WORDS:
         status = msy_message_put_words(&link->plain, send->patience_s,
-                                       &mesh->members->words[send->words_first], send->words_count);
+                                       &mesh->presence->members->words[send->words_first],
+                                       send->words_count);
         break;
     case MSY_SWIM_SEND_SIGHT: status = msy_message_put_sight(&link->plain, &send->sight); break;
     case MSY_SWIM_SEND_TALLY: status = msy_message_put_tally(&link->plain, &send->tally); break;
@@ -110,22 +112,16 @@ static void member_turn(struct msy_mesh *mesh, const struct msy_swim_turn *turn)
     }
 }
 
-bool msy_presence_is_gone(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
-{
-    const struct msy_swim_member *member = msy_swim_find(&mesh->swim, device);
-    return member != NULL && member->shown >= MSY_WORD_DEAD;
-}
-
 static meshsync_status member_step(struct msy_mesh *mesh, struct msy_swim_event *event)
 {
-    struct msy_swim_effects *effects = mesh->members;
+    struct msy_swim_effects *effects = mesh->presence->members;
     event->now_ms = mesh->now_ms;
     event->unix_ms = mesh->unix_ms;
     uint64_t timer_ms = MSY_NEVER;
-    meshsync_status status = msy_swim_step(&mesh->swim, event, effects, &timer_ms);
-    mesh->members_at_ms = msy_min_u64(timer_ms, mesh->members_look_ms);
-    msy_store_abort(mesh->members_txn);
-    mesh->members_txn = NULL;
+    meshsync_status status = msy_swim_step(&mesh->presence->swim, event, effects, &timer_ms);
+    mesh->presence->members_at_ms = msy_min_u64(timer_ms, mesh->presence->members_look_ms);
+    msy_store_abort(mesh->presence->members_txn);
+    mesh->presence->members_txn = NULL;
     for (uint32_t i = 0; i < effects->turns_count; i++) {
         member_turn(mesh, &effects->turns[i]);
     }
@@ -141,22 +137,40 @@ static bool member_meet(struct msy_mesh *mesh, struct msy_mesh_link *link)
     struct msy_swim_event event = {.type = MSY_SWIM_MET,
                                    .device = link->device,
                                    .mute = (link->features & MSY_FEATURE_MEMBERS) == 0};
-    if (!link->met && link->state == MSY_LINK_LIVE && member_has_open(link)) {
-        link->met = member_step(mesh, &event) == MESHSYNC_OK;
+    if (link->presence == NULL) {
+        return false;
     }
-    return link->met;
+    if (!link->presence->met && link->state == MSY_LINK_LIVE && member_has_open(link)) {
+        link->presence->met = member_step(mesh, &event) == MESHSYNC_OK;
+    }
+    return link->presence->met;
+}
+
+void msy_presence_began(struct msy_mesh *mesh, uint64_t unix_ms)
+{
+    mesh->presence->swim.self->shown_unix_ms = unix_ms;
 }
 
 void msy_presence_look(struct msy_mesh *mesh, bool changed)
 {
-    mesh->members_at_ms = mesh->now_ms;
-    mesh->members_looks += changed ? 1 : 0;
-    if (changed && mesh->members_look_ms == MSY_NEVER) {
-        mesh->members_look_ms = mesh->now_ms + MSY_SWIM_LOOK_MS;
+    mesh->presence->members_at_ms = mesh->now_ms;
+    mesh->presence->members_looks += changed ? 1 : 0;
+    if (changed && mesh->presence->members_look_ms == MSY_NEVER) {
+        mesh->presence->members_look_ms = mesh->now_ms + MSY_SWIM_LOOK_MS;
     }
 }
 
-void msy_presence_due(struct msy_mesh *mesh)
+void msy_presence_opened(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    msy_presence_look(mesh, link->presence->met);
+}
+
+void msy_presence_members(struct msy_mesh *mesh)
+{
+    mesh->presence->members_looks += 1;
+}
+
+static void member_due(struct msy_mesh *mesh)
 {
     struct msy_swim_event tick = {.type = MSY_SWIM_TICK};
     bool unmet = false;
@@ -172,86 +186,190 @@ void msy_presence_due(struct msy_mesh *mesh)
             unmet = unmet || (link->state == MSY_LINK_LIVE && member_has_open(link));
         }
     }
-    if (mesh->members_look_ms <= mesh->now_ms) {
-        mesh->members_look_ms = MSY_NEVER;
+    if (mesh->presence->members_look_ms <= mesh->now_ms) {
+        mesh->presence->members_look_ms = MSY_NEVER;
         tick.type = MSY_SWIM_LOOK;
         (void)member_step(mesh, &tick);
         tick.type = MSY_SWIM_TICK;
     }
     (void)member_step(mesh, &tick);
-    if (unmet && mesh->members_look_ms == MSY_NEVER) { /* There was no memory for it. */
-        mesh->members_look_ms = mesh->now_ms + MSY_SWIM_LOOK_MS;
-        mesh->members_at_ms = msy_min_u64(mesh->members_at_ms, mesh->members_look_ms);
+    if (unmet && mesh->presence->members_look_ms == MSY_NEVER) { /* There was no memory for it. */
+        mesh->presence->members_look_ms = mesh->now_ms + MSY_SWIM_LOOK_MS;
+        mesh->presence->members_at_ms =
+            msy_min_u64(mesh->presence->members_at_ms, mesh->presence->members_look_ms);
     }
 }
 
 void msy_presence_gone(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                        meshsync_status status)
 {
-    if (link->met && msy_session_with(mesh, link->device, link) == NULL) {
-        msy_swim_gone(&mesh->swim, link->device,
+    mesh->presence->neighbours.look_at_ms = mesh->now_ms;
+    if (link->presence != NULL && link->presence->met &&
+        msy_session_with(mesh, link->device, link) == NULL) {
+        msy_swim_gone(&mesh->presence->swim, link->device,
                       !link->bye && (link->lost || status == MESHSYNC_E_UNREACHABLE));
-        mesh->members_at_ms = mesh->now_ms;
+        mesh->presence->members_at_ms = mesh->now_ms;
     }
 }
 
 void msy_presence_leave(struct msy_mesh *mesh)
 {
     struct msy_swim_event event = {.type = MSY_SWIM_LEAVE};
-    do { /* A step tells some; the last finds nobody who is to be told. */
+    do { /* Each step tells some peers; the last finds none that is to be told. */
         (void)member_step(mesh, &event);
         event.type = MSY_SWIM_TICK;
-    } while (mesh->members->sends_count > 0);
+    } while (mesh->presence->members->sends_count > 0);
 }
 
-meshsync_status msy_presence_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                enum msy_message_type type, meshsync_bytes content)
+static meshsync_status member_heard(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                    struct msy_swim_event *event, bool good)
 {
-    struct msy_words words;
-    struct msy_sight sight;
-    struct msy_tally tally;
-    struct msy_swim_event event = {
-        .device = link->device, .words = &words, .sight = &sight, .tally = &tally};
-    bool good = (link->features & MSY_FEATURE_MEMBERS) != 0;
-    if (type == MSY_MESSAGE_MEMBERS) {
-        event.type = MSY_SWIM_WORDS;
-        good = good && msy_message_get_words(content, &words);
-    } else if (type == MSY_MESSAGE_SIGHT) {
-        event.type = MSY_SWIM_SIGHT;
-        good = good && msy_message_get_sight(content, &sight);
-    } else {
-        event.type = MSY_SWIM_TALLY;
-        good = good && msy_message_get_tally(content, &tally);
-    }
-    if (!good) {
+    if (!good || (link->features & MSY_FEATURE_MEMBERS) == 0) {
         return MESHSYNC_E_PROTOCOL;
     }
+    event->device = link->device;
     if (member_meet(mesh, link)) {
-        (void)member_step(mesh, &event);
+        (void)member_step(mesh, event);
     }
-    return MESHSYNC_OK; /* Who shares no space with us has nobody to tell of. */
+    return MESHSYNC_OK; /* A peer that shares no space with us has no device to tell of. */
+}
+
+static meshsync_status member_on_words(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                       meshsync_bytes content)
+{
+    struct msy_words words;
+    struct msy_swim_event event = {.type = MSY_SWIM_WORDS, .words = &words};
+    return member_heard(mesh, link, &event, msy_message_get_words(content, &words));
+}
+
+static meshsync_status member_on_sight(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                       meshsync_bytes content)
+{
+    struct msy_sight sight;
+    struct msy_swim_event event = {.type = MSY_SWIM_SIGHT, .sight = &sight};
+    return member_heard(mesh, link, &event, msy_message_get_sight(content, &sight));
+}
+
+static meshsync_status member_on_tally(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                       meshsync_bytes content)
+{
+    struct msy_tally tally;
+    struct msy_swim_event event = {.type = MSY_SWIM_TALLY, .tally = &tally};
+    return member_heard(mesh, link, &event, msy_message_get_tally(content, &tally));
 }
 
 /* --- begin and end --------------------------------------------------------------------------- */
 
-meshsync_status msy_presence_open(struct msy_mesh *mesh)
+static meshsync_status presence_open(struct msy_mesh *mesh, const struct msy_mesh_options *options)
 {
-    const struct msy_swim_options options = {.alloc = mesh->alloc,
-                                             .self = mesh->device,
-                                             .seed = msy_prng_next(&mesh->prng),
-                                             .beat_ms = mesh->keepalive_ms,
-                                             .ports = {.may = member_may, .user = mesh}};
-    mesh->members_at_ms = MSY_NEVER;
-    mesh->members_look_ms = MSY_NEVER;
-    mesh->members = msy_new(mesh->alloc, sizeof *mesh->members);
-    return mesh->members == NULL ? MESHSYNC_E_NO_MEMORY
-                                 : msy_swim_init(&mesh->swim, &options, mesh->now_ms, 0);
+    struct msy_presence *presence = msy_new(mesh->alloc, sizeof *presence);
+    if (presence == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    mesh->presence = presence;
+    presence->peer_time.ahead_ms_max = options->clock_ahead_ms_max;
+    presence->reunite_at_ms = MSY_NEVER;
+    presence->members_at_ms = MSY_NEVER;
+    presence->members_look_ms = MSY_NEVER;
+    presence->addresses_at_ms = MSY_NEVER;
+    presence->beacon_at_ms = MSY_NEVER;
+    msy_neighbour_init(mesh);
+    const struct msy_swim_options swim = {.alloc = mesh->alloc,
+                                          .self = mesh->device,
+                                          .seed = msy_prng_next(&mesh->prng),
+                                          .beat_ms = mesh->keepalive_ms,
+                                          .ports = {.may = member_may, .user = mesh}};
+    presence->members = msy_new(mesh->alloc, sizeof *presence->members);
+    return presence->members == NULL ? MESHSYNC_E_NO_MEMORY
+                                     : msy_swim_init(&presence->swim, &swim, mesh->now_ms, 0);
 }
 
-void msy_presence_close(struct msy_mesh *mesh)
+static void presence_end(struct msy_mesh *mesh)
 {
-    if (mesh->members != NULL) {
-        msy_swim_fini(&mesh->swim);
+    struct msy_presence *presence = mesh->presence;
+    if (presence == NULL) {
+        return;
     }
-    msy_free(mesh->alloc, mesh->members, sizeof *mesh->members);
+    msy_mesh_address_free(mesh);
+    if (presence->members != NULL) {
+        msy_swim_fini(&presence->swim);
+    }
+    msy_free(mesh->alloc, presence->members, sizeof *presence->members);
+    msy_free(mesh->alloc, presence, sizeof *presence);
+    mesh->presence = NULL;
 }
+
+meshsync_status msy_presence_open_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    link->presence = msy_new(mesh->alloc, sizeof *link->presence);
+    return link->presence == NULL ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
+}
+
+void msy_presence_close_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    msy_free(mesh->alloc, link->presence, sizeof *link->presence);
+    link->presence = NULL;
+}
+
+/* --- time ------------------------------------------------------------------------------------ */
+
+static void presence_due(struct msy_mesh *mesh)
+{
+    struct msy_presence *presence = mesh->presence;
+    if (presence->members_at_ms <= mesh->now_ms) {
+        member_due(mesh);
+    }
+    if (presence->neighbours.near_at_ms <= mesh->now_ms ||
+        presence->neighbours.look_at_ms <= mesh->now_ms) {
+        msy_neighbour_due(mesh);
+    }
+    if (msy_timer_rings(mesh, &presence->neighbours.keep_at_ms)) {
+        msy_keep_due(mesh);
+    }
+    if (presence->addresses_at_ms <= mesh->now_ms) {
+        msy_mesh_address_due(mesh);
+    }
+    if (msy_timer_rings(mesh, &presence->beacon_at_ms)) {
+        msy_beacon_due(mesh);
+    }
+}
+
+static uint64_t presence_next_ms(const struct msy_mesh *mesh)
+{
+    const struct msy_presence *presence = mesh->presence;
+    uint64_t next_ms = msy_min_u64(presence->members_at_ms, presence->addresses_at_ms);
+    next_ms = msy_min_u64(next_ms, presence->beacon_at_ms);
+    next_ms = msy_min_u64(next_ms, presence->neighbours.near_at_ms);
+    next_ms = msy_min_u64(next_ms, presence->neighbours.look_at_ms);
+    return msy_min_u64(next_ms, presence->neighbours.keep_at_ms);
+}
+
+/* --- the subject ----------------------------------------------------------------------------- */
+
+const struct msy_subject msy_presence_subject = {
+    .open = presence_open,
+    .end = presence_end,
+    .event =
+        {
+            [MSY_MESH_PEER_ADD] = msy_mesh_address_seed,
+            [MSY_MESH_PEER_REMOVE] = msy_mesh_address_seed,
+            [MSY_MESH_LISTENING] = msy_mesh_address_listening,
+            [MSY_MESH_KNOWN] = msy_mesh_address_remembered,
+            [MSY_MESH_FOUND] = msy_mesh_address_spotted,
+            [MSY_MESH_OUTSIDE] = msy_mesh_address_outside,
+            [MSY_MESH_LAN] = msy_beacon_start,
+            [MSY_MESH_BEACON_FROM] = msy_beacon_make,
+            [MSY_MESH_BEACON_IN] = msy_beacon_on,
+        },
+    .message =
+        {
+            [MSY_MESSAGE_ADDRESSES] = msy_mesh_address_on_told,
+            [MSY_MESSAGE_MEMBERS] = member_on_words,
+            [MSY_MESSAGE_SIGHT] = member_on_sight,
+            [MSY_MESSAGE_TALLY] = member_on_tally,
+            [MSY_MESSAGE_NEAR] = msy_neighbour_on,
+            [MSY_MESSAGE_LEAN] = msy_keep_on,
+        },
+    .due = presence_due,
+    .next_ms = presence_next_ms,
+};

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Members: what is said of them, who is told, and what time does. Watching is in swim_watch.c. */
+/* Members: what is said of them, which peers are told, and what time does. Watching is in
+ * swim_watch.c. */
 #include "presence/swim.h"
 
 #include <string.h>
 
+#include "presence/swim_effects.h"
 #include "presence/swim_table.h"
 #include "presence/swim_watch.h"
 
@@ -11,52 +13,6 @@ enum {
     SWIM_AGE_ERROR_MS = 600000, /* What clocks and ways may add to an age. */
     SWIM_SLEPT_MS_MIN = 60000   /* Clocks that part by less do so by themselves. */
 };
-
-/* --- effects --------------------------------------------------------------------------------- */
-
-struct msy_swim_send *msy_swim_send(struct msy_swim_run *run, const struct msy_swim_peer *peer,
-                                    enum msy_swim_send_type type)
-{
-    struct msy_swim_effects *effects = run->effects;
-    if (effects->sends_count >= MSY_SWIM_SENDS_MAX) {
-        return NULL;
-    }
-    struct msy_swim_send *send = &effects->sends[effects->sends_count++];
-    memset(send, 0, sizeof *send);
-    send->type = type;
-    memcpy(send->device, peer->member->word.device, sizeof send->device);
-    return send;
-}
-
-/* Of who is watched, our own eyes tell; but a farewell is its own word. */
-static enum msy_word_state swim_seems(const struct msy_swim_member *member)
-{
-    if (member->peer == NULL || member->word.state == MSY_WORD_LEFT) {
-        return (enum msy_word_state)member->word.state;
-    }
-    return member->peer->verdict;
-}
-
-void msy_swim_show(struct msy_swim_run *run, struct msy_swim_member *member)
-{
-    struct msy_swim_effects *effects = run->effects;
-    enum msy_word_state state = swim_seems(member);
-    if (state == member->shown) {
-        return;
-    }
-    if (member != run->swim->self) {
-        if (effects->turns_count >= MSY_SWIM_TURNS_MAX) {
-            run->swim->unshown = true;
-            return;
-        }
-        struct msy_swim_turn *turn = &effects->turns[effects->turns_count++];
-        memcpy(turn->device, member->word.device, sizeof turn->device);
-        turn->state = state;
-        turn->returned = state == MSY_WORD_ALIVE && member->shown >= MSY_WORD_DEAD;
-    }
-    member->shown = state;
-    member->shown_unix_ms = run->swim->unix_ms;
-}
 
 /* --- telling --------------------------------------------------------------------------------- */
 
@@ -152,7 +108,7 @@ static bool swim_owes(const struct msy_swim *swim, const struct msy_swim_peer *p
             peer->told_s != swim->patience_s);
 }
 
-/* News wait a moment: who hears them from a peer meanwhile need not tell it. */
+/* News wait a moment: a node that hears them from a peer meanwhile need not tell that peer. */
 static void swim_owe(struct msy_swim *swim, struct msy_swim_peer *peer)
 {
     bool wait = peer->tallies == 0 && !peer->warned;
@@ -253,7 +209,7 @@ static void swim_take(struct msy_swim_run *run, struct msy_swim_member *member,
     member->silent_s = 0;
     member->asked_count = 0;
     msy_swim_changed(swim, member, from);
-    swim->members_at_ms = swim->now_ms; /* Its time is counted anew. */
+    swim->members_at_ms = swim->now_ms; /* Its time starts again. */
     msy_swim_watch_told(run, member, age_ms);
     msy_swim_show(run, member);
 }
@@ -319,7 +275,7 @@ static void swim_on_word(struct msy_swim_run *run, struct msy_swim_peer *from,
     }
     if (word->state != MSY_WORD_ALIVE && member->peer != from &&
         msy_swim_hears(swim, member->peer)) {
-        /* We hear it: nobody is told of this but itself, so that it can refute. */
+        /* We hear it: only the device itself is told, and can refute. */
         member->peer->warned = true;
         member->peer->warning = *word;
         return;
@@ -405,7 +361,7 @@ static void swim_members_due(struct msy_swim_run *run)
                 msy_swim_forget(swim, i);
                 continue;
             }
-            member->word.state = MSY_WORD_DEAD; /* Who accused it never came to a verdict. */
+            member->word.state = MSY_WORD_DEAD; /* Its accuser never came to a verdict. */
             member->since_ms = swim->now_ms;
             msy_swim_changed(swim, member, NULL);
         }
@@ -492,7 +448,7 @@ static meshsync_status swim_event(struct msy_swim_run *run, const struct msy_swi
     case MSY_SWIM_TALLY: break;
     }
     if (!live) {
-        return MESHSYNC_OK; /* Who is not in session has nothing to say. */
+        return MESHSYNC_OK; /* Ignore messages from devices without a session. */
     }
     if (event->type == MSY_SWIM_HEARD) {
         peer->beat_ms = event->beat_ms > swim->beat_ms ? event->beat_ms : swim->beat_ms;

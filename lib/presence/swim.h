@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who is alive. After SWIM (Das, Gupta, Motivala, 2002) with the local health of Lifeguard (Dadgar,
- * Phillips, Currey, 2018), for nodes that keep sessions anyway: each node watches the peers that it
- * is in session with, by their traffic. Of one that is silent it asks others; then it accuses it,
- * and after a while says that it is dead. Words about a device carry its incarnation, which only
- * the device itself raises: so it refutes what is wrong. Each word goes once over each session.
+ * Which devices are alive. After SWIM (Das, Gupta, Motivala, 2002) with the local health of
+ * Lifeguard (Dadgar, Phillips, Currey, 2018), for nodes that keep sessions anyway: each node
+ * watches the peers that it is in session with, by their traffic. Of one that is silent it asks
+ * others; then it accuses it, and after a while says that it is dead. Words about a device carry
+ * its incarnation, which only the device itself raises: so it refutes what is wrong. Each word goes
+ * once over each session.
  *
  * An incarnation ends by itself after MSY_SWIM_LEASE_MS, whatever is said of it; a device begins a
  * new one long before. So what is dead is forgotten everywhere, and no stale word brings it back.
@@ -16,7 +17,7 @@
 
 #include "base/alloc.h"
 #include "base/entropy.h"
-#include "peer/bounds.h"
+#include "peer/peer.h"
 #include "wire/message_member.h"
 
 struct msy_swim_ports {
@@ -42,7 +43,7 @@ enum msy_swim_event_type {
     MSY_SWIM_WORDS = 4, /* It sent words, */
     MSY_SWIM_SIGHT = 5, /* or sight, */
     MSY_SWIM_TALLY = 6, /* or tally. */
-    MSY_SWIM_LOOK = 7,  /* Who may hear of whom changed. */
+    MSY_SWIM_LOOK = 7,  /* The members of a space changed. */
     MSY_SWIM_LEAVE = 8  /* The node stops: all are told. */
 };
 
@@ -97,7 +98,7 @@ struct msy_swim_peer {
     bool parted;      /* It, or we, ended the session with a word: it is watched no more. */
     bool mute;        /* It takes no words. */
     bool owed;        /* It is to be told something at tell_at_ms. */
-    bool alone;       /* It was accused while nobody else was here. */
+    bool alone;       /* It was accused while no other device was here. */
     bool replies;     /* The tally that it is to be sent is a reply. */
     bool warned;      /* It is to hear what is said of it: warning. */
     struct msy_word warning;
@@ -173,11 +174,5 @@ meshsync_status msy_swim_step(struct msy_swim *swim, const struct msy_swim_event
 /* The session with device ended: with a word of either side, or lost, which silence is too. It has
  * no effects, and may be said at any time; a tick must follow soon. */
 void msy_swim_gone(struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES], bool lost);
-/* NULL: not known. */
-const struct msy_swim_member *msy_swim_find(const struct msy_swim *swim,
-                                            const uint8_t device[MSY_DEVICE_BYTES]);
-/* How an accuser is named in words about device: only who knows it can tell who that is. */
-void msy_swim_accuser(const uint8_t accuser[MSY_DEVICE_BYTES],
-                      const uint8_t device[MSY_DEVICE_BYTES], uint8_t name[MSY_WORD_ACCUSER_BYTES]);
 
 #endif

@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "peer/array.h"
-#include "peer/machine.h"
+#include "base/array.h"
+#include "peer/peer.h"
 #include "secure/crypto.h"
 
 uint32_t msy_swim_lower(const struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES])
@@ -31,6 +31,12 @@ struct msy_swim_member *msy_swim_get(const struct msy_swim *swim,
     return found ? swim->members[at] : NULL;
 }
 
+bool msy_swim_is_gone(const struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES])
+{
+    const struct msy_swim_member *member = msy_swim_get(swim, device);
+    return member != NULL && member->shown >= MSY_WORD_DEAD;
+}
+
 struct msy_swim_member *msy_swim_by_prefix(const struct msy_swim *swim,
                                            const uint8_t prefix[MSY_SIGHT_DEVICE_BYTES])
 {
@@ -42,23 +48,15 @@ struct msy_swim_member *msy_swim_by_prefix(const struct msy_swim *swim,
     return found ? swim->members[at] : NULL;
 }
 
-const struct msy_swim_member *msy_swim_find(const struct msy_swim *swim,
-                                            const uint8_t device[MSY_DEVICE_BYTES])
-{
-    return msy_swim_get(swim, device);
-}
-
 struct msy_swim_member *msy_swim_add(struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES])
 {
     uint32_t at = msy_swim_lower(swim, device);
-    void *array = swim->members;
     if (swim->members_count >= MSY_SWIM_MEMBERS_MAX) {
         swim->refused_count += 1;
         return NULL;
     }
-    bool room = msy_array_room(swim->alloc, &array, &swim->members_cap, swim->members_count,
-                               sizeof *swim->members);
-    swim->members = array;
+    bool room = msy_array_grow(swim->alloc, &swim->members, &swim->members_cap,
+                               swim->members_count + 1, sizeof *swim->members);
     struct msy_swim_member *member = room ? msy_new(swim->alloc, sizeof *member) : NULL;
     if (member == NULL) {
         return NULL;

@@ -7,8 +7,11 @@
 
 /* Index of the first whose device is not less. */
 uint32_t msy_swim_lower(const struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES]);
+/* NULL: not known. */
 struct msy_swim_member *msy_swim_get(const struct msy_swim *swim,
                                      const uint8_t device[MSY_DEVICE_BYTES]);
+/* Is it known as dead, or to have left? */
+bool msy_swim_is_gone(const struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES]);
 /* By the first bytes of its key. */
 struct msy_swim_member *msy_swim_by_prefix(const struct msy_swim *swim,
                                            const uint8_t prefix[MSY_SIGHT_DEVICE_BYTES]);
@@ -24,6 +27,9 @@ static inline uint64_t msy_swim_bit(const struct msy_swim_peer *peer)
 {
     return peer != NULL && peer->slot < 64 ? UINT64_C(1) << peer->slot : 0;
 }
+/* How words about device name an accuser: only nodes that know the accuser can tell which it is. */
+void msy_swim_accuser(const uint8_t accuser[MSY_DEVICE_BYTES],
+                      const uint8_t device[MSY_DEVICE_BYTES], uint8_t name[MSY_WORD_ACCUSER_BYTES]);
 /* False: the accuser is named already, or enough others are. */
 bool msy_swim_name(struct msy_swim_member *member, const uint8_t name[MSY_WORD_ACCUSER_BYTES]);
 static inline uint32_t msy_swim_bin(const uint8_t device[MSY_DEVICE_BYTES])

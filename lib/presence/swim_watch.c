@@ -7,16 +7,18 @@
  *      ^                                                  |                               |
  *      +------ it is heard, by us or others, or refutes --+-------------------------------+
  *
- * Who was late itself does not count that time as the silence of others, and asks for patience.
+ * A node that was late itself does not count that time as the silence of others, and asks for
+ * patience.
  */
 #include "presence/swim_watch.h"
 
 #include <string.h>
 
+#include "base/array.h"
 #include "base/error.h"
-#include "peer/array.h"
-#include "peer/machine.h"
+#include "peer/peer.h"
 #include "presence/swim.h"
+#include "presence/swim_effects.h"
 #include "presence/swim_table.h"
 
 static uint64_t watch_quarters(const struct msy_swim_peer *peer, uint32_t quarters)
@@ -93,7 +95,7 @@ void msy_swim_judge_self(struct msy_swim *swim)
     msy_swim_ail(swim);
 }
 
-/* --- who is watched -------------------------------------------------------------------------- */
+/* --- which devices are watched --------------------------------------------------------------- */
 
 static uint32_t watch_slot(const struct msy_swim *swim)
 {
@@ -110,10 +112,8 @@ static uint32_t watch_slot(const struct msy_swim *swim)
 
 static struct msy_swim_peer *watch_new(struct msy_swim *swim, struct msy_swim_member *member)
 {
-    void *array = swim->peers;
-    bool room = msy_array_room(swim->alloc, &array, &swim->peers_cap, swim->peers_count,
+    bool room = msy_array_grow(swim->alloc, &swim->peers, &swim->peers_cap, swim->peers_count + 1,
                                sizeof *swim->peers);
-    swim->peers = array;
     struct msy_swim_peer *peer = room ? msy_new(swim->alloc, sizeof *peer) : NULL;
     if (peer == NULL) {
         return NULL;
@@ -144,7 +144,7 @@ meshsync_status msy_swim_met(struct msy_swim_run *run, const struct msy_swim_eve
     if (peer == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    /* Also when it is in session already: it may have begun anew, and know nothing. */
+    /* Also when it is in session already: it may have restarted, and know nothing. */
     uint32_t slot = peer->slot;
     memset(peer, 0, sizeof *peer);
     peer->slot = slot;
@@ -263,7 +263,7 @@ static void watch_ask(struct msy_swim_run *run, struct msy_swim_peer *peer)
     peer->asked_count = asked > peer->asked_count ? asked : peer->asked_count;
 }
 
-/* Says it to others, unless nobody is here: then it may be we who are cut off. */
+/* Tells the others, unless none is here: then this node may be cut off. */
 static void watch_accuse(struct msy_swim_run *run, struct msy_swim_peer *peer, uint32_t company)
 {
     struct msy_swim *swim = run->swim;
@@ -392,8 +392,7 @@ uint64_t msy_swim_watch_at(const struct msy_swim *swim, const struct msy_swim_pe
         return swim->now_ms;
     }
     if (!peer->live && peer->alone && peer->verdict == MSY_WORD_DEAD) {
-        return watch_company(swim, peer) > 0 ? swim->now_ms
-                                             : UINT64_MAX; /* Until somebody comes. */
+        return watch_company(swim, peer) > 0 ? swim->now_ms : UINT64_MAX; /* Until a peer comes. */
     }
     if (swim->now_ms < silent_ms) {
         return !peer->live && peer->seen_ms > peer->heard_ms ? swim->now_ms : silent_ms;

@@ -3,23 +3,7 @@
 #ifndef MSY_PRESENCE_SWIM_WATCH_H
 #define MSY_PRESENCE_SWIM_WATCH_H
 
-#include "presence/swim_table.h"
-
-/* One step's inputs and outputs. */
-struct msy_swim_run {
-    struct msy_swim *swim;
-    struct msy_swim_effects *effects;
-};
-
-/* --- swim.c: for both ------------------------------------------------------------------------- */
-
-/* NULL: no room in this step. */
-struct msy_swim_send *msy_swim_send(struct msy_swim_run *run, const struct msy_swim_peer *peer,
-                                    enum msy_swim_send_type type);
-/* What is shown of it may have changed. */
-void msy_swim_show(struct msy_swim_run *run, struct msy_swim_member *member);
-
-/* --- swim_watch.c ----------------------------------------------------------------------------- */
+#include "presence/swim_effects.h"
 
 meshsync_status msy_swim_met(struct msy_swim_run *run, const struct msy_swim_event *event);
 void msy_swim_heard(struct msy_swim_run *run, struct msy_swim_peer *peer, uint64_t heard_ms);

@@ -8,7 +8,7 @@
 #include "base/path.h"
 #include "replica/common.h"
 #include "replica/held.h"
-#include "state/control.h"
+#include "state/state.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
 
@@ -27,14 +27,36 @@ uint64_t msy_ahead_limit(const struct msy_replica *replica)
 
 /* ---- What is ahead ---- */
 
+/* The first change of an actor from a number on whose record is whole. Of others only the name is
+ * left. E_NOT_FOUND: there is none. */
+static meshsync_status ahead_whole(struct msy_replica *replica, uint32_t space,
+                                   const struct msy_actor *actor, uint64_t *seq, uint64_t *lsn)
+{
+    struct msy_record record;
+    meshsync_status status = msy_history_find(replica->txn, space, actor, *seq, NULL, lsn);
+    while (status == MESHSYNC_OK && msy_store_forgot(replica->txn)) {
+        status = msy_history_record(replica->txn, *lsn, &record);
+        if (status != MESHSYNC_OK || !msy_record_forgotten(&record)) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        *seq += 1;
+        status = msy_history_find(replica->txn, space, actor, *seq, NULL, lsn);
+    }
+    return status;
+}
+
 meshsync_status msy_ahead_stamp(struct msy_replica *replica, uint32_t space,
                                 const struct msy_tip *tip, uint64_t *hlc)
 {
+    uint64_t seq = tip->seq;
     uint64_t lsn = 0;
-    meshsync_status status =
-        msy_history_find(replica->txn, space, &tip->actor, tip->seq, NULL, &lsn);
+    *hlc = 0;
+    meshsync_status status = ahead_whole(replica, space, &tip->actor, &seq, &lsn);
     if (status == MESHSYNC_OK) {
-        status = msy_control_stamp(replica->txn, lsn, hlc);
+        return msy_control_stamp(replica->txn, lsn, hlc);
+    }
+    if (status == MESHSYNC_E_NOT_FOUND && seq > tip->seq) {
+        return MESHSYNC_OK; /* The forgotten end of an epoch, which others built on long ago. */
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }

@@ -7,7 +7,8 @@
 
 /* Stamps above it are ahead of our clock. */
 uint64_t msy_ahead_limit(const struct msy_replica *replica);
-/* Stamp of a change that is here. */
+/* Stamp of a change that is here. One of which only the name is left is given that of the next
+ * whole one of its actor: its own was lower. */
 meshsync_status msy_ahead_stamp(struct msy_replica *replica, uint32_t space,
                                 const struct msy_tip *tip, uint64_t *hlc);
 /* Finds out whether a head of the space is ahead of our clock: space->ahead_hlc. */

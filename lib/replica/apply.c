@@ -2,12 +2,15 @@
 /* From a change that is in order to the tables: leaves, digests, log, index, vector, heads. */
 #include "replica/apply.h"
 
+#include "base/array.h"
 #include "base/error.h"
 #include "replica/clash.h"
 #include "replica/common.h"
 #include "replica/forks.h"
-#include "replica/past.h"
+#include "replica/judging.h"
 #include "replica/range.h"
+#include "replica/reset.h"
+#include "state/state.h"
 #include "wire/msgpack_check.h"
 
 meshsync_status msy_apply_digest(struct msy_replica *replica, uint32_t space, uint32_t collection,
@@ -39,19 +42,9 @@ meshsync_status msy_apply_digest(struct msy_replica *replica, uint32_t space, ui
 
 meshsync_status msy_apply_room(struct msy_replica *replica, uint32_t ops_count)
 {
-    if (ops_count > replica->previous_cap) {
-        uint32_t cap = replica->previous_cap == 0 ? 256 : replica->previous_cap;
-        while (cap < ops_count) {
-            cap *= 2;
-        }
-        uint64_t *grown =
-            (uint64_t *)msy_resize(replica->alloc, replica->previous,
-                                   replica->previous_cap * sizeof *grown, cap * sizeof *grown);
-        if (grown == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        replica->previous = grown;
-        replica->previous_cap = cap;
+    if (!msy_array_grow(replica->alloc, &replica->previous, &replica->previous_cap, ops_count,
+                        sizeof *replica->previous)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     return MESHSYNC_OK;
 }
@@ -182,8 +175,7 @@ static meshsync_status apply_heads(struct msy_replica *replica, struct msy_space
     return msy_vector_raise(&space->heads, &head);
 }
 
-/* Our clock follows what is accepted, but not what was stamped by a clock that was ahead. */
-static void apply_stamp(struct msy_replica *replica, struct msy_space_state *space, uint64_t hlc)
+void msy_apply_stamp(struct msy_replica *replica, struct msy_space_state *space, uint64_t hlc)
 {
     if (!msy_hlc_too_far(&replica->hlc, hlc, msy_replica_judging_ms(replica),
                          replica->clock_ahead_ms_max)) {
@@ -225,7 +217,8 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     memcpy(tip.hash, hash, sizeof tip.hash);
     if (space->control_dirty) { /* Membership and schemas are read from the table. */
         space->control_changed = true;
-        space->schemas += 1;
+        space->controls += 1;
+        replica->decided_lsn = space->row.version == 2 ? lsn : replica->decided_lsn;
         meshsync_status flushed = msy_writeset_flush_leaves(&replica->set);
         if (flushed != MESHSYNC_OK) {
             return flushed;
@@ -247,8 +240,64 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     replica->lsn_last = lsn;
     space->changes += 1;
     space->dirty = true;
-    apply_stamp(replica, space, change->header.hlc);
+    msy_apply_stamp(replica, space, change->header.hlc);
     msy_pending_accepted(&replica->pending, space->number, &tip.actor, tip.seq);
+    return MESHSYNC_OK;
+}
+
+/* Kills that waited for dots of a change have nothing to wait for any more: it is forgotten. */
+static meshsync_status apply_drop_kills(struct msy_replica *replica, uint32_t space,
+                                        const struct msy_tip *tip)
+{
+    uint8_t prefix[MSY_KILL_KEY_BYTES];
+    uint8_t key[MSY_KILL_KEY_BYTES];
+    bool found = replica->kills_count > 0;
+    meshsync_status status = MESHSYNC_OK;
+    msy_put_be32(prefix, space);
+    memcpy(prefix + 4, tip->actor.id, sizeof tip->actor.id);
+    msy_put_be64(prefix + 20, tip->seq);
+    while (found && status == MESHSYNC_OK) { /* A removal ends the cursor's place. */
+        struct msy_store_each row = {
+            .txn = replica->txn, .table = MSY_TABLE_KILLS, .prefix = msy_bytes(prefix, 28)};
+        found = false;
+        while (msy_store_each(&row)) {
+            found = row.key.len == sizeof key && memcmp(row.key.data + 32, tip->hash, 8) == 0;
+            if (found) {
+                memcpy(key, row.key.data, sizeof key);
+                row.status = MESHSYNC_E_END;
+            }
+        }
+        status = row.status;
+        if (status == MESHSYNC_OK && found) {
+            status = msy_store_del(replica->txn, MSY_TABLE_KILLS, msy_bytes(key, sizeof key));
+            replica->kills_count -= 1;
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_apply_name(struct msy_replica *replica, struct msy_space_state *space,
+                               const struct msy_change_header *header, const struct msy_tip *tip)
+{
+    const uint64_t lsn = replica->lsn_last + 1;
+    struct msy_place place;
+    meshsync_status status = msy_forks_place(replica, space->number, header, tip, 0, &place);
+    if (status == MESHSYNC_OK) {
+        status = msy_floor_take_name(replica->txn, space->number, lsn, tip);
+    }
+    if (status == MESHSYNC_OK) {
+        status = apply_index(replica, space, header, &place, tip);
+    }
+    if (status == MESHSYNC_OK) {
+        status = apply_drop_kills(replica, space->number, tip);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    replica->lsn_last = lsn;
+    space->changes += 1;
+    space->dirty = true;
+    msy_pending_accepted(&replica->pending, space->number, &tip->actor, tip->seq);
     return MESHSYNC_OK;
 }
 
@@ -305,8 +354,27 @@ static meshsync_status apply_keep_kill(const struct apply_op *at, const struct m
     return status;
 }
 
-/* Did a kept kill wait for this dot? It is then used up. */
-static meshsync_status apply_was_killed(const struct apply_op *at, bool *killed)
+/* Does one of those count that killed the dot before it came? */
+static meshsync_status apply_is_killed(const struct apply_op *at, uint64_t lsn_before,
+                                       const struct msy_ref *self, bool *killed)
+{
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    struct msy_without without;
+    meshsync_status status =
+        msy_without_init(&without, at->replica->alloc, at->replica->txn, at->space->number);
+    if (status == MESHSYNC_OK) {
+        status = msy_without_killed(
+            &without, msy_key_state(key, at->space->number, at->collection, at->op->path),
+            lsn_before, self, at->index, killed);
+    }
+    msy_without_fini(&without);
+    return status;
+}
+
+/* Did a kept kill wait for this dot? In version 1 it is then used up. lsn_before: who wrote the
+ * path before this change. */
+static meshsync_status apply_was_killed(const struct apply_op *at, uint64_t lsn_before,
+                                        bool *killed)
 {
     uint8_t key[MSY_KILL_KEY_BYTES];
     meshsync_bytes old;
@@ -322,13 +390,17 @@ static meshsync_status apply_was_killed(const struct apply_op *at, bool *killed)
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    if (old.len == 4 + at->op->path.len && msy_get_be32(old.data) == at->collection &&
-        memcmp(old.data + 4, at->op->path.data, at->op->path.len) == 0) {
-        *killed = true;
-        at->replica->kills_count -= 1;
-        status = msy_store_del(at->replica->txn, MSY_TABLE_KILLS, name);
+    if (old.len != 4 + at->op->path.len || msy_get_be32(old.data) != at->collection ||
+        memcmp(old.data + 4, at->op->path.data, at->op->path.len) != 0) {
+        return MESHSYNC_OK;
     }
-    return status;
+    if (at->space->row.version > 1 || msy_store_holed(at->replica->txn)) {
+        /* Who killed it may not count, or count no longer. */
+        return apply_is_killed(at, lsn_before, &self, killed);
+    }
+    *killed = true;
+    at->replica->kills_count -= 1;
+    return msy_store_del(at->replica->txn, MSY_TABLE_KILLS, name);
 }
 
 static meshsync_status apply_kill(const struct apply_op *at, struct msy_ws_leaf *leaf,
@@ -384,7 +456,7 @@ meshsync_status msy_apply_reset(struct msy_leaf *leaf, meshsync_bytes payload)
     return good ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL; /* The parser had checked the form. */
 }
 
-static int64_t apply_delta(meshsync_bytes payload)
+int64_t msy_apply_delta(meshsync_bytes payload)
 {
     struct msy_cursor cursor;
     struct msy_msgpack_head head;
@@ -462,8 +534,6 @@ static meshsync_status apply_clear_leaf(void *user, meshsync_bytes key, struct m
 static meshsync_status apply_clear_op(const struct apply_op *at)
 {
     struct msy_vector vector;
-    struct msy_cursor cursor;
-    uint32_t count = 0;
     struct apply_clear clear = {.at = at,
                                 .vector = &vector,
                                 .past = {.txn = at->replica->txn,
@@ -471,20 +541,9 @@ static meshsync_status apply_clear_op(const struct apply_op *at)
                                          .header = &at->change->header,
                                          .lsn = at->lsn,
                                          .scratch = &at->replica->scratch_header}};
-    meshsync_status status = MESHSYNC_OK;
     msy_vector_init(&vector, at->replica->alloc);
     msy_past_init(&clear.past, at->replica->alloc);
-    msy_cursor_init(&cursor, at->op->payload);
-    bool good = msy_mp_array(&cursor, &count);
-    for (uint32_t i = 0; i < count && good && status == MESHSYNC_OK; i++) {
-        struct msy_tip tip;
-        uint32_t parts = 0;
-        memset(&tip, 0, sizeof tip);
-        good = msy_mp_array(&cursor, &parts) && parts == 2 &&
-               msy_mp_bin_copy(&cursor, tip.actor.id, sizeof tip.actor.id) &&
-               msy_mp_uint(&cursor, &tip.seq);
-        status = good ? msy_vector_raise(&vector, &tip) : MESHSYNC_E_PROTOCOL;
-    }
+    meshsync_status status = msy_past_read_clear(at->op->payload, &vector);
     if (status == MESHSYNC_OK) {
         status = msy_range_each(at->replica, at->space->number, at->collection, at->op->path,
                                 apply_clear_leaf, &clear);
@@ -501,10 +560,10 @@ static meshsync_status apply_effect(const struct apply_op *at, struct msy_ws_lea
     switch (at->op->kind) {
     case MSY_OP_ERASE: return MESHSYNC_OK;
     case MSY_OP_CLEAR: return apply_clear_op(at);
-    case MSY_OP_ADD: msy_leaf_add_delta(&leaf->leaf, apply_delta(at->op->payload)); break;
+    case MSY_OP_ADD: msy_leaf_add_delta(&leaf->leaf, msy_apply_delta(at->op->payload)); break;
     case MSY_OP_RESET: status = msy_apply_reset(&leaf->leaf, at->op->payload); break;
     default: /* Kinds of later versions too: a dot that lives until it is killed. */
-        status = apply_was_killed(at, &killed);
+        status = apply_was_killed(at, leaf->lsn_before, &killed);
         if (status == MESHSYNC_OK && !killed) {
             status = apply_add_entry(at, leaf);
         }
@@ -538,6 +597,7 @@ static meshsync_status apply_op(const struct apply_op *at)
     if (status != MESHSYNC_OK || !at->control) {
         return status;
     }
+    msy_judging_touch(at->space, at->op->path);
     return msy_clash_look(at->replica, at->space->number, &leaf->leaf, at->op, at->lsn);
 }
 
@@ -581,6 +641,9 @@ meshsync_status msy_apply_change(struct msy_replica *replica, struct msy_space_s
         }
     }
     status = msy_apply_record(replica, space, change, hash, 0);
+    if (status == MESHSYNC_OK) {
+        status = msy_reset_settle(replica, space, change, false);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }

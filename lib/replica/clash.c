@@ -5,8 +5,7 @@
 #include "base/error.h"
 #include "base/path.h"
 #include "replica/common.h"
-#include "state/control.h"
-#include "state/members.h"
+#include "state/state.h"
 
 static meshsync_status clash_tell(struct msy_replica *replica, uint32_t space, meshsync_bytes name,
                                   const struct msy_schema *here, const struct msy_schema *other)

@@ -7,7 +7,13 @@
 #include "replica/ahead.h"
 #include "replica/apply.h"
 #include "replica/common.h"
+#include "replica/dead.h"
+#include "replica/exact.h"
+#include "replica/guard.h"
 #include "replica/intent.h"
+#include "replica/judging.h"
+#include "replica/reset.h"
+#include "replica/rights.h"
 #include "wire/msgpack_check.h"
 
 static uint32_t commit_context_count(meshsync_bytes context)
@@ -39,6 +45,9 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
                                               meshsync_error *error)
 {
     struct msy_ws_leaf *leaf = NULL;
+    if (intent->type == MSY_INTENT_EXACT) {
+        return msy_exact_check(at, intent, error);
+    }
     if (intent->condition == MESHSYNC_IF_ANY) {
         return MESHSYNC_OK;
     }
@@ -85,6 +94,9 @@ static meshsync_status commit_check(struct msy_commit *at, const struct msy_requ
                             (int)intent.collection.len, (const char *)intent.collection.data);
         }
         if (status == MESHSYNC_OK) {
+            status = msy_rights_check(at, &intent, error);
+        }
+        if (status == MESHSYNC_OK) {
             status = commit_check_condition(at, &intent, error);
         }
         if (status != MESHSYNC_OK) {
@@ -106,6 +118,11 @@ static meshsync_status commit_apply_request(struct msy_commit *at,
         status = commit_enter(at, intent.collection, true);
         if (status == MESHSYNC_OK) {
             status = msy_commit_intent(at, &intent);
+        }
+        if (intent.collection.len == 0 && at->space->row.version == 2) {
+            bool second = msy_control_second(intent.path, intent.payload);
+            at->replica->header.version = second ? 2 : at->replica->header.version;
+            msy_judging_touch(at->space, intent.path);
         }
         at->space->control_dirty = at->space->control_dirty || intent.collection.len == 0;
     }
@@ -235,7 +252,11 @@ static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_apply_record(replica, space, &replica->change, hash, MSY_RECORD_LOCAL);
+    status = msy_apply_record(replica, space, &replica->change, hash,
+                              MSY_RECORD_LOCAL | (at->exact ? MSY_RECORD_EXACT : 0));
+    if (status == MESHSYNC_OK) {
+        status = msy_reset_settle(replica, space, &replica->change, true);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -246,6 +267,10 @@ static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
     space->has_own = true;
     space->has_epoch = true;
     *tip = space->own.last;
+    status = msy_judging_note(replica, space, msy_identity_public(replica->identity), at->lsn);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     replica->stats.changes_local += 1;
     replica->stats.ops_local += replica->change.ops_count;
     return MESHSYNC_OK;
@@ -307,7 +332,8 @@ static meshsync_status commit_merge_heads(struct msy_replica *replica,
 static bool commit_is_refusal(meshsync_status status)
 {
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_CONFLICT ||
-           status == MESHSYNC_E_INVALID || status == MESHSYNC_E_TYPE || status == MESHSYNC_E_LIMIT;
+           status == MESHSYNC_E_INVALID || status == MESHSYNC_E_TYPE ||
+           status == MESHSYNC_E_LIMIT || status == MESHSYNC_E_REFUSED;
 }
 
 /* Checks and applies one request; a refusal is answered here, anything else fails the batch. */
@@ -318,6 +344,9 @@ static meshsync_status commit_one(struct msy_commit *at, const struct msy_replic
     msy_error_clear(&error);
     *taken = false;
     meshsync_status status = commit_check(at, event->request, &error);
+    if (status == MESHSYNC_OK) {
+        status = msy_guard_check(at->replica, at->space, event->request, &error);
+    }
     if (status != MESHSYNC_OK && commit_is_refusal(status)) {
         error.status = status;
         return msy_replica_answer(at->replica, MSY_REPLICA_DONE, event->id, at->space->number, NULL,
@@ -335,6 +364,8 @@ meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_s
 {
     struct msy_commit at;
     struct msy_tip tip;
+    uint64_t ops = 0;
+    uint64_t bytes = 0;
     bool taken = false;
     memset(&tip, 0, sizeof tip);
     meshsync_status status = commit_merge_heads(replica, space);
@@ -343,6 +374,14 @@ meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_s
         return MESHSYNC_E_NO_MEMORY;
     }
     commit_begin(&at, replica, space);
+    for (uint32_t i = 0; i < count; i++) {
+        ops += events[i].request->intents_count;
+        bytes += events[i].request->bytes.len;
+    }
+    msy_dead_begin(&at, ops, bytes);
+    if (status == MESHSYNC_OK) {
+        status = msy_rights_begin(&at);
+    }
     at.explicit_txn = count == 1 && events[0].request->explicit_txn;
     at.meta = count == 1 ? events[0].request->meta : msy_bytes(NULL, 0);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {

@@ -2,7 +2,8 @@
 /* What the files of the write side share: effects, spaces, collections, and caches. */
 #include "replica/common.h"
 
-#include "state/control.h"
+#include "base/array.h"
+#include "state/state.h"
 
 /* ---- Effects ---- */
 
@@ -26,15 +27,9 @@ struct msy_replica_effect *msy_replica_effect(struct msy_replica *replica,
     struct msy_replica_effects *effects = type == MSY_REPLICA_QUEUED || type == MSY_REPLICA_VERIFIED
                                               ? &replica->early
                                               : replica->effects;
-    if (effects->count == effects->cap) {
-        uint32_t cap = effects->cap == 0 ? 16 : effects->cap * 2;
-        struct msy_replica_effect *grown = (struct msy_replica_effect *)msy_resize(
-            effects->alloc, effects->items, effects->cap * sizeof *grown, cap * sizeof *grown);
-        if (grown == NULL) {
-            return NULL;
-        }
-        effects->items = grown;
-        effects->cap = cap;
+    if (!msy_array_grow(effects->alloc, &effects->items, &effects->cap, effects->count + 1,
+                        sizeof *effects->items)) {
+        return NULL;
     }
     struct msy_replica_effect *effect = &effects->items[effects->count];
     effects->count += 1;
@@ -65,19 +60,19 @@ meshsync_status msy_replica_answer(struct msy_replica *replica, enum msy_replica
 
 /* ---- Spaces and collections ---- */
 
+static int space_order(const void *space, const void *number)
+{
+    uint32_t its = ((const struct msy_space_state *)space)->number;
+    uint32_t sought = *(const uint32_t *)number;
+    return its < sought ? -1 : its > sought;
+}
+
 struct msy_space_state *msy_replica_space(struct msy_replica *replica, uint32_t number)
 {
-    uint32_t low = 0;
-    for (uint32_t high = replica->spaces_count; low < high;) {
-        uint32_t middle = low + (high - low) / 2;
-        if (replica->spaces[middle].number < number) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low < replica->spaces_count && replica->spaces[low].number == number
-               ? &replica->spaces[low]
+    uint32_t at = 0;
+    return msy_array_find(replica->spaces, replica->spaces_count, sizeof *replica->spaces, &number,
+                          space_order, &at)
+               ? &replica->spaces[at]
                : NULL;
 }
 
@@ -85,22 +80,15 @@ meshsync_status msy_replica_add_space(struct msy_replica *replica,
                                       const struct msy_space_row_descriptor *row, uint32_t number,
                                       struct msy_space_state **space)
 {
-    if (replica->spaces_count == replica->spaces_cap) {
-        uint32_t cap = replica->spaces_cap == 0 ? 4 : replica->spaces_cap * 2;
-        struct msy_space_state *grown = (struct msy_space_state *)msy_resize(
-            replica->alloc, replica->spaces, replica->spaces_cap * sizeof *grown,
-            cap * sizeof *grown);
-        if (grown == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        replica->spaces = grown;
-        replica->spaces_cap = cap;
+    if (!msy_array_grow(replica->alloc, &replica->spaces, &replica->spaces_cap,
+                        replica->spaces_count + 1, sizeof *replica->spaces)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     struct msy_space_state *made = &replica->spaces[replica->spaces_count];
     replica->spaces_count += 1;
     memset(made, 0, sizeof *made);
     made->number = number;
-    made->schemas = 1;
+    made->controls = 1;
     made->row = *row;
     msy_vector_init(&made->heads, replica->alloc);
     msy_vector_init(&made->heads_stored, replica->alloc);
@@ -116,7 +104,11 @@ meshsync_status msy_replica_put_row(struct msy_replica *replica,
     uint8_t key[5];
     struct msy_buf row;
     msy_buf_init(&row, replica->alloc, 512);
-    meshsync_status status = msy_buf_reserve(&row, 256);
+    meshsync_status status =
+        space->row.version > 1 ? msy_log_need(replica->txn, MSY_NEED_SPACE) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = msy_buf_reserve(&row, 256);
+    }
     if (status == MESHSYNC_OK) {
         msy_space_row_write(&space->row, &row);
         status = msy_store_put(replica->txn, MSY_TABLE_SPACES,
@@ -168,18 +160,27 @@ static meshsync_status replica_number(struct msy_replica *replica,
                                          : status;
 }
 
+static bool replica_slot_is(const struct msy_collection_state *slot,
+                            const struct msy_space_state *space, meshsync_bytes name)
+{
+    return slot->space == space->number &&
+           msy_bytes_equal(msy_bytes(slot->name, slot->name_len), name);
+}
+
 meshsync_status msy_replica_collection(struct msy_replica *replica, struct msy_space_state *space,
                                        meshsync_bytes name, bool make,
                                        struct msy_collection_state **collection)
 {
     struct msy_schema schema;
     uint32_t number = 0;
-    uint64_t at = msy_hash_short(replica->set.hash_key, name) + space->number;
-    struct msy_collection_state *slot =
-        &replica->collections[at & (MSY_COLLECTION_CACHE_SLOTS - 1)];
+    struct msy_collection_state *slot = replica->collection_last;
     *collection = NULL;
-    if (slot->space != space->number ||
-        !msy_bytes_equal(msy_bytes(slot->name, slot->name_len), name)) {
+    if (slot == NULL || !replica_slot_is(slot, space, name)) { /* Hashing takes longer. */
+        uint64_t at = msy_hash_short(replica->set.hash_key, name) + space->number;
+        slot = &replica->collections[at & (MSY_COLLECTION_CACHE_SLOTS - 1)];
+        replica->collection_last = slot;
+    }
+    if (!replica_slot_is(slot, space, name)) {
         meshsync_status status = replica_number(replica, space, name, make, &number);
         if (status != MESHSYNC_OK) {
             return status;
@@ -192,19 +193,34 @@ meshsync_status msy_replica_collection(struct msy_replica *replica, struct msy_s
         slot->space = space->number;
         slot->number = number;
     }
-    if (slot->schemas != space->schemas) {
+    if (slot->controls != space->controls) {
         meshsync_status status = msy_schema_find(replica->txn, space->number, name, &schema);
         if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
             return status;
         }
         slot->type = status == MESHSYNC_OK ? schema.type : 0;
-        slot->schemas = space->schemas;
+        slot->controls = space->controls;
     }
     *collection = slot;
     return MESHSYNC_OK;
 }
 
 /* ---- Caches of what never changes ---- */
+
+/* Actor and number of the change in a record, whose checksum nobody has looked at. */
+static meshsync_status replica_name(struct msy_replica *replica, const struct msy_record *record,
+                                    uint64_t lsn, struct msy_tip *name)
+{
+    struct msy_change_header *header = &replica->scratch_header;
+    if (msy_record_forgotten(record)) {
+        msy_record_name(record, name);
+        return msy_record_sound(record, lsn) ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
+    }
+    meshsync_status status = msy_control_header(record, header);
+    name->actor = header->actor;
+    name->seq = header->seq;
+    return status;
+}
 
 meshsync_status msy_replica_ref(struct msy_replica *replica, uint64_t lsn, struct msy_ref *ref)
 {
@@ -214,17 +230,18 @@ meshsync_status msy_replica_ref(struct msy_replica *replica, uint64_t lsn, struc
         *ref = slot->ref;
         return MESHSYNC_OK;
     }
-    struct msy_change_header *header = &replica->scratch_header;
+    struct msy_tip name;
     meshsync_status status = msy_history_record_raw(replica->txn, lsn, &record);
     if (status == MESHSYNC_OK) { /* What it says goes into a signed change. */
-        status = msy_store_suspect(replica->txn, lsn, msy_control_header(&record, header));
+        status = msy_store_suspect(replica->txn, lsn, replica_name(replica, &record, lsn, &name));
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     slot->lsn = lsn;
-    slot->ref.actor = header->actor;
-    slot->ref.seq = header->seq;
+    slot->flags = record.flags;
+    slot->ref.actor = name.actor;
+    slot->ref.seq = name.seq;
     slot->ref.hash_prefix = msy_get_be64(record.hash);
     *ref = slot->ref;
     return MESHSYNC_OK;
@@ -264,21 +281,24 @@ meshsync_status msy_replica_device(struct msy_replica *replica, uint32_t space,
     return status;
 }
 
-meshsync_status msy_replica_is_member(struct msy_replica *replica, uint32_t space,
-                                      const uint8_t device[32], bool *member)
+meshsync_status msy_replica_is_member(struct msy_replica *replica,
+                                      const struct msy_space_state *space, const uint8_t device[32],
+                                      bool *member)
 {
-    uint64_t at = msy_get_be64(device) ^ space;
-    struct msy_presence_slot *slot = &replica->members[at & (MSY_DEVICE_CACHE_SLOTS - 1)];
-    *member = slot->used && slot->space == space && memcmp(slot->device, device, 32) == 0;
-    if (*member) {
+    uint64_t at = msy_get_be64(device) ^ space->number;
+    struct msy_access_slot *slot = &replica->access[at & (MSY_DEVICE_CACHE_SLOTS - 1)];
+    if (slot->controls == space->controls && slot->space == space->number &&
+        memcmp(slot->device, device, sizeof slot->device) == 0) {
+        *member = slot->member;
         return MESHSYNC_OK;
     }
+    slot->controls = 0;
     meshsync_status status =
-        msy_members_has(replica->txn, space, device, replica->verified, member);
-    if (status == MESHSYNC_OK && *member) {
-        slot->used = true;
-        slot->space = space;
-        memcpy(slot->device, device, 32);
+        msy_access_admits(replica->txn, space->number, device, replica->verified, member);
+    if (status == MESHSYNC_OK) {
+        *slot = (struct msy_access_slot){
+            .space = space->number, .member = *member, .controls = space->controls};
+        memcpy(slot->device, device, sizeof slot->device);
     }
     return status;
 }

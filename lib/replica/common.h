@@ -32,8 +32,9 @@ meshsync_status msy_replica_device(struct msy_replica *replica, uint32_t space,
 /* Keeps the device of an actor whose id was checked. */
 void msy_replica_know_device(struct msy_replica *replica, uint32_t space,
                              const struct msy_actor *actor, const uint8_t device[32]);
-/* Membership by record; a yes is remembered. */
-meshsync_status msy_replica_is_member(struct msy_replica *replica, uint32_t space,
-                                      const uint8_t device[32], bool *member);
+/* Membership by the control records. The answer is kept until one of them changes. */
+meshsync_status msy_replica_is_member(struct msy_replica *replica,
+                                      const struct msy_space_state *space, const uint8_t device[32],
+                                      bool *member);
 
 #endif

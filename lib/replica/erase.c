@@ -102,6 +102,11 @@ static meshsync_status sweep_row(struct msy_replica *replica)
         sweep->from_len = len;
         if (table == MSY_TABLE_BY_ACTOR && lsn != 0) {
             status = msy_store_del(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn));
+            if (status == MESHSYNC_E_NOT_FOUND) { /* It was forgotten, but for its name. */
+                status = msy_called_del(replica->txn, lsn);
+                /* Damaged names stay: among them may be some of other spaces. */
+                status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+            }
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
         }
         sweep_uncount(replica, table);
@@ -123,19 +128,42 @@ static meshsync_status sweep_row(struct msy_replica *replica)
     return status == MESHSYNC_OK ? msy_sweep_next(replica) : status;
 }
 
-meshsync_status msy_sweep_turn(struct msy_replica *replica, uint32_t rows)
+meshsync_status msy_sweep_turn(struct msy_replica *replica, struct msy_replica_brake *brake)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < rows && replica->sweep.space != 0 && status == MESHSYNC_OK; i++) {
+    bool enough = replica->sweep.space == 0;
+    if (!enough) {
+        msy_store_expect_many(replica->txn);
         replica->swept = true;
+    }
+    while (status == MESHSYNC_OK && !enough) {
         status = sweep_row(replica);
+        enough = replica->sweep.space == 0 || brake->enough(brake);
     }
     return status;
 }
 
+struct sweep_limit {
+    struct msy_replica_brake brake; /* First. */
+    uint32_t rows;
+};
+
+static bool sweep_enough(struct msy_replica_brake *brake)
+{
+    struct sweep_limit *limit = (struct sweep_limit *)brake;
+    limit->rows -= 1;
+    return limit->rows == 0;
+}
+
+meshsync_status msy_sweep_rows(struct msy_replica *replica, uint32_t rows)
+{
+    struct sweep_limit limit = {{sweep_enough}, rows};
+    return msy_sweep_turn(replica, &limit.brake);
+}
+
 meshsync_status msy_sweep_tick(struct msy_replica *replica)
 {
-    meshsync_status status = msy_sweep_turn(replica, MSY_SWEEP_ROWS);
+    meshsync_status status = msy_sweep_rows(replica, MSY_SWEEP_TICK_ROWS);
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }

@@ -1,32 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Where a change stands among those of its actor (log/forks.c tells of paths and chains). A
- * second change with a number that is taken begins a branch: both are kept, signed proof that their
- * author forked, and both count.
+ * second change with a number that is taken begins a fork line: both are kept, signed proof that
+ * their author forked, and both count.
  */
 #include "replica/forks.h"
 
 #include "base/error.h"
 #include "replica/common.h"
+#include "replica/forked.h"
+#include "replica/judging.h"
 
 enum { FORKS_WORD_BYTES = 17 };
 
 static meshsync_status forks_put(struct msy_replica *replica, uint32_t space,
-                                 const struct msy_actor *id, const struct msy_fork_line *branch)
+                                 const struct msy_actor *id, const struct msy_fork_line *fork_line)
 {
     uint8_t key[MSY_POINT_KEY_BYTES];
     uint8_t value[MSY_FORK_LINE_VALUE_BYTES];
-    memcpy(value, branch->actor.id, 16);
-    memcpy(value + 16, branch->path.id, 16);
-    msy_put_be64(value + 32, branch->seq);
-    memcpy(value + 40, branch->hash, 32);
-    memcpy(value + 72, branch->before, 32);
+    memcpy(value, fork_line->actor.id, 16);
+    memcpy(value + 16, fork_line->path.id, 16);
+    msy_put_be64(value + 32, fork_line->seq);
+    memcpy(value + 40, fork_line->hash, 32);
+    memcpy(value + 72, fork_line->before, 32);
     meshsync_status status =
-        msy_store_put(replica->txn, MSY_TABLE_NAMES, msy_key_branch(key, space, id),
+        msy_store_put(replica->txn, MSY_TABLE_NAMES, msy_key_fork_line(key, space, id),
                       msy_bytes(value, sizeof value), MSY_PUT_ANY);
     return status == MESHSYNC_OK
                ? msy_store_put(replica->txn, MSY_TABLE_NAMES,
-                               msy_key_point(key, space, &branch->path, branch->seq),
+                               msy_key_point(key, space, &fork_line->path, fork_line->seq),
                                msy_bytes(id->id, sizeof id->id), MSY_PUT_ANY)
                : status;
 }
@@ -85,29 +87,39 @@ static meshsync_status forks_begin(struct msy_replica *replica, uint32_t space,
                                    const struct msy_tip *tip, const uint8_t *before, uint64_t lsn,
                                    struct msy_actor *path)
 {
-    struct msy_fork_line branch = {.actor = tip->actor, .path = *path, .seq = tip->seq};
+    struct msy_fork_line fork_line = {.actor = tip->actor, .path = *path, .seq = tip->seq};
     struct msy_tip twin = {.actor = tip->actor, .seq = tip->seq};
     struct msy_actor id;
     struct msy_record record;
-    memcpy(branch.before, before, sizeof branch.before);
+    memcpy(fork_line.before, before, sizeof fork_line.before);
     meshsync_status status = msy_history_record(replica->txn, lsn, &record);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     memcpy(twin.hash, record.hash, sizeof twin.hash);
-    memcpy(branch.hash, record.hash, sizeof branch.hash);
-    msy_change_branch_id(&replica->hasher, &twin, &id);
-    status = forks_mark(replica);
-    if (status == MESHSYNC_OK) {
-        status = forks_put(replica, space, &id, &branch); /* Of a third sibling: as it is. */
+    memcpy(fork_line.hash, record.hash, sizeof fork_line.hash);
+    msy_change_fork_line_id(&replica->hasher, &twin, &id);
+    msy_judging_forked(msy_replica_space(replica, space));
+    if (msy_actor_equal(path, &tip->actor)) { /* Any other path is a fork line. */
+        status = msy_forked_note(replica, space, path, tip->seq);
     }
-    msy_change_branch_id(&replica->hasher, tip, path);
-    memcpy(branch.hash, tip->hash, sizeof branch.hash);
-    branch.path = *path;
     if (status == MESHSYNC_OK) {
-        status = forks_put(replica, space, path, &branch);
+        status = forks_mark(replica);
     }
-    return status == MESHSYNC_OK ? forks_tell(replica, space, tip, twin.hash) : status;
+    if (status == MESHSYNC_OK) {
+        status = forks_put(replica, space, &id, &fork_line); /* Of a third sibling: as it is. */
+    }
+    msy_change_fork_line_id(&replica->hasher, tip, path);
+    memcpy(fork_line.hash, tip->hash, sizeof fork_line.hash);
+    fork_line.path = *path;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = forks_put(replica, space, path, &fork_line);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return forks_tell(replica, space, tip, twin.hash);
 }
 
 /* Is the number taken on the path that tip would follow? */

@@ -12,7 +12,7 @@ struct msy_place {
     uint64_t before_seq;     /* and its number. */
 };
 /* tip: actor, seq and hash of a change that has all its causes. A number that is taken begins a
- * branch, and is told. */
+ * fork line, and is told. */
 meshsync_status msy_forks_place(struct msy_replica *replica, uint32_t space,
                                 const struct msy_change_header *header, const struct msy_tip *tip,
                                 uint32_t flags, struct msy_place *place);

@@ -2,14 +2,17 @@
 /* From intents to ops: what lives at a path decides which dots an op kills. */
 #include "replica/intent.h"
 
+#include "base/array.h"
 #include "base/error.h"
 #include "base/path.h"
 #include "replica/ahead.h"
 #include "replica/apply.h"
 #include "replica/common.h"
+#include "replica/dead.h"
+#include "replica/exact.h"
 #include "replica/range.h"
 #include "replica/reset.h"
-#include "state/control.h"
+#include "state/state.h"
 #include "wire/msgpack_check.h"
 
 /* ---- Building blocks ---- */
@@ -18,16 +21,9 @@ static meshsync_status commit_note_added(struct msy_commit *at, struct msy_ws_le
                                          uint32_t index, bool counter)
 {
     struct msy_replica *replica = at->replica;
-    if (replica->added_count == replica->added_cap) {
-        uint32_t cap = replica->added_cap == 0 ? 256 : replica->added_cap * 2;
-        struct msy_added *grown =
-            (struct msy_added *)msy_resize(replica->alloc, replica->added,
-                                           replica->added_cap * sizeof *grown, cap * sizeof *grown);
-        if (grown == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        replica->added = grown;
-        replica->added_cap = cap;
+    if (!msy_array_grow(replica->alloc, &replica->added, &replica->added_cap,
+                        replica->added_count + 1, sizeof *replica->added)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     replica->added[replica->added_count] = (struct msy_added){
         .leaf = leaf, .index = index, .collection = at->collection->number, .counter = counter};
@@ -35,8 +31,7 @@ static meshsync_status commit_note_added(struct msy_commit *at, struct msy_ws_le
     return MESHSYNC_OK;
 }
 
-/* Takes one entry of a leaf away and says so in the op being built. */
-static meshsync_status commit_kill(struct msy_commit *at, struct msy_ws_leaf *leaf, uint32_t entry)
+meshsync_status msy_commit_kill(struct msy_commit *at, struct msy_ws_leaf *leaf, uint32_t entry)
 {
     struct msy_leaf_entry dead = leaf->leaf.entries[entry];
     struct msy_ref ref;
@@ -85,16 +80,35 @@ static bool commit_dies_kind(const struct msy_leaf_entry *entry, const void *of)
     return entry->kind == *(const uint32_t *)of;
 }
 
-/* Kills those of a leaf's entries; the op that says so comes next. How many in *count. */
-static meshsync_status commit_kill_which(struct msy_commit *at, struct msy_ws_leaf *leaf,
-                                         commit_dies_fn dies, const void *of, uint32_t *count)
+/* What an op takes away at a leaf. */
+struct commit_taken {
+    commit_dies_fn dies;
+    const void *of;
+    const struct msy_intent *intent; /* NULL: the op names nothing but that. */
+};
+
+static bool commit_takes_any(const struct msy_leaf *leaf, const struct commit_taken *taken)
 {
+    bool any = false;
+    for (uint32_t i = 0; i < leaf->entries_count && !any; i++) {
+        any = taken->dies(&leaf->entries[i], taken->of);
+    }
+    return any;
+}
+
+/* Kills those of a leaf's entries; the op that says so comes next. */
+static meshsync_status commit_take(struct msy_commit *at, struct msy_ws_leaf *leaf,
+                                   meshsync_bytes path, const struct commit_taken *taken)
+{
+    const struct msy_intent *intent = taken->intent;
     meshsync_status status = MESHSYNC_OK;
-    *count = 0;
+    if (intent != NULL && !intent->exact) {
+        const bool seen = intent->condition == MESHSYNC_WITH_CONTEXT;
+        status = msy_dead_name(at, leaf, path, seen ? intent->context : msy_bytes(NULL, 0));
+    }
     for (uint32_t i = 0; status == MESHSYNC_OK && i < leaf->leaf.entries_count;) {
-        if (dies(&leaf->leaf.entries[i], of)) {
-            status = commit_kill(at, leaf, i);
-            *count += 1;
+        if (taken->dies(&leaf->leaf.entries[i], taken->of)) {
+            status = msy_commit_kill(at, leaf, i);
         } else {
             i++;
         }
@@ -188,21 +202,23 @@ static meshsync_status commit_look(void *user, meshsync_bytes key, struct msy_le
 
 /* Kills those, and says so when there were any. */
 static meshsync_status commit_erase_which(struct msy_commit *at, struct msy_ws_leaf *leaf,
-                                          meshsync_bytes path, commit_dies_fn dies, const void *of)
+                                          meshsync_bytes path, const struct commit_taken *taken)
 {
-    uint32_t killed = 0;
-    meshsync_status status = commit_kill_which(at, leaf, dies, of, &killed);
-    return status == MESHSYNC_OK && killed > 0
+    if (!commit_takes_any(&leaf->leaf, taken)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = commit_take(at, leaf, path, taken);
+    return status == MESHSYNC_OK
                ? msy_commit_op(at, leaf, MSY_OP_ERASE, path, msy_bytes(msy_commit_nil, 1))
                : status;
 }
 
 static meshsync_status commit_erase_own(struct msy_commit *at, meshsync_bytes path)
 {
+    const struct commit_taken taken = {.dies = commit_dies_named, .of = at};
     struct msy_ws_leaf *leaf = NULL;
     meshsync_status status = msy_commit_leaf(at, path, &leaf);
-    return status == MESHSYNC_OK ? commit_erase_which(at, leaf, path, commit_dies_named, at)
-                                 : status;
+    return status == MESHSYNC_OK ? commit_erase_which(at, leaf, path, &taken) : status;
 }
 
 static meshsync_status commit_each_path(struct msy_commit *at, const struct msy_buf *list,
@@ -381,12 +397,13 @@ static meshsync_status commit_clear(struct msy_commit *at, meshsync_bytes path)
 /* Erases a leaf, as far as the intent's context saw it. */
 static meshsync_status commit_erase(struct msy_commit *at, const struct msy_intent *intent)
 {
+    const struct commit_taken taken = {.dies = commit_dies_seen, .of = intent, .intent = intent};
     struct msy_ws_leaf *leaf = NULL;
     meshsync_status status = msy_commit_leaf(at, intent->path, &leaf);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    return commit_erase_which(at, leaf, intent->path, commit_dies_seen, intent);
+    return commit_erase_which(at, leaf, intent->path, &taken);
 }
 
 static meshsync_status commit_delete(struct msy_commit *at, const struct msy_intent *intent)
@@ -406,9 +423,11 @@ static meshsync_status commit_delete(struct msy_commit *at, const struct msy_int
 /* ---- Writing ---- */
 
 /* A field put below a scalar makes a map of it: scalars at the paths above are erased. */
-static meshsync_status commit_erase_above(struct msy_commit *at, meshsync_bytes path)
+static meshsync_status commit_erase_above(struct msy_commit *at, const struct msy_intent *intent)
 {
     static const uint32_t scalar = MSY_OP_VALUE;
+    const struct commit_taken taken = {.dies = commit_dies_kind, .of = &scalar, .intent = intent};
+    const meshsync_bytes path = intent->path;
     size_t len = 0;
     meshsync_status status = MESHSYNC_OK;
     for (;;) {
@@ -422,7 +441,7 @@ static meshsync_status commit_erase_above(struct msy_commit *at, meshsync_bytes 
         status = msy_commit_leaf(at, above, &leaf);
         if (status == MESHSYNC_OK) {
             leaf->below = true;
-            status = commit_erase_which(at, leaf, above, commit_dies_kind, &scalar);
+            status = commit_erase_which(at, leaf, above, &taken);
         }
     }
 }
@@ -434,10 +453,10 @@ static meshsync_status commit_has_below(struct msy_commit *at, meshsync_bytes pa
 {
     struct msy_ws_leaf *leaf = NULL;
     uint8_t bytes[MSY_KEY_BYTES_MAX];
-    struct msy_store_iter *iter = NULL;
-    meshsync_bytes key;
-    meshsync_bytes value;
-    meshsync_bytes prefix = msy_key_state(bytes, at->space->number, at->collection->number, path);
+    struct msy_store_each row = {
+        .txn = at->replica->txn,
+        .table = MSY_TABLE_STATE,
+        .prefix = msy_key_state(bytes, at->space->number, at->collection->number, path)};
     meshsync_status status = msy_commit_leaf(at, path, &leaf);
     *has = status == MESHSYNC_OK && leaf->below;
     if (status != MESHSYNC_OK || *has) {
@@ -447,29 +466,22 @@ static meshsync_status commit_has_below(struct msy_commit *at, meshsync_bytes pa
         status = msy_writeset_flush_leaves(&at->replica->set);
         at->flushed = true;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_store_iter_open(at->replica->txn, MSY_TABLE_STATE, &iter);
-    }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_store_seek(iter, prefix, &key, &value);
-    if (status == MESHSYNC_OK && key.len == prefix.len &&
-        memcmp(key.data, prefix.data, prefix.len) == 0) {
-        status = msy_store_next(iter, &key, &value);
+    while (msy_store_each(&row)) {
+        *has = row.key.len > row.prefix.len;
+        row.status = *has ? MESHSYNC_E_END : MESHSYNC_OK;
     }
-    if (status == MESHSYNC_OK) {
-        *has = key.len > prefix.len && memcmp(key.data, prefix.data, prefix.len) == 0;
-    }
-    msy_store_iter_close(iter);
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    return row.status;
 }
 
 /* A value in a map takes the place of what lives above, at and below its path. */
-static meshsync_status commit_make_room(struct msy_commit *at, meshsync_bytes path)
+static meshsync_status commit_make_room(struct msy_commit *at, const struct msy_intent *intent)
 {
+    const meshsync_bytes path = intent->path;
     bool below = false;
-    meshsync_status status = commit_erase_above(at, path);
+    meshsync_status status = commit_erase_above(at, intent);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -487,16 +499,16 @@ static meshsync_status commit_make_room(struct msy_commit *at, meshsync_bytes pa
 }
 
 /* An op in the place of those of a leaf's entries. */
-static meshsync_status commit_replace(struct msy_commit *at, commit_dies_fn dies, const void *of,
-                                      uint32_t kind, meshsync_bytes path, meshsync_bytes payload)
+static meshsync_status commit_replace(struct msy_commit *at, const struct commit_taken *taken,
+                                      uint32_t kind, meshsync_bytes payload)
 {
+    const meshsync_bytes path = taken->intent->path;
     struct msy_ws_leaf *leaf = NULL;
-    uint32_t killed = 0;
     meshsync_status status = msy_commit_leaf(at, path, &leaf);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = commit_kill_which(at, leaf, dies, of, &killed);
+    status = commit_take(at, leaf, path, taken);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -505,15 +517,15 @@ static meshsync_status commit_replace(struct msy_commit *at, commit_dies_fn dies
 
 static meshsync_status commit_put(struct msy_commit *at, const struct msy_intent *intent)
 {
+    const struct commit_taken taken = {.dies = commit_dies_seen, .of = intent, .intent = intent};
     /* With a context nothing dies that it did not name, above and below neither. */
     if (at->collection->type == MESHSYNC_MAP && intent->condition != MESHSYNC_WITH_CONTEXT) {
-        meshsync_status status = commit_make_room(at, intent->path);
+        meshsync_status status = commit_make_room(at, intent);
         if (status != MESHSYNC_OK) {
             return status;
         }
     }
-    return commit_replace(at, commit_dies_seen, intent, MSY_OP_VALUE, intent->path,
-                          intent->payload);
+    return commit_replace(at, &taken, MSY_OP_VALUE, intent->payload);
 }
 
 static meshsync_status commit_add(struct msy_commit *at, const struct msy_intent *intent)
@@ -524,7 +536,7 @@ static meshsync_status commit_add(struct msy_commit *at, const struct msy_intent
     int64_t delta = 0;
     meshsync_status status = MESHSYNC_OK;
     if (at->collection->type == MESHSYNC_MAP) {
-        status = commit_erase_above(at, intent->path);
+        status = commit_erase_above(at, intent);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -546,18 +558,19 @@ static meshsync_status commit_add(struct msy_commit *at, const struct msy_intent
 static meshsync_status commit_presence(struct msy_commit *at, const struct msy_intent *intent,
                                        uint32_t kind)
 {
+    const struct commit_taken taken = {.dies = commit_dies_kind, .of = &kind, .intent = intent};
     if (at->collection->type == MESHSYNC_MAP) {
-        meshsync_status status = commit_erase_above(at, intent->path);
+        meshsync_status status = commit_erase_above(at, intent);
         if (status != MESHSYNC_OK) {
             return status;
         }
     }
-    return commit_replace(at, commit_dies_kind, &kind, kind, intent->path,
-                          msy_bytes(msy_commit_nil, 1));
+    return commit_replace(at, &taken, kind, msy_bytes(msy_commit_nil, 1));
 }
 
 meshsync_status msy_commit_intent(struct msy_commit *at, const struct msy_intent *intent)
 {
+    at->exact = at->exact || intent->exact;
     switch (intent->type) {
     case MSY_INTENT_PUT: return commit_put(at, intent);
     case MSY_INTENT_DELETE: return commit_delete(at, intent);
@@ -565,6 +578,7 @@ meshsync_status msy_commit_intent(struct msy_commit *at, const struct msy_intent
     case MSY_INTENT_SET_ADD: return commit_presence(at, intent, MSY_OP_MEMBER);
     case MSY_INTENT_SET_REMOVE: return commit_erase(at, intent);
     case MSY_INTENT_TOUCH: return commit_presence(at, intent, MSY_OP_MARKER);
+    case MSY_INTENT_EXACT: return msy_exact_commit(at, intent);
     }
     return MESHSYNC_E_INTERNAL;
 }

@@ -13,6 +13,8 @@ meshsync_status msy_commit_intent(struct msy_commit *at, const struct msy_intent
 /* Adds the op with the kills collected so far, and its dot to the leaf when it has one. */
 meshsync_status msy_commit_op(struct msy_commit *at, struct msy_ws_leaf *leaf, uint32_t kind,
                               meshsync_bytes path, meshsync_bytes payload);
+/* Takes one entry of a leaf away and says so in the op being built. */
+meshsync_status msy_commit_kill(struct msy_commit *at, struct msy_ws_leaf *leaf, uint32_t entry);
 /* The leaf at a path of the collection at hand. */
 meshsync_status msy_commit_leaf(struct msy_commit *at, meshsync_bytes path,
                                 struct msy_ws_leaf **leaf);

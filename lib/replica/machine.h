@@ -6,11 +6,11 @@
 
 #include "clock/hlc.h"
 #include "clock/vector.h"
-#include "log/history.h"
+#include "log/log.h"
 #include "replica/pending.h"
 #include "replica/replica.h"
 #include "replica/writeset.h"
-#include "state/members.h"
+#include "state/state.h"
 #include "wire/change.h"
 
 enum {
@@ -23,13 +23,16 @@ enum {
      * leaves that one tick looks at, which takes some 20 ms. */
     MSY_REPAIR_PASS_MAX = 50000,
     MSY_REPAIR_TURN_MAX = 10000,
-    /* Rows of an erased space that go with one event: others wait so long for their commits. */
-    MSY_SWEEP_ROWS = 128
+    /* Rows of an erased space that go with the event that erases it, and with a tick, which is so
+     * short that others hardly wait for it. */
+    MSY_SWEEP_ROWS = 128,
+    MSY_SWEEP_TICK_ROWS = 2048
 };
 
 /* Name of the change behind an LSN; never changes, so it can be kept for ever. */
 struct msy_ref_slot {
     uint64_t lsn;
+    uint32_t flags; /* Of its record. */
     struct msy_ref ref;
 };
 
@@ -46,14 +49,19 @@ struct msy_collection_state {
     uint8_t name_len;
     uint32_t space; /* 0: the slot is empty. */
     uint32_t number;
-    int32_t type;     /* 0: no schema record. */
-    uint64_t schemas; /* Of the space when the type was read; 0: it was not. */
+    int32_t type;         /* 0: no schema record. */
+    uint64_t controls;    /* Of the space when the type was read; 0: it was not. */
+    uint64_t guards_seen; /* The same for its guard. */
 };
 
-struct msy_presence_slot {
-    uint32_t space;
+/* Whether a device is a member, as the control records of that moment say. */
+struct msy_access_slot {
     uint8_t device[32];
-    bool used;
+    uint32_t space;
+    bool member;
+    uint64_t controls; /* Of the space when they were read; 0: the slot is empty. */
+    uint64_t judged;   /* Of the space when `free` was found out; 0: it was not. */
+    bool free;         /* All its changes count, as far as the judge knows. */
 };
 
 struct msy_space_state {
@@ -72,7 +80,20 @@ struct msy_space_state {
     bool control_dirty;   /* Control records changed: who waits for membership is to be tried. */
     bool control_changed; /* Control records changed in this batch. */
     bool members_changed; /* And it is to be said. */
-    uint64_t schemas;     /* From 1 on, raised when one may have changed. */
+    uint64_t controls;    /* From 1 on, raised when a control record may have changed. */
+    uint64_t guards_controls; /* The same when the guards were read; 0: they were not. */
+    bool guarded;             /* Some collection has a guard. */
+    uint64_t door_controls;   /* Those by which it was last looked who waits at the door. */
+    /* Of version 2 (replica/standing.h): */
+    struct msy_judge *judge;      /* What the log notes of changes follows from it. Owned; may be
+                                     NULL. */
+    struct msy_judge *judge_next; /* With records of this batch. Owned; NULL: it has none. */
+    bool judge_stale;             /* There are newer records than both know. */
+    bool judge_unsure;            /* What the log notes may be something else. */
+    bool judge_forked;            /* Chains have new names. */
+    uint64_t judged;              /* Raised with each other judge. */
+    uint64_t *noted;              /* LSNs of changes to be looked at. Owned. */
+    uint32_t noted_count, noted_cap;
 };
 
 /* An op of the change being built whose hash is not known yet. */
@@ -110,6 +131,34 @@ struct msy_suspect {
     uint64_t since_ms;
 };
 
+/* The guard of a collection, and what was removed from it lately. */
+enum { MSY_GUARD_MINUTES = 10 };
+struct msy_guard {
+    uint32_t space;
+    uint32_t collection;
+    int32_t type; /* enum meshsync_collection_type. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    uint64_t keys, percent;
+    /* By this node: */
+    uint64_t minute;                     /* Of the first number; Unix time. */
+    uint32_t removed[MSY_GUARD_MINUTES]; /* In that minute, and in each one before. */
+    bool dirty;                          /* To be written. */
+    uint64_t asked;                      /* By the request at hand. */
+    uint64_t live_known;                 /* So many live at least; 0: not known. */
+    /* By others, since a time: */
+    uint64_t others_from_ms;
+    uint64_t others_removed;
+    struct msy_tip others_before; /* What came last before that. */
+    bool others_told;
+};
+
+/* A device that waits to be let in (replica/door.h). */
+struct msy_guest {
+    uint32_t space;
+    uint8_t device[32];
+    uint64_t due_ms; /* Then this device does it, if nobody has. */
+};
+
 /* A row of the peers table that is to be written. */
 enum { MSY_REMEMBERED_MAX = 64, MSY_REMEMBER_MS = 60000 };
 struct msy_remembered {
@@ -125,6 +174,14 @@ struct msy_sweep {
     uint32_t table; /* Which one it is at, and its last row. */
     uint8_t from[MSY_KEY_BYTES_MAX];
     size_t from_len;
+};
+
+/* Changes of an actor in whose place others were found: from one number on, before another. */
+enum { MSY_FORKED_MAX = 64 };
+struct msy_forked {
+    uint32_t space;
+    struct msy_actor actor;
+    uint64_t from, until;
 };
 
 struct msy_replica {
@@ -163,9 +220,11 @@ struct msy_replica {
     uint64_t *previous; /* Per op of the change at hand: LSN that wrote its path before. */
     uint32_t previous_cap;
     struct msy_ref_slot *refs;
+    struct msy_dead *dead; /* Owned; NULL until it is needed. */
     struct msy_device_slot *devices;
-    struct msy_presence_slot *members; /* As many slots as devices. */
+    struct msy_access_slot *access; /* As many slots as devices. */
     struct msy_collection_state *collections;
+    struct msy_collection_state *collection_last; /* One of them, used last; NULL: none. */
     struct msy_replica_effects early;
     struct msy_pending pending;
     struct msy_held held[MSY_HELD_MAX];
@@ -182,15 +241,30 @@ struct msy_replica {
     struct msy_change_header scratch_header;
     struct msy_remembered remembered[MSY_REMEMBERED_MAX];
     uint32_t remembered_count;
-    uint64_t remembered_ms; /* Since when the first of them waits. */
+    uint64_t remembered_ms;   /* Since when the first of them waits. */
+    struct msy_guard *guards; /* Of all spaces, ascending; those that were needed. */
+    uint32_t guards_count, guards_cap;
+    struct msy_guest guests[MSY_GUESTS_MAX];
+    uint32_t guests_count;
+    uint64_t decided_lsn; /* Last change with control records in a space of version 2. */
     bool spaces_changed;
     uint32_t space_changed; /* The only one; 0: several. */
     struct msy_sweep sweep;
     bool swept;  /* Something of it was done in this batch. */
+    bool forgot; /* Something was forgotten in this batch, or learned of what others forgot. */
     bool mended; /* A record of the log, or of the state, was written anew in this batch. */
+    struct msy_forget *forget; /* Owned: what a space that is forgetting knows; else NULL. */
     struct msy_repair *repair; /* Owned: of a space whose state is doubted; else NULL. */
     uint32_t repair_pass_max;  /* As above; tests take less. */
     uint32_t repair_turn_max;
+    struct msy_forked forked[MSY_FORKED_MAX]; /* Found in this batch (replica/forked.h). */
+    uint32_t forked_count;
+};
+
+/* What names of dead values may still take of a change's limits. */
+struct msy_names_left {
+    uint32_t kills, bytes;
+    uint32_t ops; /* That the change gets in all, at least. */
 };
 
 /* A local change while it is being built. */
@@ -201,7 +275,10 @@ struct msy_commit {
     meshsync_bytes name;                     /* Of the collection. */
     uint64_t lsn;                            /* Of the change being built. */
     bool explicit_txn;
-    bool flushed; /* The state table shows all that came before this change. */
+    struct msy_access rights; /* Of this device. */
+    bool flushed;             /* The state table shows all that came before this change. */
+    bool exact;               /* An intent of it names just what it takes away. */
+    struct msy_names_left names_left;
     meshsync_bytes meta;
 };
 

@@ -10,7 +10,7 @@
 #include "base/path.h"
 #include "replica/apply.h"
 #include "replica/common.h"
-#include "state/control.h"
+#include "state/state.h"
 
 /* A store with more records before the damaged one is left as it is: the writer would stand still
  * while they are read. */
@@ -106,7 +106,7 @@ static meshsync_status mend_previous(struct msy_replica *replica, uint32_t space
         if (status != MESHSYNC_OK || at >= lsn) {
             break;
         }
-        if (record.space == space) {
+        if (record.space == space && !msy_record_forgotten(&record)) {
             status = msy_change_parse(before, record.change, NULL);
             if (status == MESHSYNC_OK) {
                 mend_visit(replica, paths, before, at);
@@ -151,6 +151,9 @@ static meshsync_status mend_named(struct msy_replica *replica, uint32_t space,
     status = msy_history_record(replica->txn, lsn, &record);
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (msy_record_forgotten(&record)) {
+        return MESHSYNC_E_NOT_FOUND; /* It names nothing any more. */
     }
     status = msy_control_header(&record, &replica->scratch_header);
     if (status != MESHSYNC_OK) {
@@ -198,17 +201,26 @@ static meshsync_status mend_is_it(struct msy_replica *replica, uint32_t space,
     return status;
 }
 
-/* What says whether this store committed it: of the damaged record, and only of our own chains. */
+/* What says whether this store committed it: of the damaged record, and only of our own chains. One
+ * that the floor has passed stays from now on: whether something needs its ops is not known. */
 static meshsync_status mend_flags(struct msy_replica *replica, uint32_t space, uint64_t lsn,
                                   uint32_t *flags)
 {
     uint8_t key[8];
     uint8_t device[32];
     meshsync_bytes value;
+    struct msy_floor floor;
     meshsync_status status =
         msy_store_get(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn), &value);
-    *flags = status == MESHSYNC_OK && value.len > 1 ? value.data[1] & MSY_RECORD_LOCAL : 0;
-    if (status != MESHSYNC_OK || *flags == 0) {
+    const uint32_t own = status == MESHSYNC_OK && value.len > 1
+                             ? value.data[1] & (MSY_RECORD_LOCAL | MSY_RECORD_EXACT)
+                             : 0;
+    *flags = own;
+    if (status == MESHSYNC_OK) {
+        status = msy_floor_read(replica->txn, space, &floor);
+        *flags |= status == MESHSYNC_OK && lsn < floor.lsn ? MSY_RECORD_STAYS : 0;
+    }
+    if (status != MESHSYNC_OK || own == 0) {
         return status;
     }
     if (replica->change.header.seq == 1) {
@@ -217,7 +229,7 @@ static meshsync_status mend_flags(struct msy_replica *replica, uint32_t space, u
         status = msy_replica_device(replica, space, &replica->change.header.actor, device);
     }
     if (memcmp(device, msy_identity_public(replica->identity), sizeof device) != 0) {
-        *flags = 0;
+        *flags -= own;
     }
     return status;
 }
@@ -252,6 +264,10 @@ static meshsync_status mend_is_whole(struct msy_replica *replica, uint64_t lsn,
     meshsync_status status = msy_history_record(replica->txn, lsn, &record);
     *whole = false;
     if (status == MESHSYNC_OK && memcmp(record.hash, tip->hash, sizeof tip->hash) == 0) {
+        if (msy_record_forgotten(&record)) {
+            *whole = true;
+            return MESHSYNC_OK;
+        }
         status = msy_change_parse(&replica->change, record.change, NULL);
         if (status == MESHSYNC_OK) {
             status =
@@ -263,16 +279,73 @@ static meshsync_status mend_is_whole(struct msy_replica *replica, uint64_t lsn,
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
+/* Was only the name of the change left? Names are not in the table of the log. */
+static meshsync_status mend_was_name(struct msy_replica *replica, uint64_t lsn, bool *name)
+{
+    uint8_t key[8];
+    meshsync_bytes value;
+    meshsync_status status =
+        msy_store_get(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn), &value);
+    *name = status == MESHSYNC_E_NOT_FOUND;
+    return *name ? MESHSYNC_OK : status;
+}
+
+static void mend_done(struct msy_replica *replica, uint64_t lsn)
+{
+    replica->mended = true;
+    replica->stats.records_mended += 1;
+    msy_store_mended(replica->store, lsn);
+    msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                  "damaged record %llu of the log was mended", (unsigned long long)lsn);
+}
+
+/* What cannot be known now, or was another change, leaves the record as it is. */
+static meshsync_status mend_end(meshsync_status status)
+{
+    const bool ours = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ||
+                      status == MESHSYNC_E_PROTOCOL;
+    return ours ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_mend_name(struct msy_replica *replica, const struct msy_space_state *space,
+                              uint64_t lsn, const struct msy_tip *tip)
+{
+    uint8_t hash[MSY_CHANGE_HASH_BYTES];
+    bool name = false;
+    bool whole = false;
+    bool known = false;
+    meshsync_status status = mend_is_whole(replica, lsn, tip, &whole);
+    if (status == MESHSYNC_OK && !whole) {
+        status = mend_was_name(replica, lsn, &name);
+    }
+    if (status != MESHSYNC_OK || !name) {
+        return mend_end(status);
+    }
+    status = mend_named(replica, space->number, tip, hash, &known);
+    if (known ? memcmp(hash, tip->hash, sizeof hash) != 0 : mend_end(status) != MESHSYNC_OK) {
+        return mend_end(status);
+    }
+    status = msy_floor_take_name(replica->txn, space->number, lsn, tip);
+    if (status == MESHSYNC_OK) {
+        mend_done(replica, lsn);
+    }
+    return status;
+}
+
 meshsync_status msy_mend_record(struct msy_replica *replica, const struct msy_space_state *space,
                                 uint64_t lsn, const struct msy_tip *tip, meshsync_bytes bytes)
 {
+    bool name = false;
     bool whole = false;
     bool good = false;
     meshsync_status status = mend_is_whole(replica, lsn, tip, &whole);
+    if (status == MESHSYNC_OK && !whole) {
+        status = mend_was_name(replica, lsn, &name);
+    }
     if (status != MESHSYNC_OK || whole) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    if (lsn > MSY_MEND_RECORDS_MAX) {
+    if (!name && lsn > MSY_MEND_RECORDS_MAX) {
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
                       "damaged record %llu has too many before it to be mended",
                       (unsigned long long)lsn);
@@ -283,17 +356,12 @@ meshsync_status msy_mend_record(struct msy_replica *replica, const struct msy_sp
         status = mend_is_it(replica, space->number, tip, &good);
     }
     if (status == MESHSYNC_OK && good) {
-        status = mend_write(replica, space->number, lsn, tip->hash);
+        /* What had killed its ops may be forgotten, so that they would live again. */
+        status = name ? msy_floor_take_name(replica->txn, space->number, lsn, tip)
+                      : mend_write(replica, space->number, lsn, tip->hash);
         if (status == MESHSYNC_OK) {
-            replica->mended = true;
-            replica->stats.records_mended += 1;
-            msy_store_mended(replica->store, lsn);
-            msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                          "damaged record %llu of the log was mended", (unsigned long long)lsn);
+            mend_done(replica, lsn);
         }
     }
-    /* What cannot be known now, or was another change, leaves the record as it is. */
-    bool ours = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ||
-                status == MESHSYNC_E_PROTOCOL;
-    return ours ? MESHSYNC_OK : status;
+    return mend_end(status);
 }

@@ -5,10 +5,14 @@
 
 #include "base/error.h"
 #include "replica/common.h"
+#include "replica/dead.h"
 #include "replica/erase.h"
+#include "replica/forget.h"
+#include "replica/guard.h"
 #include "replica/repair.h"
+#include "replica/standing.h"
 #include "replica/verify.h"
-#include "state/control.h"
+#include "state/state.h"
 
 enum { CHANGE_BUF_BYTES_MAX = 32u << 20, OWN_ROW_BYTES = 64 };
 
@@ -72,17 +76,11 @@ static meshsync_status open_check(struct msy_replica *replica, bool *fresh, mesh
     if (*fresh) {
         return open_check_empty(replica, error);
     }
-    if (status == MESHSYNC_OK && value.len != 4) {
-        status = MESHSYNC_E_STORE_CORRUPT;
-    }
+    status = status == MESHSYNC_OK
+                 ? msy_log_known(replica->txn, error)
+                 : msy_fail(error, status, "the store's format record cannot be read");
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the store's format record cannot be read");
-    }
-    uint32_t version = msy_get_be32(value.data);
-    if (version > MSY_SCHEMA_VERSION) {
-        return msy_fail(error, MESHSYNC_E_STORE_VERSION,
-                        "the store has format %u, this library knows formats up to %u", version,
-                        (unsigned)MSY_SCHEMA_VERSION);
+        return status;
     }
     status = msy_store_get(replica->txn, MSY_TABLE_META, msy_key_name(MSY_META_STORE_ID), &value);
     if (status == MESHSYNC_OK && value.len != sizeof replica->store_id) {
@@ -220,7 +218,7 @@ static meshsync_status open_memory(struct msy_replica *replica)
     uint8_t key[16];
     replica->entropy.fill(replica->entropy.user, key, sizeof key);
     msy_writeset_init(&replica->set, replica->alloc, key);
-    replica->set.crew = replica->hasher.crew;
+    replica->set.helper = replica->hasher.helper;
     msy_pending_init(&replica->pending, replica->alloc, key);
     msy_change_init(&replica->change, replica->alloc);
     msy_builder_init(&replica->builder, replica->alloc);
@@ -233,11 +231,11 @@ static meshsync_status open_memory(struct msy_replica *replica)
                                                          sizeof *replica->refs);
     replica->devices = (struct msy_device_slot *)msy_new_array(
         replica->alloc, MSY_DEVICE_CACHE_SLOTS, sizeof *replica->devices);
-    replica->members = (struct msy_presence_slot *)msy_new_array(
-        replica->alloc, MSY_DEVICE_CACHE_SLOTS, sizeof *replica->members);
+    replica->access = (struct msy_access_slot *)msy_new_array(
+        replica->alloc, MSY_DEVICE_CACHE_SLOTS, sizeof *replica->access);
     replica->collections = (struct msy_collection_state *)msy_new_array(
         replica->alloc, MSY_COLLECTION_CACHE_SLOTS, sizeof *replica->collections);
-    return replica->refs != NULL && replica->devices != NULL && replica->members != NULL &&
+    return replica->refs != NULL && replica->devices != NULL && replica->access != NULL &&
                    replica->collections != NULL
                ? MESHSYNC_OK
                : MESHSYNC_E_NO_MEMORY;
@@ -320,10 +318,8 @@ meshsync_status msy_replica_open(const struct msy_replica_options *options, uint
     replica->log = options->log;
     replica->clock_ahead_ms_max = options->clock_ahead_ms_max;
     replica->verified = options->verified;
-    replica->hasher.hash = msy_hash;
-    replica->hasher.stream = msy_stream;
-    replica->hasher.hash_four = msy_hash_four;
-    replica->hasher.crew = options->crew;
+    replica->hasher = msy_hasher_default;
+    replica->hasher.helper = options->helper;
     replica->repair_pass_max = MSY_REPAIR_PASS_MAX;
     replica->repair_turn_max = MSY_REPAIR_TURN_MAX;
     replica->now_ms = now_ms;
@@ -356,9 +352,11 @@ void msy_replica_close(struct msy_replica *replica)
         struct msy_space_state *space = &replica->spaces[i];
         msy_vector_fini(&space->heads);
         msy_vector_fini(&space->heads_stored);
+        msy_standing_fini(replica, space);
         msy_wipe(&space->row, sizeof space->row);
     }
     msy_free(alloc, replica->spaces, replica->spaces_cap * sizeof *replica->spaces);
+    msy_guard_fini(replica);
     msy_writeset_fini(&replica->set);
     msy_pending_fini(&replica->pending);
     msy_change_fini(&replica->change);
@@ -370,9 +368,11 @@ void msy_replica_close(struct msy_replica *replica)
     msy_replica_effects_fini(&replica->early);
     msy_free(alloc, replica->added, replica->added_cap * sizeof *replica->added);
     msy_free(alloc, replica->previous, replica->previous_cap * sizeof *replica->previous);
+    msy_dead_free(replica->dead);
+    msy_forget_free(replica->forget);
     msy_free(alloc, replica->refs, MSY_REF_CACHE_SLOTS * sizeof *replica->refs);
     msy_free(alloc, replica->devices, MSY_DEVICE_CACHE_SLOTS * sizeof *replica->devices);
-    msy_free(alloc, replica->members, MSY_DEVICE_CACHE_SLOTS * sizeof *replica->members);
+    msy_free(alloc, replica->access, MSY_DEVICE_CACHE_SLOTS * sizeof *replica->access);
     msy_free(alloc, replica->collections,
              MSY_COLLECTION_CACHE_SLOTS * sizeof *replica->collections);
     msy_free(alloc, replica, sizeof *replica);

@@ -15,35 +15,20 @@ struct range_portion {
 static meshsync_status range_collect(struct msy_replica *replica, meshsync_bytes prefix,
                                      meshsync_bytes from, bool skip, struct range_portion *portion)
 {
-    struct msy_store_iter *iter = NULL;
-    meshsync_bytes key;
-    meshsync_bytes value;
+    struct msy_store_each row = {
+        .txn = replica->txn, .table = MSY_TABLE_STATE, .prefix = prefix, .from = from};
     portion->count = 0;
-    portion->end = false;
-    meshsync_status status = msy_store_iter_open(replica->txn, MSY_TABLE_STATE, &iter);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_store_seek(iter, from, &key, &value);
-    if (status == MESHSYNC_OK && skip && msy_bytes_equal(key, from)) {
-        status = msy_store_next(iter, &key, &value);
-    }
-    while (status == MESHSYNC_OK && portion->count < RANGE_PORTION_KEYS) {
-        if (key.len < prefix.len || memcmp(key.data, prefix.data, prefix.len) != 0) {
-            portion->end = true;
-            break;
+    while (msy_store_each(&row)) {
+        if (skip && msy_bytes_equal(row.key, from)) {
+            continue;
         }
-        memcpy(portion->keys[portion->count], key.data, key.len);
-        portion->lens[portion->count] = (uint16_t)key.len;
+        memcpy(portion->keys[portion->count], row.key.data, row.key.len);
+        portion->lens[portion->count] = (uint16_t)row.key.len;
         portion->count += 1;
-        status = msy_store_next(iter, &key, &value);
+        row.status = portion->count == RANGE_PORTION_KEYS ? MESHSYNC_E_END : MESHSYNC_OK;
     }
-    msy_store_iter_close(iter);
-    if (status == MESHSYNC_E_END) {
-        portion->end = true;
-        status = MESHSYNC_OK;
-    }
-    return status;
+    portion->end = portion->count < RANGE_PORTION_KEYS;
+    return row.status;
 }
 
 static meshsync_status range_visit(struct msy_replica *replica, meshsync_bytes key,

@@ -10,10 +10,11 @@
 #include "replica/ahead.h"
 #include "replica/apply.h"
 #include "replica/common.h"
+#include "replica/guard.h"
 #include "replica/held.h"
+#include "replica/judging.h"
 #include "replica/mend.h"
-#include "secure/ticket.h"
-#include "state/control.h"
+#include "state/state.h"
 #include "wire/msgpack_check.h"
 
 enum { RECEIVE_ACTORS_MAX = 64 };
@@ -55,7 +56,8 @@ static meshsync_status receive_look(struct msy_replica *replica, struct msy_spac
     memset(item, 0, sizeof *item);
     item->bytes = bytes;
     if (msy_change_parse_header(bytes, header, &header_bytes, &signature, &body) != MESHSYNC_OK ||
-        memcmp(header->space, space->row.id, sizeof header->space) != 0) {
+        memcmp(header->space, space->row.id, sizeof header->space) != 0 ||
+        header->version > space->row.version) {
         return MESHSYNC_E_PROTOCOL;
     }
     item->tip.actor = header->actor;
@@ -74,7 +76,7 @@ static meshsync_status receive_look(struct msy_replica *replica, struct msy_spac
     meshsync_status status = msy_history_find(replica->txn, space->number, &header->actor,
                                               header->seq, item->tip.hash, &lsn);
     item->duplicate = status == MESHSYNC_OK;
-    if (item->duplicate && msy_store_is_spoilt(replica->store, lsn)) {
+    if (item->duplicate && msy_store_is_damaged(replica->store, lsn)) {
         status = msy_mend_record(replica, space, lsn, &item->tip, bytes);
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -205,25 +207,33 @@ static meshsync_status receive_has(struct msy_replica *replica, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* A number that a CLEAR names and that is not here: what it kills would depend on what came before
- * it. Who is honest names what the change builds on, so that nothing is missing any more. */
-static meshsync_status receive_missing_cleared(struct msy_replica *replica, uint32_t space,
-                                               meshsync_bytes payload, struct msy_tip *missing)
+/* A number that a CLEAR or RESET names and that is not here: what it takes away would depend on
+ * what came before it. Who is honest names what the change builds on, and the change itself, so
+ * that nothing is missing any more. */
+static meshsync_status receive_missing_seen(struct msy_replica *replica, uint32_t space,
+                                            const struct msy_op *op, struct msy_tip *missing)
 {
+    const struct msy_change_header *header = &replica->change.header;
     struct msy_cursor cursor;
     uint32_t count = 0;
     bool has = true;
     meshsync_status status = MESHSYNC_OK;
-    msy_cursor_init(&cursor, payload);
+    msy_cursor_init(&cursor, op->payload);
     bool good = msy_mp_array(&cursor, &count);
     for (uint32_t i = 0; i < count && good && has && status == MESHSYNC_OK; i++) {
         struct msy_tip tip;
+        uint64_t sum = 0;
         uint32_t parts = 0;
         memset(&tip, 0, sizeof tip);
         good = msy_mp_array(&cursor, &parts) &&
                msy_mp_bin_copy(&cursor, tip.actor.id, sizeof tip.actor.id) &&
                msy_mp_uint(&cursor, &tip.seq);
-        if (good) {
+        for (uint32_t k = 2; k < parts && good; k++) {
+            good = msy_mp_uint(&cursor, &sum);
+        }
+        const bool own = op->kind == MSY_OP_RESET && tip.seq == header->seq &&
+                         msy_actor_equal(&tip.actor, &header->actor);
+        if (good && !own) {
             status = msy_history_has(replica->txn, space, &tip.actor, tip.seq, &has);
         }
         if (!has) {
@@ -233,11 +243,62 @@ static meshsync_status receive_missing_cleared(struct msy_replica *replica, uint
     return good ? status : MESHSYNC_E_INTERNAL; /* Its form was checked with the change. */
 }
 
+/* A change that a decision leaves as it was and that is not here: what the decision means would
+ * depend on what this node has. */
+static meshsync_status receive_missing_from(struct msy_replica *replica, uint32_t space,
+                                            const struct msy_op *op, struct msy_tip *missing)
+{
+    struct msy_decision decision;
+    meshsync_bytes array;
+    struct msy_tip tip;
+    bool has = true;
+    meshsync_status status = MESHSYNC_OK;
+    if (!msy_control_second(op->path, op->payload) || !msy_control_array(op->payload, &array) ||
+        !msy_decision_read(array, &decision)) {
+        return MESHSYNC_OK;
+    }
+    while (has && status == MESHSYNC_OK && msy_decision_next_tip(&decision.from, &tip)) {
+        status = receive_has(replica, space, &tip, MSY_DECISION_HASH_BYTES, &has);
+    }
+    if (!has) {
+        *missing = tip;
+    }
+    return status;
+}
+
+/* A change of which an undo takes something back and that is not here: increments that come later
+ * than the undo would have an effect. */
+static meshsync_status receive_missing_undone(struct msy_replica *replica, uint32_t space,
+                                              const struct msy_op *op, struct msy_tip *missing)
+{
+    const struct msy_change *change = &replica->change;
+    uint32_t looked = 0; /* Ops of one change are named one after the other. */
+    bool has = true;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < op->kills_count && has && status == MESHSYNC_OK; i++) {
+        const uint32_t number = change->kills[op->kills_first + i].ref;
+        if (number == looked || number == 0) {
+            continue;
+        }
+        const struct msy_ref *ref = &change->refs[number - 1];
+        struct msy_tip tip = {.actor = ref->actor, .seq = ref->seq};
+        msy_put_be64(tip.hash, ref->hash_prefix);
+        status = receive_has(replica, space, &tip, sizeof ref->hash_prefix, &has);
+        looked = number;
+        if (!has) {
+            *missing = tip;
+        }
+    }
+    return status;
+}
+
 /* The first cause that is not here; seq 0: none is missing. */
-static meshsync_status receive_missing(struct msy_replica *replica, uint32_t space,
+static meshsync_status receive_missing(struct msy_replica *replica,
+                                       const struct msy_space_state *state,
                                        const struct msy_change_header *header,
                                        struct msy_tip *missing)
 {
+    const uint32_t space = state->number;
     bool has = true;
     meshsync_status status = MESHSYNC_OK;
     memset(missing, 0, sizeof *missing);
@@ -262,7 +323,14 @@ static meshsync_status receive_missing(struct msy_replica *replica, uint32_t spa
     for (uint32_t i = 0; i < replica->change.ops_count && missing->seq == 0; i++) {
         const struct msy_op *op = &replica->change.ops[i];
         if (op->kind == MSY_OP_CLEAR && status == MESHSYNC_OK) {
-            status = receive_missing_cleared(replica, space, op->payload, missing);
+            status = receive_missing_seen(replica, space, op, missing);
+        } else if (header->version == 2 && op->kind == MSY_OP_VALUE && status == MESHSYNC_OK &&
+                   replica->change.collections[op->collection].len == 0) {
+            status = receive_missing_from(replica, space, op, missing);
+        } else if (state->row.version == 2 && op->kind == MSY_OP_RESET && status == MESHSYNC_OK) {
+            status = msy_without_is_undo(op->kind, op->kills_count, op->payload)
+                         ? receive_missing_undone(replica, space, op, missing)
+                         : receive_missing_seen(replica, space, op, missing);
         }
     }
     return status;
@@ -273,7 +341,7 @@ static meshsync_status receive_report_missing(struct msy_replica *replica, uint3
 {
     static const uint8_t unnamed[MSY_CHANGE_HASH_BYTES];
     if (memcmp(tip->hash, unnamed, sizeof unnamed) == 0) {
-        return MESHSYNC_OK; /* Of a CLEAR: peers who have it tell of it. */
+        return MESHSYNC_OK; /* Of a CLEAR or RESET: peers who have it tell of it. */
     }
     struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_MISSING);
     if (effect == NULL) {
@@ -300,19 +368,21 @@ static meshsync_status receive_admits_itself(struct msy_replica *replica,
         meshsync_bytes array;
         uint8_t invite[32];
         uint8_t proof[64];
-        bool good = false;
         if (op->kind != MSY_OP_VALUE || change->collections[op->collection].len != 0 ||
             !msy_bytes_equal(op->path, msy_bytes(path, len)) ||
-            !msy_control_array(op->payload, &array) || !msy_members_parse(array, invite, proof)) {
+            !msy_control_array(op->payload, &array) ||
+            !msy_access_read_member(array, invite, proof)) {
             continue;
         }
-        meshsync_status status = msy_members_invite_good(replica->txn, space->number, invite,
-                                                         msy_hlc_ms(change->header.hlc), &good);
+        const struct msy_join_claim claim = {.device = device,
+                                             .invite = invite,
+                                             .proof = proof,
+                                             .at_ms = msy_hlc_ms(change->header.hlc)};
+        meshsync_status status =
+            msy_access_may_join(replica->txn, space->number, &claim, replica->verified, member);
         if (status != MESHSYNC_OK) {
             return status;
         }
-        *member =
-            good && msy_ticket_check_once(replica->verified, space->row.id, invite, device, proof);
     }
     return MESHSYNC_OK;
 }
@@ -326,19 +396,17 @@ static meshsync_status receive_is_member(struct msy_replica *replica,
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    status = msy_replica_is_member(replica, space->number, device, member);
+    status = msy_replica_is_member(replica, space, device, member);
     if (status == MESHSYNC_OK && !*member) {
         status = receive_admits_itself(replica, space, device, member);
     }
     return status;
 }
 
-/* Somebody else writes under the name of our running epoch: a machine that was cloned alive. The
- * next commit starts a new epoch. */
-static meshsync_status receive_own_epoch(struct msy_replica *replica, struct msy_space_state *space,
-                                         const struct receive_item *item)
+meshsync_status msy_receive_own_epoch(struct msy_replica *replica, struct msy_space_state *space,
+                                      const struct msy_actor *actor)
 {
-    if (!space->has_epoch || !msy_actor_equal(&item->tip.actor, &space->own.last.actor)) {
+    if (!space->has_epoch || !msy_actor_equal(actor, &space->own.last.actor)) {
         return MESHSYNC_OK;
     }
     struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_ALARM);
@@ -368,8 +436,22 @@ static meshsync_status receive_apply(struct msy_replica *replica, struct msy_spa
         return status;
     }
     *good = memcmp(root, change->header.root, sizeof root) == 0;
-    return *good ? msy_apply_change(replica, space, change, replica->hashes.data, item->tip.hash)
-                 : MESHSYNC_OK;
+    status = *good ? msy_guard_look(replica, space, change) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (!*good) {
+        return MESHSYNC_OK;
+    }
+    status = msy_apply_change(replica, space, change, replica->hashes.data, item->tip.hash);
+    if (status == MESHSYNC_OK && space->row.version == 2) {
+        uint8_t device[32];
+        status = receive_device(replica, space->number, &change->header, device);
+        if (status == MESHSYNC_OK) {
+            status = msy_judging_note(replica, space, device, replica->lsn_last);
+        }
+    }
+    return status;
 }
 
 /* Its own signature fails, but its successors may be waiting for it: one that verifies proves
@@ -394,6 +476,40 @@ static meshsync_status receive_look_ahead(struct msy_replica *replica,
     return status;
 }
 
+/* A removal of this device may never come so far that it is applied: members tell it nothing else,
+ * also not what the decision builds on. So it is told while that waits. */
+static meshsync_status receive_tell_removal(struct msy_replica *replica,
+                                            const struct msy_space_state *space)
+{
+    const struct msy_change *change = &replica->change;
+    uint8_t path[64 + 32];
+    size_t len = 0;
+    bool out = false;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("access"));
+    (void)msy_path_append(path, &len, sizeof path,
+                          msy_bytes(msy_identity_public(replica->identity), 32));
+    for (uint32_t i = 0; i < change->ops_count && change->header.version == 2; i++) {
+        const struct msy_op *op = &change->ops[i];
+        struct msy_decision decision;
+        meshsync_bytes array;
+        out = out || (op->kind == MSY_OP_VALUE && change->collections[op->collection].len == 0 &&
+                      msy_bytes_equal(op->path, msy_bytes(path, len)) &&
+                      msy_control_array(op->payload, &array) &&
+                      msy_decision_read(array, &decision) && decision.out);
+    }
+    struct msy_replica_effect *effect = out ? msy_replica_effect(replica, MSY_REPLICA_ALARM) : NULL;
+    if (!out || effect == NULL) {
+        return out ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
+    }
+    effect->space = space->number;
+    replica->stats.alarms += 1;
+    (void)msy_fail(&effect->error, MESHSYNC_E_REFUSED,
+                   "a member says that this device was removed from \"%s\": what it writes may "
+                   "count nowhere",
+                   space->row.name);
+    return MESHSYNC_OK;
+}
+
 /* A change waits for one that is not here, or for the time when that may come. */
 static meshsync_status receive_gate_cause(struct msy_replica *replica,
                                           struct msy_space_state *space, struct receive_item *item,
@@ -404,6 +520,12 @@ static meshsync_status receive_gate_cause(struct msy_replica *replica,
     meshsync_status status = receive_check(replica, space, item);
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (item->proven && space->row.version == 2) {
+        status = receive_tell_removal(replica, space);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
     }
     if (until_ms != 0) {
         return receive_hold(replica, space, item, missing, until_ms);
@@ -426,7 +548,7 @@ static meshsync_status receive_gate(struct msy_replica *replica, struct msy_spac
     struct msy_change_header *header = &replica->change.header;
     struct msy_tip missing;
     bool member = false;
-    meshsync_status status = receive_missing(replica, space->number, header, &missing);
+    meshsync_status status = receive_missing(replica, space, header, &missing);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -499,7 +621,7 @@ static meshsync_status receive_one(struct msy_replica *replica, struct msy_space
         counts->rejected += 1;
         return MESHSYNC_OK;
     }
-    status = receive_own_epoch(replica, space, item);
+    status = msy_receive_own_epoch(replica, space, &item->tip.actor);
     if (status == MESHSYNC_OK) {
         status = receive_gate(replica, space, item, &flag);
     }
@@ -581,12 +703,16 @@ static uint32_t receive_count(meshsync_bytes delivery)
     return count;
 }
 
-/* Others may have them before they are durable here, but nothing that was refused or must wait. */
+/* Others may have them before they are durable here, but nothing that was refused or must wait, nor
+ * what came with a decision about who is in: some of the others may be out now. */
 static meshsync_status receive_early(struct msy_replica *replica,
+                                     const struct msy_space_state *space,
                                      const struct msy_replica_event *event,
                                      const struct receive_counts *counts)
 {
-    if (event->early == 0 || counts->accepted == 0 || counts->pending + counts->rejected > 0) {
+    const bool decided = space->judge_stale || space->judge_next != NULL;
+    if (decided || event->early == 0 || counts->accepted == 0 ||
+        counts->pending + counts->rejected > 0) {
         return MESHSYNC_OK;
     }
     struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_VERIFIED);
@@ -644,7 +770,7 @@ meshsync_status msy_receive_changes(struct msy_replica *replica, struct msy_spac
     replica->stats.changes_duplicate += counts.duplicate;
     replica->stats.changes_rejected += counts.rejected;
     if (status == MESHSYNC_OK) {
-        status = receive_early(replica, event, &counts);
+        status = receive_early(replica, space, event, &counts);
     }
     struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_RECEIVED);
     if (status != MESHSYNC_OK || effect == NULL) {

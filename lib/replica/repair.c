@@ -14,10 +14,11 @@
  */
 #include "replica/repair.h"
 
+#include "base/array.h"
 #include "replica/common.h"
+#include "replica/verify_spent.h"
 #include "replica/verify_state.h"
-#include "state/control.h"
-#include "state/sums.h"
+#include "state/state.h"
 
 enum repair_phase { REPAIR_REPLAY, REPAIR_COUNT, REPAIR_COMPARE, REPAIR_DONE };
 
@@ -36,6 +37,7 @@ struct msy_repair {
     uint64_t changes; /* and how many the space had; */
     uint64_t seen;    /* so many were there in this pass. */
     uint64_t lsn;     /* The next record. */
+    uint64_t forgets; /* msy_store_forgets() when this began. */
     uint8_t cursor[MSY_KEY_BYTES_MAX + 1];
     size_t cursor_len;
     struct repair_sum *sums; /* Owned: as stored when this began. */
@@ -75,15 +77,9 @@ static meshsync_status repair_begin_pass(struct msy_repair *repair)
 static meshsync_status repair_keep_sum(struct msy_replica *replica, struct msy_repair *repair,
                                        uint32_t collection)
 {
-    if (repair->sums_count == repair->sums_cap) {
-        uint32_t cap = repair->sums_cap == 0 ? 4 : repair->sums_cap * 2;
-        struct repair_sum *grown = (struct repair_sum *)msy_resize(
-            replica->alloc, repair->sums, repair->sums_cap * sizeof *grown, cap * sizeof *grown);
-        if (grown == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        repair->sums = grown;
-        repair->sums_cap = cap;
+    if (!msy_array_grow(replica->alloc, &repair->sums, &repair->sums_cap, repair->sums_count + 1,
+                        sizeof *repair->sums)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     struct repair_sum *sum = &repair->sums[repair->sums_count];
     sum->collection = collection;
@@ -137,6 +133,7 @@ static meshsync_status repair_begin(struct msy_replica *replica,
     repair->space = space->number;
     repair->until = replica->lsn_last;
     repair->changes = space->changes;
+    repair->forgets = msy_store_forgets(replica->store);
     meshsync_status status = msy_store_get_stats(replica->store, &stats);
     if (status == MESHSYNC_OK) {
         repair->passes = (uint32_t)(stats.entries[MSY_TABLE_STATE] / replica->repair_pass_max) + 1;
@@ -267,14 +264,17 @@ static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repai
     if (status != MESHSYNC_OK || *end) {
         return status;
     }
+    const meshsync_bytes none = {NULL, 0};
+    bool same = false;
     int order = has.len == 0 ? 1 : should.len == 0 ? -1 : msy_bytes_compare(has, should);
-    bool same = order == 0 && msy_bytes_equal(has_value, should_value);
     repair_pass_by(repair, order <= 0 ? has : should);
-    if (same) {
-        return MESHSYNC_OK;
+    const meshsync_bytes key = msy_bytes(repair->cursor, repair->cursor_len - 1);
+    status = msy_spent_same(replica->txn, key, order <= 0 ? has_value : none,
+                            order >= 0 ? should_value : none, &same);
+    if (status != MESHSYNC_OK || same) {
+        return status;
     }
     repair->mended += 1;
-    const meshsync_bytes key = msy_bytes(repair->cursor, repair->cursor_len - 1);
     return order < 0 ? msy_store_del(replica->txn, MSY_TABLE_STATE, key)
                      : msy_store_put(replica->txn, MSY_TABLE_STATE, key, should_value, MSY_PUT_ANY);
 }
@@ -372,8 +372,7 @@ static meshsync_status repair_digests(struct msy_replica *replica, struct msy_re
 /* What was read of the state before may have been wrong. */
 static void repair_forget(struct msy_replica *replica, struct msy_space_state *space)
 {
-    memset(replica->members, 0, MSY_DEVICE_CACHE_SLOTS * sizeof *replica->members);
-    space->schemas += 1;
+    space->controls += 1;
     msy_pending_members(&replica->pending, space->number);
     space->members_changed = true;
 }
@@ -386,8 +385,10 @@ static void repair_end(struct msy_replica *replica, const struct msy_repair *rep
                       "the state of space %u could not be compared with its log: %s", repair->space,
                       meshsync_strerror(status));
     } else if (repair->mended == 0) {
-        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "the state of space %u is what its log says: a peer's is not", repair->space);
+        msy_log_write(
+            replica->log, MSY_LOG_WARN, "replica",
+            "the state of space %u is what its log says: if a peer's was another, that is wrong",
+            repair->space);
     } else {
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
                       "%llu records of the state of space %u were wrong and made anew from the log",
@@ -423,6 +424,10 @@ meshsync_status msy_repair_tick(struct msy_replica *replica)
         msy_repair_drop(replica);
         msy_store_doubt_ends(replica->store, doubted);
         return MESHSYNC_OK;
+    }
+    /* What was replayed so far may show what was killed by a change that is now forgotten. */
+    if (replica->repair != NULL && replica->repair->forgets != msy_store_forgets(replica->store)) {
+        msy_repair_drop(replica);
     }
     if (replica->repair == NULL) {
         status = repair_begin(replica, space);

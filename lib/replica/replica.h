@@ -10,10 +10,12 @@
 #include "base/entropy.h"
 #include "base/helper.h"
 #include "base/log.h"
+#include "base/metrics.h"
 #include "clock/dot.h"
+#include "replica/verify.h"
 #include "secure/identity.h"
 #include "secure/ticket.h"
-#include "state/request.h"
+#include "state/state.h"
 #include "store/store.h"
 
 struct msy_replica; /* Opaque. */
@@ -25,9 +27,9 @@ struct msy_replica_options {
     struct msy_entropy entropy;
     const struct msy_log *log; /* May be NULL. */
     uint64_t clock_ahead_ms_max;
-    uint64_t check_entries_max;    /* A store with more is not checked at opening; 0: none is. */
-    struct msy_verified *verified; /* May be NULL; lent: shared by the nodes of a simulation. */
-    const struct msy_helper *crew; /* May be NULL; lent. */
+    uint64_t check_entries_max;      /* A store with more is not checked at opening; 0: none is. */
+    struct msy_verified *verified;   /* May be NULL; lent: shared by the nodes of a simulation. */
+    const struct msy_helper *helper; /* May be NULL; lent. */
 };
 
 enum msy_replica_event_type {
@@ -39,20 +41,36 @@ enum msy_replica_event_type {
     MSY_REPLICA_TICK = 6,     /* Time has passed: held changes, joining. Once a second or so. */
     MSY_REPLICA_REMEMBER = 7, /* bytes, a device and what is known of it in space, go with the next
                                  commit, or after a minute; nothing is lost when they do not. */
-    MSY_REPLICA_SWEEP = 8     /* Go on removing what was erased; DONE. A TICK does, too. */
+    MSY_REPLICA_SWEEP = 8,    /* Go on removing what was erased; DONE. A TICK does, too. */
+    MSY_REPLICA_FORGET = 9,   /* Forget changes of space before lsn of which nothing lives any more,
+                                 until the brake says that it is enough; DONE. */
+    MSY_REPLICA_NAMES = 10,   /* bytes from a peer: names of changes that it forgot; RECEIVED. */
+    MSY_REPLICA_DEAD = 11, /* bytes: values that do not live any more, as a peer told; RECEIVED. */
+    MSY_REPLICA_SETTLED = 12 /* bytes: names whose victims a peer has told; RECEIVED. */
+};
+
+/* Says when a step has done enough. */
+struct msy_replica_brake {
+    bool (*enough)(struct msy_replica_brake *brake);
 };
 
 struct msy_replica_event {
     enum msy_replica_event_type type;
-    uint32_t space;                  /* COMMIT, CHANGES, LEAVE. */
+    uint32_t space;                  /* COMMIT, CHANGES, LEAVE, FORGET, NAMES, DEAD, SETTLED. */
     uint64_t id;                     /* Comes back in the answer. */
     int32_t early;                   /* 1: before the store commits a COMMIT is also QUEUED,
                                         and CHANGES are VERIFIED when all are good. */
-    int32_t erase;                   /* LEAVE. SWEEP: so many rows; 0: few. */
+    int32_t erase;                   /* LEAVE. */
+    struct msy_replica_brake *brake; /* SWEEP, FORGET: lent; asked after each row, or change. */
+    uint64_t lsn;                    /* FORGET. */
     struct msy_request *request;     /* COMMIT: lent for the step. */
     meshsync_bytes bytes;            /* CHANGES: for each, be32 length and the change. CREATE,
-                                        JOIN: the name. Lent for the step. */
+                                        JOIN: the name. NAMES, DEAD, SETTLED: replica/names.h.
+                                        Lent for the step. */
     const struct msy_ticket *ticket; /* JOIN: lent. */
+    int32_t version;                 /* CREATE: of the space: 2; 0 and 1: the first. */
+    const uint8_t *recovery;         /* CREATE, version 2: the public key that stands above the
+                                        founder, lent; NULL: none. */
 };
 
 enum msy_replica_effect_type {
@@ -68,8 +86,10 @@ enum msy_replica_effect_type {
     MSY_REPLICA_LATER = 9,     /* A received change, tip, is not taken before lsn_last ms are over:
                                   its stamp, or that of a cause, is too far ahead.
                                   The first time of a chain also in words, in error. */
-    MSY_REPLICA_AHEAD = 10     /* Our own tip in space is stamped ahead of our clock, which the
+    MSY_REPLICA_AHEAD = 10,    /* Our own tip in space is stamped ahead of our clock, which the
                                   peers confirm: if they lack it, say msy_replica_put_right(). */
+    MSY_REPLICA_GUARD = 11     /* device removed lsn_first places of a guarded collection, words in
+                                  error; before that tip was the last change. */
 };
 
 struct msy_replica_effect {
@@ -77,11 +97,14 @@ struct msy_replica_effect {
     meshsync_status status; /* DONE; RECEIVED: E_PROTOCOL when its bringer misbehaved. */
     uint64_t id;
     uint32_t space;     /* DONE of CREATE and JOIN: the new number; of an erasing LEAVE and of
-                           SWEEP: one of which something is left, 0: none. */
+                           SWEEP: one of which something is left, 0: none; of FORGET: the space,
+                           0: all changes before the event's lsn were looked at. */
     struct msy_tip tip; /* DONE, QUEUED: the change made; seq 0: nothing to write. MISSING. */
-    uint64_t lsn_first;
+    uint64_t lsn_first; /* COMMITTED, GUARD; DONE of FORGET: the next change to be looked at. */
     uint64_t lsn_last;
-    uint32_t accepted; /* RECEIVED: changes. */
+    uint8_t device[32];                           /* GUARD. */
+    char collection[MESHSYNC_NAME_BYTES_MAX + 1]; /* GUARD. */
+    uint32_t accepted; /* RECEIVED: changes. DONE of FORGET: how many were forgotten. */
     uint32_t duplicate;
     uint32_t pending;
     uint32_t rejected;
@@ -97,10 +120,7 @@ struct msy_replica_effects {
 };
 
 struct msy_replica_stats {
-    uint64_t changes_local, changes_in, changes_duplicate, changes_rejected;
-    uint64_t changes_pending, changes_held;
-    uint64_t held_until_ms; /* Then the last of them is taken. */
-    uint64_t ops_local, ops_in, conflicts, commits, alarms;
+    MESHSYNC_STATS_MAP(MSY_STATS_MEMBER)
     uint64_t records_mended; /* Of the log, by peers' changes, */
     uint64_t state_mended;   /* and of the state, from the log. */
 };

@@ -2,6 +2,10 @@
 /* Resets of counters: what each actor added at a path, read from the path's history in the log. */
 #include "replica/reset.h"
 
+#include "base/array.h"
+#include "replica/apply.h"
+#include "replica/common.h"
+#include "state/state.h"
 #include "wire/msgpack_check.h"
 
 struct reset_sums {
@@ -21,15 +25,9 @@ static struct msy_leaf_reset *reset_item(struct reset_sums *sums, const struct m
         }
     }
     if (found == NULL) {
-        if (sums->count == sums->cap) {
-            uint32_t cap = sums->cap == 0 ? 8 : sums->cap * 2;
-            struct msy_leaf_reset *grown = (struct msy_leaf_reset *)msy_resize(
-                sums->alloc, sums->items, sums->cap * sizeof *grown, cap * sizeof *grown);
-            if (grown == NULL) {
-                return NULL;
-            }
-            sums->items = grown;
-            sums->cap = cap;
+        if (!msy_array_grow(sums->alloc, &sums->items, &sums->cap, sums->count + 1,
+                            sizeof *sums->items)) {
+            return NULL;
         }
         found = &sums->items[sums->count];
         memset(found, 0, sizeof *found);
@@ -183,16 +181,49 @@ static void reset_self(const struct msy_commit *at, struct msy_tip *self)
     }
 }
 
+/* Some increments may not be in a leaf's sums: they do not count, or were taken back by name. */
+static bool reset_some_miss(const struct msy_replica *replica, bool names)
+{
+    return names || msy_store_holed(replica->txn);
+}
+
+/* What this very change added, where the sums need not have all increments. *plus and *minus are
+ * those of the leaf. */
+static meshsync_status reset_own(struct msy_commit *at, const struct msy_ws_leaf *leaf,
+                                 uint64_t *plus, uint64_t *minus)
+{
+    const struct msy_replica *replica = at->replica;
+    struct msy_without without;
+    struct msy_leaf before;
+    msy_leaf_init(&before, replica->alloc);
+    before.last_lsn = reset_start(at, leaf);
+    meshsync_status status =
+        msy_without_init(&without, replica->alloc, replica->txn, at->space->number);
+    if (status == MESHSYNC_OK) {
+        status = msy_without_counter(&without, msy_bytes(leaf->key, leaf->key_len), &before);
+    }
+    *plus -= before.plus;
+    *minus -= before.minus;
+    msy_without_fini(&without);
+    msy_leaf_fini(&before);
+    return status;
+}
+
 meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_leaf *leaf,
                                          meshsync_bytes path, struct msy_buf *payload)
 {
     struct reset_sums sums = {.alloc = at->replica->alloc};
+    const bool some_miss = reset_some_miss(at->replica, at->space->row.version > 1);
     uint64_t plus = leaf->leaf.plus;
     uint64_t minus = leaf->leaf.minus;
     meshsync_status status = reset_history(at, path, reset_start(at, leaf), &sums);
-    for (uint32_t i = 0; i < sums.count; i++) {
-        plus -= sums.items[i].plus;
-        minus -= sums.items[i].minus;
+    if (status == MESHSYNC_OK && some_miss && leaf->reset_lsn != at->lsn) {
+        status = reset_own(at, leaf, &plus, &minus);
+    } else { /* All of the history is in the sums, also after an earlier reset of this change. */
+        for (uint32_t i = 0; i < sums.count; i++) {
+            plus -= sums.items[i].plus;
+            minus -= sums.items[i].minus;
+        }
     }
     if (status == MESHSYNC_OK && (plus != 0 || minus != 0)) {
         /* The rest is what this very change added; under its own name. */
@@ -206,10 +237,73 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
             own->minus += minus;
         }
     }
+    if (status == MESHSYNC_OK && some_miss) {
+        /* The reset takes away all that was ever added here, so all of it is in the sums. */
+        leaf->reset_lsn = at->lsn;
+        leaf->leaf.plus = 0;
+        leaf->leaf.minus = 0;
+        for (uint32_t i = 0; i < sums.count; i++) {
+            leaf->leaf.plus += sums.items[i].plus;
+            leaf->leaf.minus += sums.items[i].minus;
+        }
+    }
     if (status == MESHSYNC_OK) {
         reset_sort(&sums);
         status = reset_write(&sums, payload);
     }
     msy_free(sums.alloc, sums.items, sums.cap * sizeof *sums.items);
+    return status;
+}
+
+/* ---- Counters that are made anew ---- */
+
+static meshsync_status reset_settle_leaf(struct msy_replica *replica, struct msy_ws_leaf *at)
+{
+    struct msy_without without;
+    struct msy_leaf sums;
+    struct msy_leaf *leaf = &at->leaf;
+    msy_leaf_init(&sums, replica->alloc);
+    sums.last_lsn = leaf->last_lsn;
+    meshsync_status status =
+        msy_without_init(&without, replica->alloc, replica->txn, msy_get_be32(at->key));
+    if (status == MESHSYNC_OK) {
+        status = msy_without_counter(&without, msy_bytes(at->key, at->key_len), &sums);
+    }
+    leaf->resets_count = 0;
+    for (uint32_t i = 0; i < sums.resets_count && status == MESHSYNC_OK; i++) {
+        status = msy_leaf_add_reset(leaf, &sums.resets[i]);
+    }
+    leaf->plus = sums.plus;
+    leaf->minus = sums.minus;
+    leaf->has_counter = sums.has_counter;
+    at->dirty = true;
+    msy_without_fini(&without);
+    msy_leaf_fini(&sums);
+    return status;
+}
+
+meshsync_status msy_reset_settle(struct msy_replica *replica, struct msy_space_state *space,
+                                 const struct msy_change *change, bool own)
+{
+    const uint32_t count = reset_some_miss(replica, space->row.version > 1) ? change->ops_count : 0;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        const struct msy_op *op = &change->ops[i];
+        struct msy_collection_state *collection = NULL;
+        struct msy_ws_leaf *leaf = NULL;
+        if (op->kind != MSY_OP_RESET ||
+            (own && !msy_without_is_undo(op->kind, op->kills_count, op->payload))) {
+            continue;
+        }
+        status = msy_replica_collection(replica, space, change->collections[op->collection], false,
+                                        &collection);
+        if (status == MESHSYNC_OK) {
+            status = msy_writeset_leaf(&replica->set, space->number, collection->number, op->path,
+                                       &leaf);
+        }
+        if (status == MESHSYNC_OK) {
+            status = reset_settle_leaf(replica, leaf);
+        }
+    }
     return status;
 }

@@ -7,8 +7,9 @@
 #include "replica/commit.h"
 #include "replica/common.h"
 #include "replica/erase.h"
+#include "replica/standing.h"
 #include "secure/ticket.h"
-#include "state/control.h"
+#include "state/state.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
 
@@ -94,10 +95,11 @@ static meshsync_status spaces_new(struct msy_replica *replica,
     return msy_replica_put_row(replica, *space);
 }
 
+/* terms: empty in version 1. */
 static meshsync_status spaces_genesis_array(const struct msy_space_row_descriptor *row,
-                                            struct msy_buf *array)
+                                            meshsync_bytes terms, struct msy_buf *array)
 {
-    meshsync_status status = msy_mp_put_array(array, 3);
+    meshsync_status status = msy_mp_put_array(array, terms.len == 0 ? 3 : 4);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -109,7 +111,41 @@ static meshsync_status spaces_genesis_array(const struct msy_space_row_descripto
     if (status != MESHSYNC_OK) {
         return status;
     }
-    return msy_mp_put_bin(array, msy_bytes(row->nonce, sizeof row->nonce));
+    status = msy_mp_put_bin(array, msy_bytes(row->nonce, sizeof row->nonce));
+    return status == MESHSYNC_OK && terms.len > 0 ? msy_mp_put_bin(array, terms) : status;
+}
+
+/* The first change of a space. */
+static meshsync_status spaces_found(struct msy_replica *replica, struct msy_space_state *space,
+                                    meshsync_bytes terms, struct msy_tip *tip)
+{
+    const meshsync_bytes parts[] = {msy_key_name("genesis")};
+    struct msy_buf array;
+    msy_buf_init(&array, replica->alloc, RECORD_BYTES_MAX);
+    meshsync_status status = spaces_genesis_array(&space->row, terms, &array);
+    if (status == MESHSYNC_OK) {
+        status = spaces_record(replica, space, parts, 1, msy_buf_bytes(&array), tip);
+    }
+    msy_buf_fini(&array);
+    return status;
+}
+
+/* The nonce is random, or the hash of terms that have something random in them. */
+static meshsync_status spaces_draw_nonce(struct msy_replica *replica,
+                                         const struct msy_replica_event *event,
+                                         struct msy_space_row_descriptor *row,
+                                         struct msy_buf *terms)
+{
+    replica->entropy.fill(replica->entropy.user, row->nonce, sizeof row->nonce);
+    row->version = event->version == 2 ? 2 : 1;
+    if (row->version == 1) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_terms_write(event->recovery, row->nonce, terms);
+    if (status == MESHSYNC_OK) {
+        msy_terms_nonce(msy_buf_bytes(terms), row->nonce);
+    }
+    return status;
 }
 
 meshsync_status msy_spaces_create(struct msy_replica *replica,
@@ -117,9 +153,8 @@ meshsync_status msy_spaces_create(struct msy_replica *replica,
 {
     struct msy_space_row_descriptor row;
     struct msy_space_state *space = NULL;
-    struct msy_buf array;
+    struct msy_buf terms;
     struct msy_tip tip;
-    const meshsync_bytes parts[] = {msy_key_name("genesis")};
     if (!spaces_name_good(event->bytes)) {
         return spaces_refuse(replica, event->id, MESHSYNC_E_INVALID,
                              "a space's name is 1 to 64 bytes of UTF-8 without zero bytes");
@@ -132,19 +167,18 @@ meshsync_status msy_spaces_create(struct msy_replica *replica,
                              "a space of that name is here already");
     }
     memcpy(row.founder, msy_identity_public(replica->identity), sizeof row.founder);
-    replica->entropy.fill(replica->entropy.user, row.nonce, sizeof row.nonce);
+    msy_buf_init(&terms, replica->alloc, RECORD_BYTES_MAX);
+    meshsync_status status = spaces_draw_nonce(replica, event, &row, &terms);
     replica->entropy.fill(replica->entropy.user, row.discovery, sizeof row.discovery);
     msy_space_id(row.id, row.founder, row.nonce);
     row.created_lsn = replica->lsn_last + 1;
-    meshsync_status status = spaces_new(replica, &row, &space);
-    msy_buf_init(&array, replica->alloc, RECORD_BYTES_MAX);
     if (status == MESHSYNC_OK) {
-        status = spaces_genesis_array(&row, &array);
+        status = spaces_new(replica, &row, &space);
     }
     if (status == MESHSYNC_OK) {
-        status = spaces_record(replica, space, parts, 1, msy_buf_bytes(&array), &tip);
+        status = spaces_found(replica, space, msy_buf_bytes(&terms), &tip);
     }
-    msy_buf_fini(&array);
+    msy_buf_fini(&terms);
     return status == MESHSYNC_OK
                ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, space->number, &tip, NULL)
                : status;
@@ -264,6 +298,7 @@ meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_re
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
                              "a space of that name is here already: give another");
     }
+    row.version = ticket->version == 2 ? 2 : 1;
     memcpy(row.id, ticket->space, sizeof row.id);
     memcpy(row.founder, ticket->founder, sizeof row.founder);
     memcpy(row.nonce, ticket->nonce, sizeof row.nonce);
@@ -281,15 +316,40 @@ meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_re
                : status;
 }
 
+/* A ticket may be wrong about the version: the record by which the space was founded is not. */
+static meshsync_status spaces_learn_version(struct msy_replica *replica,
+                                            struct msy_space_state *space)
+{
+    struct msy_access_terms found;
+    meshsync_status status = msy_access_terms(replica->txn, space->number, &found);
+    if (status == MESHSYNC_OK && found.version != 0 && found.version != space->row.version) {
+        space->row.version = found.version;
+        space->controls += 1;
+        spaces_changed(replica, space);
+        status = msy_replica_put_row(replica, space);
+    }
+    return status;
+}
+
 meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_state *space)
 {
     bool member = false;
     if (!space->row.joining) {
         return MESHSYNC_OK;
     }
-    meshsync_status status =
-        msy_members_has(replica->txn, space->number, msy_identity_public(replica->identity),
-                        replica->verified, &member);
+    meshsync_status status = spaces_learn_version(replica, space);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const uint8_t *device = msy_identity_public(replica->identity);
+    if (space->row.version == 2) { /* Its changes are taken before it is let in. */
+        struct msy_access access;
+        status = msy_standing_now(replica, space, device, &access);
+        member = status == MESHSYNC_OK && access.member;
+        status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+    } else {
+        status = msy_replica_is_member(replica, space, device, &member);
+    }
     if (status != MESHSYNC_OK || !member) {
         return status;
     }
@@ -309,7 +369,7 @@ static meshsync_status spaces_erase(struct msy_replica *replica, struct msy_spac
     if (status == MESHSYNC_OK) {
         status = msy_sweep_add(replica, space->number);
     }
-    return status == MESHSYNC_OK ? msy_sweep_turn(replica, MSY_SWEEP_ROWS) : status;
+    return status == MESHSYNC_OK ? msy_sweep_rows(replica, MSY_SWEEP_ROWS) : status;
 }
 
 meshsync_status msy_spaces_leave(struct msy_replica *replica, const struct msy_replica_event *event)

@@ -7,12 +7,18 @@
 #include "replica/ahead_recover.h"
 #include "replica/commit.h"
 #include "replica/common.h"
+#include "replica/door.h"
 #include "replica/erase.h"
+#include "replica/forget.h"
+#include "replica/forked_anew.h"
+#include "replica/guard.h"
 #include "replica/held.h"
+#include "replica/names.h"
 #include "replica/peers.h"
 #include "replica/receive.h"
 #include "replica/repair.h"
 #include "replica/spaces.h"
+#include "replica/standing.h"
 
 /* ---- The tables ---- */
 
@@ -126,6 +132,10 @@ static meshsync_status replica_flush(struct msy_replica *replica)
     if (status != MESHSYNC_OK) {
         return status;
     }
+    status = msy_guard_write(replica);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     status = msy_peers_write(replica);
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         status = replica_flush_space(replica, &replica->spaces[i]);
@@ -197,13 +207,18 @@ static meshsync_status replica_refuse_clock(struct msy_replica *replica,
 
 /* ---- Events ---- */
 
+static bool replica_receives(const struct msy_replica_event *event)
+{
+    return event->type == MSY_REPLICA_CHANGES || event->type == MSY_REPLICA_NAMES ||
+           event->type == MSY_REPLICA_DEAD || event->type == MSY_REPLICA_SETTLED;
+}
+
 static meshsync_status replica_no_space(struct msy_replica *replica,
                                         const struct msy_replica_event *event, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        struct msy_replica_effect *effect =
-            msy_replica_effect(replica, event[i].type == MSY_REPLICA_CHANGES ? MSY_REPLICA_RECEIVED
-                                                                             : MSY_REPLICA_DONE);
+        struct msy_replica_effect *effect = msy_replica_effect(
+            replica, replica_receives(&event[i]) ? MSY_REPLICA_RECEIVED : MSY_REPLICA_DONE);
         if (effect == NULL) {
             return MESHSYNC_E_NO_MEMORY;
         }
@@ -232,11 +247,24 @@ static meshsync_status replica_tick(struct msy_replica *replica)
 static meshsync_status replica_sweep(struct msy_replica *replica,
                                      const struct msy_replica_event *event)
 {
-    uint32_t rows = event->erase > 0 ? (uint32_t)event->erase : MSY_SWEEP_ROWS;
-    meshsync_status status = msy_sweep_turn(replica, rows);
+    meshsync_status status = msy_sweep_turn(replica, event->brake);
     return status == MESHSYNC_OK ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id,
                                                       replica->sweep.space, NULL, NULL)
                                  : status;
+}
+
+/* What is forgotten, here or by peers. */
+static meshsync_status replica_forget(struct msy_replica *replica, struct msy_space_state *space,
+                                      const struct msy_replica_event *event)
+{
+    if (event->type == MSY_REPLICA_FORGET) {
+        return msy_forget(replica, space, event);
+    }
+    if (event->type == MSY_REPLICA_NAMES) {
+        return msy_names_receive(replica, space, event);
+    }
+    return event->type == MSY_REPLICA_DEAD ? msy_names_dead(replica, space, event)
+                                           : msy_names_settled(replica, space, event);
 }
 
 static meshsync_status replica_event(struct msy_replica *replica,
@@ -263,6 +291,12 @@ static meshsync_status replica_event(struct msy_replica *replica,
     case MSY_REPLICA_TICK: return replica_tick(replica);
     case MSY_REPLICA_REMEMBER: msy_replica_remember(replica, &events[0]); return MESHSYNC_OK;
     case MSY_REPLICA_SWEEP: return replica_sweep(replica, &events[0]);
+    case MSY_REPLICA_FORGET:
+    case MSY_REPLICA_NAMES:
+    case MSY_REPLICA_DEAD:
+    case MSY_REPLICA_SETTLED:
+        return open && !space->row.left ? replica_forget(replica, space, &events[0])
+                                        : replica_no_space(replica, events, 1);
     }
     return MESHSYNC_E_INTERNAL;
 }
@@ -282,7 +316,7 @@ bool msy_replica_removes(const struct msy_replica_event *events, uint32_t count)
 {
     bool removes = count > 0;
     for (uint32_t i = 0; i < count && removes; i++) {
-        removes = events[i].type == MSY_REPLICA_SWEEP ||
+        removes = events[i].type == MSY_REPLICA_SWEEP || events[i].type == MSY_REPLICA_FORGET ||
                   (events[i].type == MSY_REPLICA_LEAVE && events[i].erase != 0) ||
                   (events[i].type == MSY_REPLICA_COMMIT && replica_removes(events[i].request));
     }
@@ -325,15 +359,53 @@ static meshsync_status replica_batch(struct msy_replica *replica,
     return status;
 }
 
-static meshsync_status replica_say_committed(struct msy_replica *replica, uint64_t lsn_before)
+/* Who is in has changed in spaces of this version. */
+static meshsync_status replica_say_members(struct msy_replica *replica, uint32_t version)
 {
-    if (replica->lsn_last > lsn_before) {
-        struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_COMMITTED);
+    for (uint32_t i = 0; i < replica->spaces_count; i++) {
+        struct msy_space_state *space = &replica->spaces[i];
+        if (!space->members_changed || space->row.version != version) {
+            continue;
+        }
+        struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_SPACES);
         if (effect == NULL) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        effect->lsn_first = lsn_before + 1;
-        effect->lsn_last = replica->lsn_last;
+        effect->space = space->number;
+        space->members_changed = false;
+    }
+    return MESHSYNC_OK;
+}
+
+/* The records behind `before`, up to `last`, are new; there may be none. */
+static meshsync_status replica_say_new(struct msy_replica *replica, uint64_t before, uint64_t last)
+{
+    if (last <= before) {
+        return MESHSYNC_OK;
+    }
+    struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_COMMITTED);
+    if (effect == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    effect->lsn_first = before + 1;
+    effect->lsn_last = last;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status replica_say_committed(struct msy_replica *replica, uint64_t lsn_before)
+{
+    const uint64_t decided = replica->decided_lsn > lsn_before ? replica->decided_lsn : lsn_before;
+    /* A removed device is told of the decision. Before what came behind that is sent on, its
+     * sessions end. */
+    meshsync_status status = replica_say_new(replica, lsn_before, decided);
+    if (status == MESHSYNC_OK) {
+        status = replica_say_members(replica, 2);
+    }
+    if (status == MESHSYNC_OK) {
+        status = replica_say_new(replica, decided, replica->lsn_last);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     if (replica->spaces_changed) {
         struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_SPACES);
@@ -342,19 +414,7 @@ static meshsync_status replica_say_committed(struct msy_replica *replica, uint64
         }
         effect->lsn_first = replica->space_changed;
     }
-    for (uint32_t i = 0; i < replica->spaces_count; i++) {
-        struct msy_space_state *space = &replica->spaces[i];
-        struct msy_replica_effect *effect =
-            space->members_changed ? msy_replica_effect(replica, MSY_REPLICA_SPACES) : NULL;
-        if (space->members_changed && effect == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        if (effect != NULL) {
-            effect->space = space->number;
-        }
-        space->members_changed = false;
-    }
-    return MESHSYNC_OK;
+    return replica_say_members(replica, 1);
 }
 
 /* The batch in its transaction, up to what is to be said when it is durable. *wrote: there is
@@ -365,13 +425,25 @@ static meshsync_status replica_run(struct msy_replica *replica,
 {
     const uint64_t lsn_before = replica->lsn_last;
     msy_writeset_begin(&replica->set, replica->txn);
-    meshsync_status status = replica_batch(replica, events, count);
+    meshsync_status status = msy_standing_begin(replica);
+    if (status == MESHSYNC_OK) {
+        status = replica_batch(replica, events, count);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_door_pass(replica);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_forked_settle(replica);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_standing_end(replica);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
     /* A refused commit may have numbered a collection: memory and store must agree on that. */
     *wrote = replica->lsn_last != lsn_before || replica->spaces_changed || replica->numbers_dirty ||
-             replica->mended || replica->swept || msy_peers_due(replica);
+             replica->mended || replica->swept || replica->forgot || msy_peers_due(replica);
     if (*wrote) {
         status = replica_flush(replica);
         if (status != MESHSYNC_OK) {
@@ -397,6 +469,7 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
     replica->spaces_changed = false;
     replica->mended = false;
     replica->swept = false;
+    replica->forgot = false;
     effects->count = 0;
     replica->early.count = 0;
     meshsync_status status = msy_store_begin(replica->store, MSY_TXN_WRITE, &replica->txn);

@@ -3,7 +3,8 @@
 #include "replica/verify.h"
 
 #include "base/error.h"
-#include "log/history.h"
+#include "log/log.h"
+#include "replica/verify_spent.h"
 #include "replica/verify_state.h"
 #include "secure/crypto.h"
 
@@ -23,7 +24,7 @@ struct verify_log {
     struct msy_buf message;
     struct msy_vector tips;
     struct msy_vector heads;
-    struct msy_hasher hasher;
+    struct msy_vector maybe; /* Heads, unless a forgotten change had built on them. */
 };
 
 /* What a damaged store says of itself is a finding; anything else ends the check. */
@@ -49,7 +50,8 @@ static meshsync_status verify_signature(struct verify_log *at, meshsync_bytes he
     return status;
 }
 
-/* A change whose own signature fails is authentic when a chained successor's verifies. */
+/* A change whose own signature fails is authentic when a chained successor's verifies. The changes
+ * that prove another one are not forgotten. */
 static meshsync_status verify_successors(struct verify_log *at, struct msy_tip tip,
                                          const uint8_t device[32], bool *good)
 {
@@ -117,7 +119,7 @@ static meshsync_status verify_causes(struct verify_log *at, uint64_t lsn, bool *
 }
 
 /* Sets of changes by the first bytes of their hashes: so nothing is taken from the names that the
- * store gives to the branches of those who forked. */
+ * store gives to the fork lines of those who forked. */
 static struct msy_actor verify_mark(const uint8_t hash[MSY_HEAD_HASH_BYTES])
 {
     struct msy_actor mark;
@@ -125,29 +127,44 @@ static struct msy_actor verify_mark(const uint8_t hash[MSY_HEAD_HASH_BYTES])
     return mark;
 }
 
-/* The vector and the heads as they follow from the changes alone. */
-static meshsync_status verify_follow(struct verify_log *at, const struct msy_tip *tip)
+static void verify_builds_on(struct verify_log *at, const uint8_t hash[MSY_HEAD_HASH_BYTES])
 {
-    const struct msy_change_header *header = &at->change->header;
+    const struct msy_actor mark = verify_mark(hash);
+    msy_vector_drop(&at->heads, &mark);
+    msy_vector_drop(&at->maybe, &mark);
+}
+
+/* A change that follows another one: hash of that, or NULL. */
+static meshsync_status verify_follows(struct verify_log *at, const struct msy_tip *tip,
+                                      const uint8_t *before)
+{
     struct msy_tip marked = *tip;
-    if (header->seq > 1 || header->has_predecessor) {
-        const struct msy_actor before =
-            verify_mark(header->seq > 1 ? header->prev : header->predecessor.hash);
-        msy_vector_drop(&at->tips, &before);
-        msy_vector_drop(&at->heads, &before);
-    }
-    for (uint32_t i = 0; i < header->heads_count; i++) {
-        const struct msy_actor head = verify_mark(header->heads[i].hash);
-        msy_vector_drop(&at->heads, &head);
+    if (before != NULL) {
+        const struct msy_actor mark = verify_mark(before);
+        msy_vector_drop(&at->tips, &mark);
+        verify_builds_on(at, before);
     }
     marked.actor = verify_mark(tip->hash);
     meshsync_status status = msy_vector_raise(&at->tips, &marked);
     return status == MESHSYNC_OK ? msy_vector_raise(&at->heads, &marked) : status;
 }
 
+/* The vector and the heads as they follow from the changes alone. */
+static meshsync_status verify_follow(struct verify_log *at, const struct msy_tip *tip)
+{
+    const struct msy_change_header *header = &at->change->header;
+    const uint8_t *before = header->seq > 1           ? header->prev
+                            : header->has_predecessor ? header->predecessor.hash
+                                                      : NULL;
+    for (uint32_t i = 0; i < header->heads_count; i++) {
+        verify_builds_on(at, header->heads[i].hash);
+    }
+    return verify_follows(at, tip, before);
+}
+
 /*
  * Where actors forked: is this change's chain the one that it must have? That of the change before
- * it, or a branch that it begins itself; and nobody else has its number there.
+ * it, or a fork line that it begins itself; and nobody else has its number there.
  */
 static meshsync_status verify_chain(struct verify_log *at, const struct msy_tip *tip, uint64_t lsn,
                                     bool *good)
@@ -155,7 +172,7 @@ static meshsync_status verify_chain(struct verify_log *at, const struct msy_tip 
     const struct msy_change_header *header = &at->change->header;
     struct msy_tip named = *tip;
     struct msy_tip before = {.actor = tip->actor, .seq = tip->seq - 1};
-    struct msy_fork_line branch;
+    struct msy_fork_line fork_line;
     struct msy_actor expected = tip->actor;
     uint64_t found = 0;
     if (!msy_store_forked(at->txn)) {
@@ -166,10 +183,10 @@ static meshsync_status verify_chain(struct verify_log *at, const struct msy_tip 
         status = msy_history_find(at->txn, at->space, &named.actor, tip->seq, NULL, &found);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_history_branch(at->txn, at->space, &named.actor, &branch);
+        status = msy_history_fork_line(at->txn, at->space, &named.actor, &fork_line);
     }
-    if (status == MESHSYNC_OK && branch.seq == tip->seq) {
-        msy_change_branch_id(&at->hasher, tip, &expected);
+    if (status == MESHSYNC_OK && fork_line.seq == tip->seq) {
+        msy_change_fork_line_id(&msy_hasher_default, tip, &expected);
     } else if ((status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) && tip->seq > 1) {
         memcpy(before.hash, header->prev, sizeof before.hash);
         status = msy_history_name(at->txn, at->space, &before);
@@ -190,7 +207,7 @@ static meshsync_status verify_authentic(struct verify_log *at, const struct msy_
         return verify_finding(status);
     }
     if (at->change->header.seq == 1) {
-        msy_change_actor_id(&at->hasher, &at->change->header, &actor);
+        msy_change_actor_id(&msy_hasher_default, &at->change->header, &actor);
         if (!msy_actor_equal(&actor, &tip->actor)) {
             *good = false;
             return MESHSYNC_OK;
@@ -211,14 +228,14 @@ static meshsync_status verify_content(struct verify_log *at, const struct msy_re
     memset(tip, 0, sizeof *tip);
     tip->actor = change->header.actor;
     tip->seq = change->header.seq;
-    msy_change_hash(&at->hasher, change->header_bytes, change->signature, tip->hash);
+    msy_change_hash(&msy_hasher_default, change->header_bytes, change->signature, tip->hash);
     msy_buf_reset(&at->hashes);
     meshsync_status status =
         msy_buf_reserve(&at->hashes, (size_t)change->ops_count * MSY_CHANGE_HASH_BYTES);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_change_op_hashes(&at->hasher, change, at->hashes.data, root);
+    status = msy_change_op_hashes(&msy_hasher_default, change, at->hashes.data, root);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -265,26 +282,106 @@ static meshsync_status verify_record(struct verify_log *at, uint64_t lsn,
     return status == MESHSYNC_OK && *good ? verify_authentic(at, &tip, good) : status;
 }
 
-/* How many of the stored tips are not what follows from the changes, or not under their name. */
+static bool verify_has(const struct msy_vector *marked, const struct msy_tip *tip)
+{
+    const struct msy_actor mark = verify_mark(tip->hash);
+    const struct msy_tip *other = msy_vector_get(marked, &mark);
+    return other != NULL && other->seq == tip->seq &&
+           memcmp(other->hash, tip->hash, sizeof other->hash) == 0;
+}
+
+/* How many of the stored tips are not what follows from the changes, or not under their name. Those
+ * of `maybe` may be there or not; NULL: there are none. */
 static meshsync_status verify_vector_differs(struct verify_log *at, const struct msy_vector *stored,
-                                             const struct msy_vector *follows)
+                                             const struct msy_vector *follows,
+                                             const struct msy_vector *maybe)
 {
     meshsync_status status = MESHSYNC_OK;
-    at->report->damaged_indexes +=
-        stored->count < follows->count ? follows->count - stored->count : 0;
+    uint32_t missing = follows->count;
+    uint32_t wrong = 0;
     for (uint32_t i = 0; i < stored->count && status == MESHSYNC_OK; i++) {
         const struct msy_tip *tip = &stored->tips[i];
-        const struct msy_actor mark = verify_mark(tip->hash);
-        const struct msy_tip *other = msy_vector_get(follows, &mark);
         uint64_t lsn = 0;
         status = msy_history_indexed(at->txn, at->space, &tip->actor, tip->seq, tip->hash, &lsn);
-        if (status != MESHSYNC_OK || other == NULL || other->seq != tip->seq ||
-            memcmp(other->hash, tip->hash, sizeof other->hash) != 0) {
-            at->report->damaged_indexes += 1;
+        if (status == MESHSYNC_OK && verify_has(follows, tip)) {
+            missing -= 1;
+        } else if (status != MESHSYNC_OK || maybe == NULL || !verify_has(maybe, tip)) {
+            wrong += 1;
         }
         status = verify_finding(status);
     }
+    at->report->damaged_indexes += missing > wrong ? missing : wrong;
     return status;
+}
+
+/* ---- Changes of which only the name is left ---- */
+
+/* Hash of the change before a name in its chain, which must be here. */
+static meshsync_status verify_before(struct verify_log *at, uint64_t lsn, const struct msy_tip *tip,
+                                     uint8_t hash[MSY_CHANGE_HASH_BYTES], bool *good)
+{
+    struct msy_tip named = *tip;
+    struct msy_fork_line fork_line;
+    struct msy_record record;
+    struct msy_actor path;
+    uint64_t before = 0;
+    *good = false;
+    meshsync_status status = msy_history_path(at->txn, at->space, tip, &path);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_name(at->txn, at->space, &named);
+    }
+    if (status != MESHSYNC_OK) {
+        return verify_finding(status);
+    }
+    status = msy_history_fork_line(at->txn, at->space, &named.actor, &fork_line);
+    if (status == MESHSYNC_OK && fork_line.seq == tip->seq) {
+        memcpy(hash, fork_line.before, sizeof fork_line.before);
+        *good = true;
+        return MESHSYNC_OK;
+    }
+    status = msy_history_indexed(at->txn, at->space, &path, tip->seq - 1, NULL, &before);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_record(at->txn, before, &record);
+    }
+    if (status == MESHSYNC_OK) {
+        memcpy(hash, record.hash, MSY_CHANGE_HASH_BYTES);
+        *good = before < lsn;
+    }
+    return status == MESHSYNC_E_STORE_CORRUPT ? status : verify_finding(status);
+}
+
+/* What can still be known: its place in its chain, and that it was first seen here. Which heads it
+ * had built on cannot. */
+static meshsync_status verify_name(struct verify_log *at, uint64_t lsn,
+                                   const struct msy_record *record, bool *good)
+{
+    uint8_t before[MSY_CHANGE_HASH_BYTES];
+    struct msy_epoch epoch;
+    struct msy_tip tip;
+    uint64_t indexed = 0;
+    *good = false;
+    msy_record_name(record, &tip);
+    if (tip.seq < 2 || tip.seq > MSY_SEQ_MAX) { /* First changes say whose actor it is. */
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_history_find(at->txn, at->space, &tip.actor, tip.seq, tip.hash, &indexed);
+    at->report->damaged_indexes += status != MESHSYNC_OK || indexed != lsn ? 1 : 0;
+    if (status == MESHSYNC_OK) {
+        status = verify_before(at, lsn, &tip, before, good);
+    }
+    if (status == MESHSYNC_OK && *good) {
+        status = msy_history_epoch(at->txn, at->space, &tip.actor, &epoch);
+    }
+    if (status != MESHSYNC_OK || !*good) {
+        *good = false;
+        return status == MESHSYNC_E_STORE_CORRUPT ? status : verify_finding(status);
+    }
+    for (uint32_t i = 0; i < at->heads.count && status == MESHSYNC_OK; i++) {
+        status = msy_vector_raise(&at->maybe, &at->heads.tips[i]);
+    }
+    msy_vector_reset(&at->heads);
+    return status == MESHSYNC_OK ? verify_follows(at, &tip, before) : status;
 }
 
 /* The next epoch names the last change of this device: it must be here. Later ones may be too: a
@@ -317,7 +414,7 @@ static meshsync_status verify_vectors(struct verify_log *at, struct msy_vector *
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = verify_vector_differs(at, stored, &at->tips);
+    status = verify_vector_differs(at, stored, &at->tips, NULL);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -325,7 +422,7 @@ static meshsync_status verify_vectors(struct verify_log *at, struct msy_vector *
     if (status != MESHSYNC_OK) {
         return status;
     }
-    return verify_vector_differs(at, stored, &at->heads);
+    return verify_vector_differs(at, stored, &at->heads, &at->maybe);
 }
 
 static meshsync_status verify_tables(struct verify_log *at)
@@ -336,12 +433,13 @@ static meshsync_status verify_tables(struct verify_log *at)
     msy_vector_init(&stored, at->alloc);
     meshsync_status status = verify_vectors(at, &stored);
     msy_vector_fini(&stored);
-    if (status != MESHSYNC_OK) {
+    at->report->damaged_indexes += status == MESHSYNC_E_STORE_CORRUPT ? 1 : 0;
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
     status = msy_store_get(at->txn, MSY_TABLE_SPACES,
                            msy_key_space(key, at->space, MSY_SPACE_ROW_CHANGES), &value);
-    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+    if (status != MESHSYNC_OK && verify_finding(status) != MESHSYNC_OK) {
         return status;
     }
     /* A space without changes need not have the row. */
@@ -372,7 +470,8 @@ static meshsync_status verify_log(struct verify_log *at)
             status = MESHSYNC_OK;
         } else if (status == MESHSYNC_OK && record.space == at->space) {
             at->report->changes += 1;
-            status = verify_record(at, lsn, &record, &good);
+            status = msy_record_forgotten(&record) ? verify_name(at, lsn, &record, &good)
+                                                   : verify_record(at, lsn, &record, &good);
             if (status == MESHSYNC_E_STORE_CORRUPT) {
                 /* What it builds on is damaged, and comes before it: that was counted. */
                 good = at->report->damaged_changes + at->report->damaged_indexes > 0;
@@ -395,6 +494,7 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
 {
     struct msy_space_row_descriptor row;
     uint32_t number = space - 1;
+    uint64_t notes = 0;
     at->change = (struct msy_change *)msy_new(at->alloc, sizeof *at->change);
     if (at->change == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for verifying");
@@ -409,6 +509,10 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
     }
     memcpy(at->space_id, row.id, sizeof at->space_id);
     status = verify_log(at);
+    if (status == MESHSYNC_OK) {
+        status = msy_spent_check(txn, space, at->change, &notes);
+    }
+    at->report->damaged_indexes += notes;
     /* Only a log that is whole says what the state should be. */
     enum msy_verify_mode mode =
         at->report->damaged_changes + at->report->damaged_indexes == 0 ? at->mode : MSY_VERIFY_LOOK;
@@ -419,8 +523,10 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
                                        .trail = at->trail,
                                        .watch = at->watch,
                                        .report = at->report};
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && notes == 0) { /* Without them a replay shows what is dead. */
         status = msy_verify_state(&job);
+        /* What stops the replay of a damaged log was counted before. */
+        status = at->report->damaged_changes > 0 ? verify_finding(status) : status;
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "verifying could not be finished");
@@ -440,13 +546,11 @@ static meshsync_status verify_space(struct verify_log *at, meshsync_error *error
     size_t size = at->report->size;
     memset(at->report, 0, sizeof *at->report);
     at->report->size = size;
-    at->hasher.hash = msy_hash;
-    at->hasher.stream = msy_stream;
-    at->hasher.hash_four = msy_hash_four;
     msy_buf_init(&at->hashes, at->alloc, (size_t)MSY_CHANGE_OPS_MAX * MSY_CHANGE_HASH_BYTES);
     msy_buf_init(&at->message, at->alloc, 32768);
     msy_vector_init(&at->tips, at->alloc);
     msy_vector_init(&at->heads, at->alloc);
+    msy_vector_init(&at->maybe, at->alloc);
     meshsync_status status = verify_run(at, at->txn, at->space, error);
     if (at->change != NULL) {
         msy_change_fini(at->change);
@@ -456,6 +560,7 @@ static meshsync_status verify_space(struct verify_log *at, meshsync_error *error
     msy_buf_fini(&at->message);
     msy_vector_fini(&at->tips);
     msy_vector_fini(&at->heads);
+    msy_vector_fini(&at->maybe);
     return status;
 }
 

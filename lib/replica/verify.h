@@ -9,7 +9,7 @@
 
 #include <meshsync/space.h>
 
-#include "log/schema.h"
+#include "log/log.h"
 #include "replica/verify_state.h"
 #include "secure/verified.h"
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "replica/verify_model.h"
 
-#include "log/history.h"
-#include "replica/past.h"
+#include "base/array.h"
+#include "log/log.h"
+#include "state/state.h"
 #include "wire/msgpack_check.h"
 
 uint32_t msy_model_pass_of(const struct msy_model *at, meshsync_bytes key)
@@ -16,40 +17,32 @@ bool msy_model_has(const struct msy_model *at, meshsync_bytes key)
     return msy_model_pass_of(at, key) == at->pass;
 }
 
+static int replay_digest_order(const void *item, const void *collection)
+{
+    uint32_t number = (*(struct msy_model_digest *const *)item)->collection;
+    uint32_t sought = *(const uint32_t *)collection;
+    return number < sought ? -1 : number > sought;
+}
+
 static meshsync_status replay_digest_of(struct msy_model *at, uint32_t collection,
                                         struct msy_model_digest **digest)
 {
-    uint32_t low = 0;
-    for (uint32_t high = at->digests_count; low < high;) {
-        uint32_t middle = low + (high - low) / 2;
-        if (at->digests[middle]->collection < collection) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    if (low < at->digests_count && at->digests[low]->collection == collection) {
-        *digest = at->digests[low];
+    uint32_t index = 0;
+    if (msy_array_find(at->digests, at->digests_count, sizeof(struct msy_model_digest *),
+                       &collection, replay_digest_order, &index)) {
+        *digest = at->digests[index];
         return MESHSYNC_OK;
     }
-    if (at->digests_count == at->digests_cap) {
-        uint32_t cap = at->digests_cap == 0 ? 4 : at->digests_cap * 2;
-        struct msy_model_digest **grown = (struct msy_model_digest **)msy_resize(
-            at->alloc, at->digests, at->digests_cap * sizeof(struct msy_model_digest *),
-            cap * sizeof(struct msy_model_digest *));
-        if (grown == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        at->digests = grown;
-        at->digests_cap = cap;
+    if (!msy_array_grow(at->alloc, &at->digests, &at->digests_cap, at->digests_count + 1,
+                        sizeof *at->digests)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     *digest = (struct msy_model_digest *)msy_new(at->alloc, sizeof **digest);
     if (*digest == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    memmove(&at->digests[low + 1], &at->digests[low],
-            (at->digests_count - low) * sizeof(struct msy_model_digest *));
-    at->digests[low] = *digest;
+    msy_array_open(at->digests, at->digests_count, index, sizeof(struct msy_model_digest *));
+    at->digests[index] = *digest;
     at->digests_count += 1;
     (*digest)->collection = collection;
     return MESHSYNC_OK;
@@ -194,13 +187,18 @@ static meshsync_status replay_entry(struct msy_model *at, meshsync_bytes state,
 {
     uint8_t key[16];
     meshsync_bytes mark;
+    bool dead = false;
     struct msy_leaf_entry entry = {.lsn = at->lsn,
                                    .index = index,
                                    .kind = op->kind,
                                    .payload = op->payload,
                                    .payload_len = (uint32_t)op->payload.len};
-    meshsync_status status = msy_store_get(at->model, MSY_TABLE_KILLS,
-                                           replay_kill_key(key, at->lsn, index, state), &mark);
+    meshsync_status status = msy_history_dead(at->txn, at->space, at->lsn, index, &dead);
+    if (status != MESHSYNC_OK || dead) {
+        return status; /* Who killed it is forgotten. */
+    }
+    status = msy_store_get(at->model, MSY_TABLE_KILLS, replay_kill_key(key, at->lsn, index, state),
+                           &mark);
     if (status != MESHSYNC_E_NOT_FOUND) {
         return status; /* Killed before it came. */
     }
@@ -211,6 +209,93 @@ static meshsync_status replay_entry(struct msy_model *at, meshsync_bytes state,
         entry.payload = msy_bytes(NULL, 0);
     }
     return msy_leaf_add(&at->leaf, &entry);
+}
+
+/* Key of an increment that does not count: 8 bytes for its path, be64 LSN, be32 index. */
+static meshsync_bytes replay_loose_key(uint8_t key[20], meshsync_bytes state, uint64_t lsn,
+                                       uint32_t index)
+{
+    static const uint8_t seed[16] = "loose-increments";
+    msy_put_be64(key, msy_hash_short(seed, state));
+    msy_put_be64(key + 8, lsn);
+    msy_put_be32(key + 16, index);
+    return msy_bytes(key, 20);
+}
+
+/* An increment that does not count is in the sums all the same once a reset says it. */
+static meshsync_status replay_loose(struct msy_model *at, meshsync_bytes state,
+                                    const struct msy_op *op, uint32_t index)
+{
+    const struct msy_change_header *header = &at->change->header;
+    uint8_t key[20];
+    uint8_t value[40];
+    struct msy_record record;
+    struct msy_cursor cursor;
+    struct msy_msgpack_head head;
+    msy_cursor_init(&cursor, op->payload);
+    if (!msy_mp_read(&cursor, &head)) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    memcpy(value, header->actor.id, 16);
+    msy_put_be64(value + 16, header->seq);
+    msy_put_be64(value + 24, head.number);
+    meshsync_status status = msy_history_record_raw(at->txn, at->lsn, &record);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memcpy(value + 32, record.hash, 8);
+    return msy_store_put(at->model, MSY_TABLE_PEERS, replay_loose_key(key, state, at->lsn, index),
+                         msy_bytes(value, sizeof value), MSY_PUT_ANY);
+}
+
+/* Did the author of the change at hand know the one that is noted? Only where actors forked it may
+ * have known another with the same name. */
+static meshsync_status replay_knew(struct msy_model *at, meshsync_bytes key, meshsync_bytes value,
+                                   bool *knew)
+{
+    struct msy_tip tip = {.seq = msy_get_be64(value.data + 16)};
+    struct msy_past past = {.txn = at->txn,
+                            .space = at->space,
+                            .header = &at->change->header,
+                            .lsn = at->lsn,
+                            .scratch = at->header};
+    memcpy(tip.actor.id, value.data, sizeof tip.actor.id);
+    memcpy(tip.hash, value.data + 32, 8);
+    *knew = msy_leaf_resets(&at->leaf, &tip.actor, tip.seq);
+    if (!*knew || !msy_store_forked(at->txn)) {
+        return MESHSYNC_OK;
+    }
+    msy_past_init(&past, at->alloc);
+    meshsync_status status = msy_past_knew(&past, &tip, msy_get_be64(key.data + 8), knew);
+    msy_past_fini(&past);
+    return status;
+}
+
+/* Takes the first increment that does not count and that the leaf's resets say into the sums.
+ * E_END: there is none. */
+static meshsync_status replay_tighten(struct msy_model *at, meshsync_bytes state)
+{
+    uint8_t key[20];
+    struct msy_store_each row = {.txn = at->model, .table = MSY_TABLE_PEERS};
+    bool found = false;
+    row.prefix = msy_bytes(replay_loose_key(key, state, 0, 0).data, 8);
+    while (msy_store_each(&row)) {
+        bool knew = false;
+        row.status = replay_knew(at, row.key, row.value, &knew);
+        if (row.status == MESHSYNC_OK && knew) {
+            uint64_t bits = msy_get_be64(row.value.data + 24);
+            int64_t delta = 0;
+            memcpy(&delta, &bits, sizeof delta);
+            msy_leaf_add_delta(&at->leaf, delta);
+            memcpy(key, row.key.data, sizeof key);
+            found = true;
+            row.status = MESHSYNC_E_END;
+        }
+    }
+    if (row.status != MESHSYNC_OK || !found) {
+        return row.status == MESHSYNC_OK ? MESHSYNC_E_END : row.status;
+    }
+    return msy_store_del(at->model, MSY_TABLE_PEERS, msy_bytes(key, sizeof key));
 }
 
 static meshsync_status replay_reset(struct msy_model *at, meshsync_bytes payload)
@@ -246,6 +331,68 @@ static meshsync_status replay_delta(struct msy_model *at, meshsync_bytes payload
     memcpy(&delta, &head.number, sizeof delta);
     msy_leaf_add_delta(&at->leaf, delta);
     return MESHSYNC_OK;
+}
+
+/* ---- Counters of which an undo took something back ---- */
+
+static meshsync_bytes replay_undone_key(uint8_t key[20], meshsync_bytes state)
+{
+    static const uint8_t seed[16] = "undone-counters!";
+    msy_put_be64(key, msy_hash_short(seed, state));
+    return msy_bytes(key, 8);
+}
+
+/* Does the change at hand have a reset at the path of one of its ops? *undone: an undo took
+ * something of the counter back, in this change or before. */
+static meshsync_status replay_look(struct msy_model *at, meshsync_bytes state,
+                                   const struct msy_op *op, bool *reset, bool *undone)
+{
+    static const uint8_t mark[1] = {1};
+    uint8_t key[20];
+    meshsync_bytes found;
+    *reset = false;
+    *undone = false;
+    if (at->version < 2) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_store_get(at->model, MSY_TABLE_PEERS, replay_undone_key(key, state), &found);
+    *undone = status == MESHSYNC_OK;
+    if (status == MESHSYNC_E_NOT_FOUND &&
+        msy_without_is_undo(op->kind, op->kills_count, op->payload)) {
+        status = msy_store_put(at->model, MSY_TABLE_PEERS, replay_undone_key(key, state),
+                               msy_bytes(mark, 1), MSY_PUT_ANY);
+        *undone = true;
+    }
+    for (uint32_t i = 0; i < at->change->ops_count && *undone && !*reset; i++) {
+        const struct msy_op *other = &at->change->ops[i];
+        *reset = other->kind == MSY_OP_RESET && other->collection == op->collection &&
+                 msy_bytes_equal(other->path, op->path);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Reads the counter anew from the path's history, with all of the change at hand. */
+static meshsync_status replay_counter(struct msy_model *at, meshsync_bytes state)
+{
+    struct msy_without without;
+    struct msy_leaf sums;
+    msy_leaf_init(&sums, at->alloc);
+    sums.last_lsn = at->lsn;
+    meshsync_status status = msy_without_init(&without, at->alloc, at->txn, at->space);
+    if (status == MESHSYNC_OK) {
+        status = msy_without_counter(&without, state, &sums);
+    }
+    at->leaf.resets_count = 0;
+    for (uint32_t i = 0; i < sums.resets_count && status == MESHSYNC_OK; i++) {
+        status = msy_leaf_add_reset(&at->leaf, &sums.resets[i]);
+    }
+    at->leaf.plus = sums.plus;
+    at->leaf.minus = sums.minus;
+    at->leaf.has_counter = sums.has_counter;
+    msy_without_fini(&without);
+    msy_leaf_fini(&sums);
+    return status;
 }
 
 /* ---- CLEAR: every leaf of this pass at and below the path ---- */
@@ -297,24 +444,15 @@ static meshsync_status replay_clear_vector(struct msy_model *at, meshsync_bytes 
 static meshsync_status replay_next(struct msy_model *at, meshsync_bytes prefix, meshsync_bytes from,
                                    uint8_t found[MSY_KEY_BYTES_MAX], size_t *found_len)
 {
-    struct msy_store_iter *iter = NULL;
-    meshsync_bytes key;
-    meshsync_bytes value;
-    meshsync_status status = msy_store_iter_open(at->model, MSY_TABLE_STATE, &iter);
-    if (status != MESHSYNC_OK) {
-        return status;
+    struct msy_store_each row = {
+        .txn = at->model, .table = MSY_TABLE_STATE, .prefix = prefix, .from = from};
+    *found_len = 0;
+    while (msy_store_each(&row)) {
+        memcpy(found, row.key.data, row.key.len);
+        *found_len = row.key.len;
+        row.status = MESHSYNC_E_END;
     }
-    status = msy_store_seek(iter, from, &key, &value);
-    if (status == MESHSYNC_OK &&
-        (key.len < prefix.len || memcmp(key.data, prefix.data, prefix.len) != 0)) {
-        status = MESHSYNC_E_END;
-    }
-    if (status == MESHSYNC_OK) {
-        *found_len = key.len;
-        memcpy(found, key.data, key.len);
-    }
-    msy_store_iter_close(iter);
-    return status;
+    return row.status == MESHSYNC_OK && *found_len == 0 ? MESHSYNC_E_END : row.status;
 }
 
 static meshsync_status replay_clear(struct msy_model *at, meshsync_bytes prefix,
@@ -360,7 +498,19 @@ static meshsync_status replay_effect(struct msy_model *at, meshsync_bytes key,
     if (op->kind != MSY_OP_ADD && op->kind != MSY_OP_RESET) {
         return replay_entry(at, key, op, index, op_hash);
     }
-    status = op->kind == MSY_OP_ADD ? replay_delta(at, op->payload) : replay_reset(at, op->payload);
+    bool reset = false;
+    bool undone = false;
+    status = replay_look(at, key, op, &reset, &undone);
+    if (status == MESHSYNC_OK && undone && reset) {
+        status = replay_counter(at, key);
+    } else if (status == MESHSYNC_OK) {
+        status =
+            op->kind == MSY_OP_ADD ? replay_delta(at, op->payload) : replay_reset(at, op->payload);
+        while (status == MESHSYNC_OK && op->kind == MSY_OP_RESET) {
+            status = replay_tighten(at, key);
+        }
+        status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -380,10 +530,27 @@ static meshsync_status replay_op(struct msy_model *at, meshsync_bytes key, const
     }
     at->leaf.last_lsn = at->lsn;
     status = replay_effect(at, key, op, index, op_hash);
-    if (status != MESHSYNC_OK) {
-        return status;
+    return status == MESHSYNC_OK ? replay_save(at, key) : status;
+}
+
+/* An op that does not count leaves only its place in the path's history. */
+static meshsync_status replay_hole(struct msy_model *at, meshsync_bytes key,
+                                   const struct msy_op *op, uint32_t index)
+{
+    meshsync_status status = replay_load(at, key);
+    at->leaf.last_lsn = at->lsn;
+    bool reset = false;
+    bool undone = false;
+    if (status == MESHSYNC_OK && op->kind == MSY_OP_ADD) {
+        status = replay_look(at, key, op, &reset, &undone);
     }
-    return replay_save(at, key);
+    if (status == MESHSYNC_OK && op->kind == MSY_OP_ADD && !undone) {
+        status = replay_loose(at, key, op, index);
+        while (status == MESHSYNC_OK && !msy_store_forked(at->txn)) {
+            status = replay_tighten(at, key);
+        }
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? replay_save(at, key) : status;
 }
 
 /* The i-th op that was parsed, whose index in its change is given. */
@@ -393,11 +560,14 @@ meshsync_status msy_model_op(struct msy_model *at, uint32_t i, uint32_t index)
     const uint8_t *op_hash = at->hashes.data + (size_t)i * MSY_CHANGE_HASH_BYTES;
     uint8_t bytes[MSY_KEY_BYTES_MAX];
     meshsync_bytes key = msy_key_state(bytes, at->space, at->numbers[op->collection], op->path);
+    const bool counts =
+        at->counts || msy_control_always(at->change->collections[op->collection], op->path);
     if (msy_model_has(at, key)) {
-        meshsync_status status = replay_op(at, key, op, index, op_hash);
+        meshsync_status status =
+            counts ? replay_op(at, key, op, index, op_hash) : replay_hole(at, key, op, index);
         if (status != MESHSYNC_OK) {
             return status;
         }
     }
-    return op->kind == MSY_OP_CLEAR ? replay_clear(at, key, op->payload) : MESHSYNC_OK;
+    return op->kind == MSY_OP_CLEAR && counts ? replay_clear(at, key, op->payload) : MESHSYNC_OK;
 }

@@ -8,7 +8,7 @@
 
 #include "replica/verify_route.h"
 #include "replica/verify_state.h"
-#include "state/leaf.h"
+#include "state/state.h"
 
 enum {
     MSY_MODEL_LEAF_BYTES_MAX = 64 << 20,
@@ -33,6 +33,7 @@ struct msy_model {
     struct msy_alloc *alloc;
     struct msy_store_txn *txn;
     uint32_t space;
+    int32_t version; /* Of the space; 0: nobody has looked yet. */
     meshsync_verify_report *report;
     enum msy_verify_mode mode;
     const struct msy_trail *trail; /* Lent; may be NULL. */
@@ -42,14 +43,16 @@ struct msy_model {
     struct msy_model_name *names; /* Owned: MSY_MODEL_NAMES of them. */
     uint32_t numbers[MSY_CHANGE_COLLECTIONS_MAX]; /* Local, of the change's collections. */
     struct msy_store *memory;
-    struct msy_store_txn *model; /* STATE: leaves. KILLS: kills whose dot is still to come. */
+    /* STATE: leaves. KILLS: kills whose dot is still to come. PEERS: increments that do not count,
+     * and that no reset took away; and counters of which something was taken back. */
+    struct msy_store_txn *model;
     struct msy_change *change;
     struct msy_change_header *header; /* Of another change than the one at hand. */
     struct msy_buf hashes;
     struct msy_buf value;
     struct msy_leaf leaf;
-    struct msy_hasher hasher;
     uint64_t lsn;
+    bool counts;                       /* The change at lsn. */
     struct msy_model_digest **digests; /* Owned, with what they point to; by collection. */
     uint32_t digests_count, digests_cap;
     bool counted; /* The digests are those of an earlier moment, and stay so. */

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "replica/verify_route.h"
 
+#include "base/array.h"
+
 /* More than a pass has. */
 enum { ROUTE_LIST_BYTES_MAX = 256 << 20 };
 
@@ -61,22 +63,6 @@ void msy_route_begin(struct msy_route *route, uint32_t list)
     }
 }
 
-static meshsync_status route_room(struct msy_route *route, uint32_t count)
-{
-    if (count < route->places_cap) {
-        return MESHSYNC_OK;
-    }
-    uint32_t cap = route->places_cap == 0 ? 64 : route->places_cap * 2;
-    struct msy_op_place *grown = (struct msy_op_place *)msy_resize(
-        route->alloc, route->places, route->places_cap * sizeof *grown, cap * sizeof *grown);
-    if (grown == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    route->places = grown;
-    route->places_cap = cap;
-    return MESHSYNC_OK;
-}
-
 meshsync_status msy_route_next(struct msy_route *route, uint64_t *lsn, uint32_t *count)
 {
     struct msy_op_place place = {.index = 0};
@@ -89,9 +75,9 @@ meshsync_status msy_route_next(struct msy_route *route, uint64_t *lsn, uint32_t 
     do {
         uint64_t index = 0;
         uint64_t at = 0;
-        meshsync_status status = route_room(route, *count);
-        if (status != MESHSYNC_OK) {
-            return status;
+        if (!msy_array_grow(route->alloc, &route->places, &route->places_cap, *count + 1,
+                            sizeof *route->places)) {
+            return MESHSYNC_E_NO_MEMORY;
         }
         (void)msy_cursor_varint(&route->cursor, &index);
         (void)msy_cursor_varint(&route->cursor, &at);

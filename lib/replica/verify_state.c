@@ -7,11 +7,11 @@
 #include "replica/verify_state.h"
 
 #include "base/call.h"
-#include "log/history.h"
+#include "log/log.h"
 #include "replica/verify_model.h"
+#include "replica/verify_spent.h"
 #include "secure/crypto.h"
-#include "state/control.h"
-#include "state/sums.h"
+#include "state/state.h"
 
 /* What a pass takes of memory, some 400 bytes an op, and what the way to the ops of many does. */
 enum { REPLAY_PASS_OPS = 200000, REPLAY_ROUTE_PASSES = 64 };
@@ -33,9 +33,15 @@ meshsync_status msy_verify_tell(struct msy_verify_watch *watch, uint32_t from, u
 
 /* ---- The log ---- */
 
+/* Of the change at hand: the numbers of its collections, and whether it counts. */
 static meshsync_status replay_numbers(struct msy_model *at)
 {
-    meshsync_status status = MESHSYNC_OK;
+    struct msy_space_row_descriptor row;
+    meshsync_status status = msy_history_counts(at->txn, at->space, at->lsn, &at->counts);
+    if (status == MESHSYNC_OK && at->version == 0) {
+        status = msy_access_row(at->txn, at->space, &row);
+        at->version = status == MESHSYNC_OK ? (int32_t)row.version : 0;
+    }
     for (uint32_t i = 0; i < at->change->collections_count && status == MESHSYNC_OK; i++) {
         status =
             msy_control_number(at->txn, at->space, at->change->collections[i], &at->numbers[i]);
@@ -55,7 +61,7 @@ static meshsync_status replay_some(struct msy_model *at, const struct msy_record
     msy_buf_reset(&at->hashes);
     status = msy_buf_reserve(&at->hashes, (size_t)count * MSY_CHANGE_HASH_BYTES);
     if (status == MESHSYNC_OK) {
-        status = msy_change_some_hashes(&at->hasher, at->change, places, at->hashes.data);
+        status = msy_change_some_hashes(&msy_hasher_default, at->change, places, at->hashes.data);
     }
     if (status == MESHSYNC_OK) {
         status = replay_numbers(at);
@@ -70,21 +76,27 @@ static meshsync_status replay_some(struct msy_model *at, const struct msy_record
 static meshsync_status replay_change(struct msy_model *at, const struct msy_record *record)
 {
     uint8_t root[MSY_CHANGE_HASH_BYTES];
+    if (msy_record_forgotten(record)) {
+        at->change->ops_count = 0;
+        return MESHSYNC_OK;
+    }
     meshsync_status status = msy_change_parse(at->change, record->change, NULL);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_STORE_CORRUPT;
     }
     msy_buf_reset(&at->hashes);
     status = msy_buf_reserve(&at->hashes, (size_t)at->change->ops_count * MSY_CHANGE_HASH_BYTES);
-    if (status == MESHSYNC_OK) {
-        status = msy_change_op_hashes(&at->hasher, at->change, at->hashes.data, root);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && memcmp(root, at->change->header.root, sizeof root) != 0) {
-        status = MESHSYNC_E_STORE_CORRUPT;
+    status = msy_change_op_hashes(&msy_hasher_default, at->change, at->hashes.data, root);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = replay_numbers(at);
+    if (memcmp(root, at->change->header.root, sizeof root) != 0) {
+        return MESHSYNC_E_STORE_CORRUPT;
     }
+    status = replay_numbers(at);
     for (uint32_t i = 0; i < at->change->ops_count && status == MESHSYNC_OK; i++) {
         status = msy_model_op(at, i, i);
     }
@@ -129,7 +141,7 @@ static meshsync_status replay_routes(struct msy_model *at, uint32_t first)
         at->lsn = msy_trail_from(at->trail, at->space, lsn);
         status = at->lsn == UINT64_MAX ? MESHSYNC_E_END
                                        : msy_history_record_from(at->txn, &at->lsn, &record);
-        if (status == MESHSYNC_OK && record.space == at->space) {
+        if (status == MESHSYNC_OK && record.space == at->space && !msy_record_forgotten(&record)) {
             status = replay_lead(at, &record, first);
         }
     }
@@ -180,41 +192,44 @@ static meshsync_status replay_count_leaf(struct msy_model *at, meshsync_bytes ke
     return status;
 }
 
+/* One leaf of the replay. *known is increased where the store has a leaf that counts. */
+static meshsync_status replay_compare_leaf(struct msy_model *at, meshsync_bytes key,
+                                           meshsync_bytes value, uint64_t *known)
+{
+    meshsync_bytes stored;
+    bool same = false;
+    bool spent = false;
+    meshsync_status got = msy_store_get(at->txn, MSY_TABLE_STATE, key, &stored);
+    if (got == MESHSYNC_OK) {
+        got = msy_spent_leaf(at->txn, key, stored, &spent);
+    }
+    *known += got != MESHSYNC_E_NOT_FOUND && !spent ? 1 : 0;
+    if (got == MESHSYNC_OK || got == MESHSYNC_E_NOT_FOUND) {
+        got = msy_spent_same(at->txn, key, stored, value, &same);
+    }
+    if (got != MESHSYNC_OK || !same) {
+        at->report->damaged_leaves += 1;
+        got = at->mode == MSY_VERIFY_MEND
+                  ? msy_store_put(at->txn, MSY_TABLE_STATE, key, value, MSY_PUT_ANY)
+                  : got;
+    }
+    return got == MESHSYNC_OK || got == MESHSYNC_E_STORE_CORRUPT ? replay_count_leaf(at, key, value)
+                                                                 : got;
+}
+
 /* *known: how many leaves of the replay the store has. */
 static meshsync_status replay_compare_model(struct msy_model *at, uint64_t *known)
 {
     uint8_t prefix[4];
-    struct msy_store_iter *iter = NULL;
-    meshsync_bytes key;
-    meshsync_bytes value;
+    struct msy_store_each row = {
+        .txn = at->model, .table = MSY_TABLE_STATE, .prefix = msy_bytes(prefix, sizeof prefix)};
     *known = 0;
     msy_put_be32(prefix, at->space);
-    meshsync_status status = msy_store_iter_open(at->model, MSY_TABLE_STATE, &iter);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_store_seek(iter, msy_bytes(prefix, sizeof prefix), &key, &value);
-    while (status == MESHSYNC_OK) {
-        meshsync_bytes stored;
-        meshsync_status got = msy_store_get(at->txn, MSY_TABLE_STATE, key, &stored);
-        *known += got != MESHSYNC_E_NOT_FOUND ? 1 : 0;
+    while (msy_store_each(&row)) {
         at->report->leaves += 1;
-        if (got != MESHSYNC_OK || !msy_bytes_equal(stored, value)) {
-            at->report->damaged_leaves += 1;
-            got = at->mode == MSY_VERIFY_MEND
-                      ? msy_store_put(at->txn, MSY_TABLE_STATE, key, value, MSY_PUT_ANY)
-                      : got;
-        }
-        status = got == MESHSYNC_E_NOT_FOUND || got == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : got;
-        if (status == MESHSYNC_OK) {
-            status = replay_count_leaf(at, key, value);
-        }
-        if (status == MESHSYNC_OK) {
-            status = msy_store_next(iter, &key, &value);
-        }
+        row.status = replay_compare_leaf(at, row.key, row.value, known);
     }
-    msy_store_iter_close(iter);
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    return row.status;
 }
 
 /* Takes away stored leaves of this pass that the replay does not know. */
@@ -232,9 +247,11 @@ static meshsync_status replay_drop_stored(struct msy_model *at)
     }
     status = msy_store_seek(iter, msy_bytes(from, len), &key, &value);
     while (status == MESHSYNC_OK && memcmp(key.data, from, 4) == 0) {
-        meshsync_status known = msy_model_has(at, key)
-                                    ? msy_store_get(at->model, MSY_TABLE_STATE, key, &value)
-                                    : MESHSYNC_OK;
+        bool spent = !msy_model_has(at, key);
+        meshsync_status known = spent ? MESHSYNC_OK : msy_spent_leaf(at->txn, key, value, &spent);
+        if (known == MESHSYNC_OK && !spent) {
+            known = msy_store_get(at->model, MSY_TABLE_STATE, key, &value);
+        }
         if (known == MESHSYNC_E_NOT_FOUND) {
             len = key.len;
             memcpy(from, key.data, len);
@@ -254,25 +271,19 @@ static meshsync_status replay_drop_stored(struct msy_model *at)
 static meshsync_status replay_count_stored(struct msy_model *at)
 {
     uint8_t prefix[4];
-    struct msy_store_iter *iter = NULL;
-    meshsync_bytes key;
-    meshsync_bytes value;
+    struct msy_store_each row = {
+        .txn = at->txn, .table = MSY_TABLE_STATE, .prefix = msy_bytes(prefix, sizeof prefix)};
     at->stored = (uint64_t *)msy_new_array(at->alloc, at->passes, sizeof *at->stored);
     if (at->stored == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     msy_put_be32(prefix, at->space);
-    meshsync_status status = msy_store_iter_open(at->txn, MSY_TABLE_STATE, &iter);
-    if (status != MESHSYNC_OK) {
-        return status;
+    while (msy_store_each(&row)) {
+        bool spent = false;
+        row.status = msy_spent_leaf(at->txn, row.key, row.value, &spent);
+        at->stored[msy_model_pass_of(at, row.key)] += spent ? 0 : 1;
     }
-    status = msy_store_seek(iter, msy_bytes(prefix, 4), &key, &value);
-    while (status == MESHSYNC_OK && memcmp(key.data, prefix, 4) == 0) {
-        at->stored[msy_model_pass_of(at, key)] += 1;
-        status = msy_store_next(iter, &key, &value);
-    }
-    msy_store_iter_close(iter);
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    return row.status;
 }
 
 static meshsync_status replay_pass(struct msy_model *at, struct msy_verify_watch *watch)
@@ -326,10 +337,6 @@ static meshsync_status replay_compare_digests(struct msy_model *at)
 
 static meshsync_status replay_init(struct msy_model *at)
 {
-    at->hasher.hash = msy_hash;
-    at->hasher.stream = msy_stream;
-    at->hasher.hash_four = msy_hash_four;
-    at->hasher.stream_part = msy_stream_part;
     msy_buf_init(&at->hashes, at->alloc, (size_t)MSY_CHANGE_OPS_MAX * MSY_CHANGE_HASH_BYTES);
     msy_buf_init(&at->value, at->alloc, MSY_MODEL_LEAF_BYTES_MAX);
     msy_leaf_init(&at->leaf, at->alloc);

@@ -6,7 +6,7 @@
 #include <meshsync/space.h>
 
 #include "clock/vector.h"
-#include "log/schema.h"
+#include "log/log.h"
 #include "replica/verify_trail.h"
 #include "secure/crypto.h"
 #include "wire/change.h"

@@ -3,20 +3,15 @@
 
 #include <stdlib.h>
 
-#include "log/history.h"
+#include "base/array.h"
+#include "log/log.h"
 
 static meshsync_status trail_add(struct msy_trail *trail, struct msy_alloc *alloc, uint32_t space,
                                  uint64_t lsn)
 {
-    if (trail->count == trail->cap) {
-        uint32_t cap = trail->cap == 0 ? 256 : trail->cap * 2;
-        struct msy_trail_step *grown = (struct msy_trail_step *)msy_resize(
-            alloc, trail->steps, trail->cap * sizeof *grown, cap * sizeof *grown);
-        if (grown == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        trail->steps = grown;
-        trail->cap = cap;
+    if (!msy_array_grow(alloc, &trail->steps, &trail->cap, trail->count + 1,
+                        sizeof *trail->steps)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     trail->steps[trail->count] = (struct msy_trail_step){.lsn = lsn, .space = space};
     trail->count += 1;
@@ -59,18 +54,11 @@ void msy_trail_fini(struct msy_trail *trail, struct msy_alloc *alloc)
 uint64_t msy_trail_from(const struct msy_trail *trail, uint32_t space, uint64_t lsn)
 {
     const struct msy_trail_step sought = {.lsn = lsn, .space = space};
-    uint32_t low = 0;
+    uint32_t at = 0;
     if (trail == NULL || !trail->known) {
         return lsn;
     }
-    for (uint32_t high = trail->count; low < high;) {
-        uint32_t middle = low + (high - low) / 2;
-        if (trail_compare(&trail->steps[middle], &sought) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low < trail->count && trail->steps[low].space == space ? trail->steps[low].lsn
-                                                                  : UINT64_MAX;
+    (void)msy_array_find(trail->steps, trail->count, sizeof *trail->steps, &sought, trail_compare,
+                         &at);
+    return at < trail->count && trail->steps[at].space == space ? trail->steps[at].lsn : UINT64_MAX;
 }

@@ -3,8 +3,9 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/error.h"
-#include "state/sums.h"
+#include "state/state.h"
 
 enum { WRITESET_SLOTS_MIN = 1024 };
 
@@ -202,15 +203,9 @@ meshsync_status msy_writeset_digest(struct msy_writeset *set, uint32_t space, ui
             return MESHSYNC_OK;
         }
     }
-    if (set->digests_count == set->digests_cap) {
-        uint32_t cap = set->digests_cap == 0 ? 4 : set->digests_cap * 2;
-        struct msy_ws_digest *grown = (struct msy_ws_digest *)msy_resize(
-            set->alloc, set->digests, set->digests_cap * sizeof *grown, cap * sizeof *grown);
-        if (grown == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        set->digests = grown;
-        set->digests_cap = cap;
+    if (!msy_array_grow(set->alloc, &set->digests, &set->digests_cap, set->digests_count + 1,
+                        sizeof *set->digests)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     struct msy_ws_digest *digest = &set->digests[set->digests_count];
     memset(digest, 0, sizeof *digest);
@@ -272,14 +267,14 @@ static meshsync_status writeset_fold_begin(struct msy_writeset *set)
             return MESHSYNC_E_NO_MEMORY;
         }
     }
-    msy_helper_start(set->crew, writeset_sum_chunk, set,
+    msy_helper_start(set->helper, writeset_sum_chunk, set,
                      (set->dots_count + MSY_WS_CHUNK_DOTS - 1) / MSY_WS_CHUNK_DOTS);
     return MESHSYNC_OK;
 }
 
 static void writeset_fold(struct msy_writeset *set)
 {
-    msy_helper_finish(set->crew);
+    msy_helper_finish(set->helper);
     for (uint32_t chunk = 0; chunk * MSY_WS_CHUNK_DOTS < set->dots_count; chunk++) {
         uint32_t at = chunk * MSY_WS_CHUNK_DOTS;
         for (uint32_t i = at; i < writeset_chunk_end(set, chunk); i++) {
@@ -306,15 +301,9 @@ meshsync_status msy_writeset_dot(struct msy_writeset *set, const struct msy_ws_d
         }
         writeset_fold(set);
     }
-    if (set->dots_count == set->dots_cap) {
-        uint32_t cap = set->dots_cap == 0 ? MSY_WS_CHUNK_DOTS : set->dots_cap * 2;
-        struct msy_ws_dot *grown = (struct msy_ws_dot *)msy_resize(
-            set->alloc, set->dots, set->dots_cap * sizeof *grown, cap * sizeof *grown);
-        if (grown == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        set->dots = grown;
-        set->dots_cap = cap;
+    if (!msy_array_grow(set->alloc, &set->dots, &set->dots_cap, set->dots_count + 1,
+                        sizeof *set->dots)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     struct msy_ws_dot *dot = &set->dots[set->dots_count];
     memcpy(dot->key, key, sizeof dot->key);
@@ -353,15 +342,9 @@ meshsync_status msy_writeset_put(struct msy_writeset *set, meshsync_bytes key,
 meshsync_status msy_writeset_flush_leaves(struct msy_writeset *set)
 {
     uint32_t dirty = 0;
-    if (set->sorted_cap < set->count) {
-        uint32_t cap = set->slots_cap;
-        struct msy_ws_leaf **grown = (struct msy_ws_leaf **)msy_resize(
-            set->alloc, set->sorted, set->sorted_cap * sizeof *grown, cap * sizeof *grown);
-        if (grown == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        set->sorted = grown;
-        set->sorted_cap = cap;
+    if (!msy_array_grow(set->alloc, &set->sorted, &set->sorted_cap, set->count,
+                        sizeof *set->sorted)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < set->count; i++) {
         struct msy_ws_leaf *leaf = writeset_at(set, i);

@@ -8,10 +8,10 @@
 #define MSY_REPLICA_WRITESET_H
 
 #include "base/helper.h"
-#include "log/schema.h"
+#include "log/log.h"
 #include "replica/arena.h"
 #include "secure/crypto.h"
-#include "state/leaf.h"
+#include "state/state.h"
 
 struct msy_ws_leaf {
     struct msy_leaf leaf; /* Payloads lend from the arena. */
@@ -21,6 +21,7 @@ struct msy_ws_leaf {
     uint64_t key_hash;
     uint32_t slot;       /* Its place among the set's slots. */
     uint64_t lsn_before; /* Who wrote it before leaf.last_lsn did, when that is of this batch. */
+    uint64_t reset_lsn;  /* The last change that was committed here and reset its counter. */
     bool dirty;
     bool existed;
     bool below; /* The batch has put something below this path. */
@@ -64,7 +65,7 @@ struct msy_writeset {
     uint32_t sorted_cap;
     struct msy_ws_digest *digests;
     uint32_t digests_count, digests_cap;
-    const struct msy_helper *crew; /* Lent; may be NULL. */
+    const struct msy_helper *helper; /* Lent; may be NULL. */
     struct msy_ws_dot *dots;
     uint32_t dots_count, dots_cap;
     struct msy_lthash *parts;      /* A sum for each chunk of dots. */

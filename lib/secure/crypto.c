@@ -4,7 +4,14 @@
 #include <sodium.h>
 #include <string.h>
 
+#include "wire/change.h"
+
 enum { HASH_STACK_BYTES = 256 };
+
+const struct msy_hasher msy_hasher_default = {.hash = msy_hash,
+                                              .stream = msy_stream,
+                                              .hash_four = msy_hash_four,
+                                              .stream_part = msy_stream_part};
 
 meshsync_status msy_crypto_init(void)
 {

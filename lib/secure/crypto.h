@@ -22,6 +22,8 @@ enum {
     MSY_LTHASH_BYTES = 2048
 };
 
+struct msy_hasher;
+
 /* May be called several times and from any thread. */
 meshsync_status msy_crypto_init(void);
 /* Version of libsodium. */
@@ -63,6 +65,9 @@ void msy_sign_public(uint8_t public_key[MSY_SIGN_PUBLIC_BYTES],
  * every replica. */
 bool msy_verify(const uint8_t signature[MSY_SIGN_BYTES], meshsync_bytes message,
                 const uint8_t public_key[MSY_SIGN_PUBLIC_BYTES]);
+
+/* These functions for the changes of lib/wire/change.h. */
+extern const struct msy_hasher msy_hasher_default;
 
 void msy_wipe(void *secret, size_t n);
 /* Compares in constant time. */

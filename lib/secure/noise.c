@@ -295,22 +295,31 @@ static meshsync_status noise_write_tokens(struct msy_noise *noise, struct msy_bu
     }
     if (noise->message_index == 1) { /* <- e, ee, s, es */
         status = noise_write_e(noise, out);
-        if (status == MESHSYNC_OK) {
-            status = noise_mix_dh(noise, noise->e_secret, noise->re);
+        if (status != MESHSYNC_OK) {
+            return status;
         }
-        if (status == MESHSYNC_OK) {
-            status = noise_encrypt_and_hash(noise, own, out);
+        status = noise_mix_dh(noise, noise->e_secret, noise->re);
+        if (status != MESHSYNC_OK) {
+            return status;
         }
-        return status == MESHSYNC_OK ? noise_mix_dh(noise, noise->s_secret, noise->re) : status;
+        status = noise_encrypt_and_hash(noise, own, out);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        return noise_mix_dh(noise, noise->s_secret, noise->re);
     }
     status = noise_encrypt_and_hash(noise, own, out); /* -> s, se (, psk) */
-    if (status == MESHSYNC_OK) {
-        status = noise_mix_dh(noise, noise->s_secret, noise->re);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && noise->has_psk) {
+    status = noise_mix_dh(noise, noise->s_secret, noise->re);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (noise->has_psk) {
         noise_mix_key_and_hash(noise, noise->psk);
     }
-    return status;
+    return MESHSYNC_OK;
 }
 
 meshsync_status msy_noise_write(struct msy_noise *noise, meshsync_bytes payload,
@@ -367,22 +376,31 @@ static meshsync_status noise_read_tokens(struct msy_noise *noise, struct msy_cur
     }
     if (noise->message_index == 1) {
         status = noise_read_e(noise, cursor);
-        if (status == MESHSYNC_OK) {
-            status = noise_mix_dh(noise, noise->e_secret, noise->re);
+        if (status != MESHSYNC_OK) {
+            return status;
         }
-        if (status == MESHSYNC_OK) {
-            status = noise_read_s(noise, cursor, out);
+        status = noise_mix_dh(noise, noise->e_secret, noise->re);
+        if (status != MESHSYNC_OK) {
+            return status;
         }
-        return status == MESHSYNC_OK ? noise_mix_dh(noise, noise->e_secret, noise->rs) : status;
+        status = noise_read_s(noise, cursor, out);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        return noise_mix_dh(noise, noise->e_secret, noise->rs);
     }
     status = noise_read_s(noise, cursor, out);
-    if (status == MESHSYNC_OK) {
-        status = noise_mix_dh(noise, noise->e_secret, noise->rs);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && noise->has_psk) {
+    status = noise_mix_dh(noise, noise->e_secret, noise->rs);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (noise->has_psk) {
         noise_mix_key_and_hash(noise, noise->psk);
     }
-    return status;
+    return MESHSYNC_OK;
 }
 
 meshsync_status msy_noise_read(struct msy_noise *noise, meshsync_bytes message, struct msy_buf *out)

@@ -7,6 +7,7 @@
 
 enum {
     TICKET_VERSION = 1,
+    TICKET_VERSION_MAX = 2, /* Of spaces in which administrators decide who may do what. */
     TICKET_CHECK_BYTES = 4,
     TICKET_FIXED_BYTES = 1 + MESHSYNC_SPACE_ID_BYTES + MSY_SIGN_PUBLIC_BYTES +
                          MSY_SPACE_NONCE_BYTES + MSY_SPACE_SECRET_BYTES + MSY_SIGN_SEED_BYTES + 8 +
@@ -17,7 +18,7 @@ enum {
     JOIN_BYTES = MESHSYNC_SPACE_ID_BYTES + MSY_SIGN_PUBLIC_BYTES
 };
 
-static const char ticket_prefix[] = "mst1";
+static const char ticket_prefix[] = "mst1"; /* The digit is the version. */
 static const char join_words[] = "meshsync join 1";
 _Static_assert(TICKET_FIXED_BYTES == 145, "the layout in docs/ticket.md");
 _Static_assert(sizeof ticket_prefix + (TICKET_BYTES_MAX + 2) / 3 * 4 <= MSY_TICKET_TEXT_BYTES_MAX,
@@ -101,8 +102,12 @@ static const char *ticket_write(const struct msy_ticket *ticket, uint8_t bytes[T
                                 size_t *len)
 {
     uint8_t check[16];
+    const uint32_t version = ticket->version == 0 ? TICKET_VERSION : ticket->version;
     *len = 0;
-    bytes[(*len)++] = TICKET_VERSION;
+    if (version > TICKET_VERSION_MAX) {
+        return "it is of a later version";
+    }
+    bytes[(*len)++] = (uint8_t)version;
     ticket_put(bytes, len, ticket->space, sizeof ticket->space);
     ticket_put(bytes, len, ticket->founder, sizeof ticket->founder);
     ticket_put(bytes, len, ticket->nonce, sizeof ticket->nonce);
@@ -139,6 +144,7 @@ meshsync_status msy_ticket_encode(const struct msy_ticket *ticket, char *text,
     const char *words = ticket_write(ticket, bytes, &len);
     if (words == NULL) {
         memcpy(text, ticket_prefix, sizeof ticket_prefix - 1);
+        text[sizeof ticket_prefix - 2] = (char)('0' + bytes[0]);
         (void)msy_base64url_encode(text + sizeof ticket_prefix - 1, bytes, len);
     }
     msy_wipe(bytes, sizeof bytes);
@@ -222,6 +228,7 @@ static const char *ticket_open(meshsync_bytes bytes, struct msy_ticket *ticket)
     uint8_t version = 0;
     msy_cursor_init(&cursor, bytes);
     (void)msy_cursor_u8(&cursor, &version);
+    ticket->version = version;
     bool whole = ticket_read(&cursor, ticket, &name, addresses) &&
                  msy_cursor_left(&cursor) >= TICKET_CHECK_BYTES;
     if (!ticket_checksum_good(bytes)) {
@@ -263,18 +270,21 @@ meshsync_status msy_ticket_decode(const char *text, size_t text_len, struct msy_
     if (text_len <= common || memcmp(text, ticket_prefix, common) != 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "a ticket begins with \"%s\"", ticket_prefix);
     }
-    if (text[common] != ticket_prefix[common] && text[common] >= '0' && text[common] <= '9') {
-        return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "the ticket's form is \"%.4s\", not \"%s\"",
-                        text, ticket_prefix);
-    }
-    if (text[common] != ticket_prefix[common]) {
+    if (text[common] < '0' || text[common] > '9') {
         return msy_fail(error, MESHSYNC_E_INVALID, "a ticket begins with \"%s\"", ticket_prefix);
+    }
+    const int version = text[common] - '0';
+    if (version < TICKET_VERSION || version > TICKET_VERSION_MAX) {
+        return msy_fail(
+            error, MESHSYNC_E_UNSUPPORTED,
+            "the ticket begins with \"%.4s\": this library knows \"mst%d\" to \"mst%d\"", text,
+            (int)TICKET_VERSION, (int)TICKET_VERSION_MAX);
     }
     meshsync_status status = MESHSYNC_OK;
     const char *words = ticket_text_wrong(text, text_len, bytes, &len);
-    if (words == NULL && bytes[0] != TICKET_VERSION) {
-        status = msy_fail(error, MESHSYNC_E_UNSUPPORTED, "the ticket has version %u, this knows %d",
-                          (unsigned)bytes[0], (int)TICKET_VERSION);
+    if (words == NULL && bytes[0] != version) {
+        status = msy_fail(error, MESHSYNC_E_UNSUPPORTED, "the ticket has version %u, not %d",
+                          (unsigned)bytes[0], version);
     } else if (words == NULL) {
         words = ticket_open((meshsync_bytes){bytes, len}, ticket);
     }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Invitation tickets: all that a new node needs to find a space and to join it. The text form is
- * "mst1" and base64url of canonical fields with a checksum; docs/ticket.md describes it byte by
- * byte.
+ * "mst1", or "mst2" for a space of version 2, and base64url of canonical fields with a checksum;
+ * docs/ticket.md describes it byte by byte.
  */
 #ifndef MSY_SECURE_TICKET_H
 #define MSY_SECURE_TICKET_H
@@ -20,6 +20,7 @@ enum {
 };
 
 struct msy_ticket {
+    uint32_t version; /* Of the space, and of the text: 1 or 2. 0 is written as 1. */
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
     uint8_t founder[MSY_SIGN_PUBLIC_BYTES]; /* The space id is a hash of founder and nonce. */
     uint8_t nonce[MSY_SPACE_NONCE_BYTES];

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/cluster.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/error.h"
 
 enum {
-    SIM_TRACE_BYTES = 65536,
     SIM_LATENCY_US_MAX = 60000000,
     SIM_EVENTS_PER_RUN_MAX = 200000000,
     SIM_VERIFIED_SLOTS = 1 << 16
@@ -93,7 +91,7 @@ meshsync_status meshsync_sim_new(const meshsync_sim_options *options, meshsync_s
     msy_prng_init(&sim->prng, read.seed);
     msy_prng_init(&sim->draws, ~read.seed);
     msy_sim_queue_init(&sim->queue, &sim->alloc);
-    msy_buf_init(&sim->trace_bytes, &sim->alloc, 2 * SIM_TRACE_BYTES);
+    msy_buf_init(&sim->trace_bytes, &sim->alloc, 2 * MSY_SIM_TRACE_BYTES);
     sim->verified = msy_verified_new(&sim->alloc, SIM_VERIFIED_SLOTS); /* NULL: slower. */
     status = msy_sim_net_init(sim);
     for (uint64_t i = 0; i < read.nodes_count && status == MESHSYNC_OK; i++) {
@@ -127,73 +125,7 @@ void meshsync_sim_free(meshsync_sim *sim)
     msy_free(&alloc, sim, sizeof *sim);
 }
 
-/* --- the trace ----------------------------------------------------------------------------- */
-
-static void sim_trace_fold(struct meshsync_sim *sim)
-{
-    meshsync_bytes parts[2] = {{sim->trace, sizeof sim->trace}, msy_buf_bytes(&sim->trace_bytes)};
-    uint8_t folded[MSY_HASH_BYTES];
-    msy_hash(folded, sizeof folded, parts, 2);
-    memcpy(sim->trace, folded, sizeof sim->trace);
-    msy_buf_reset(&sim->trace_bytes);
-}
-
-void msy_sim_trace_add(struct meshsync_sim *sim, uint32_t what, uint32_t node, const void *data,
-                       size_t len)
-{
-    uint8_t head[20];
-    msy_put_be32(head, what);
-    msy_put_be32(head + 4, node);
-    msy_put_be64(head + 8, sim->now_us);
-    msy_put_be32(head + 16, (uint32_t)len);
-    meshsync_status status = msy_buf_append(&sim->trace_bytes, head, sizeof head);
-    const uint8_t *at = data;
-    while (len > 0 && status == MESHSYNC_OK) {
-        size_t n = len < SIM_TRACE_BYTES ? len : SIM_TRACE_BYTES;
-        if (sim->trace_bytes.len >= SIM_TRACE_BYTES) {
-            sim_trace_fold(sim);
-        }
-        status = msy_buf_append(&sim->trace_bytes, at, n);
-        at += n;
-        len -= n;
-    }
-    if (status != MESHSYNC_OK) {
-        msy_sim_break(sim, status, "trace");
-    }
-    if (sim->trace_bytes.len >= SIM_TRACE_BYTES) {
-        sim_trace_fold(sim);
-    }
-}
-
-void meshsync_sim_trace(meshsync_sim *sim, uint8_t hash[MESHSYNC_DIGEST_BYTES])
-{
-    sim_trace_fold(sim);
-    memcpy(hash, sim->trace, MESHSYNC_DIGEST_BYTES);
-}
-
 /* --- time ---------------------------------------------------------------------------------- */
-
-void msy_sim_break(struct meshsync_sim *sim, meshsync_status status, const char *words)
-{
-    if (sim->failed == MESHSYNC_OK) {
-        sim->failed = status;
-        (void)snprintf(sim->failed_words, sizeof sim->failed_words, "%s", words);
-    }
-}
-
-uint64_t msy_sim_between(struct meshsync_sim *sim, uint64_t min, uint64_t max)
-{
-    return max <= min ? min : min + msy_prng_below(&sim->prng, max - min + 1);
-}
-
-void msy_sim_at(struct meshsync_sim *sim, struct msy_sim_event *event, uint64_t delay_us)
-{
-    event->at_us = sim->now_us + delay_us;
-    meshsync_status status = msy_sim_queue_push(&sim->queue, event);
-    if (status != MESHSYNC_OK) {
-        msy_sim_break(sim, status, "the queue of events");
-    }
-}
 
 static void sim_second(struct msy_sim_node *node)
 {
@@ -237,11 +169,11 @@ static void sim_dispatch(struct meshsync_sim *sim, const struct msy_sim_event *e
         }
         return;
     case MSY_SIM_BEACON:
-    case MSY_SIM_HEARD: msy_sim_net_on_beacon(sim, event); return;
+    case MSY_SIM_HEARD: msy_sim_arrive_beacon(sim, event); return;
     case MSY_SIM_CONNECT:
     case MSY_SIM_ANSWER:
     case MSY_SIM_FLOW:
-    case MSY_SIM_BROKEN: msy_sim_net_event(sim, event); return;
+    case MSY_SIM_BROKEN: msy_sim_arrive(sim, event); return;
     }
 }
 
@@ -292,11 +224,6 @@ uint64_t meshsync_sim_draw(meshsync_sim *sim, uint64_t bound)
 
 /* --- nodes --------------------------------------------------------------------------------- */
 
-struct msy_sim_node *msy_sim_node(const struct meshsync_sim *sim, uint32_t node)
-{
-    return node < sim->nodes_count ? sim->nodes[node] : NULL;
-}
-
 void msy_sim_hook(struct meshsync_sim *sim, const struct msy_sim_hooks *hooks)
 {
     sim->hooks = *hooks;
@@ -342,6 +269,7 @@ meshsync_status meshsync_sim_retire(meshsync_sim *sim, uint32_t node)
     sim->stats.nodes_retired += found->retired ? 0 : 1;
     found->retired = true;
     msy_sim_node_stop(found, false);
+    msy_sim_app_end(found);
     return MESHSYNC_OK;
 }
 

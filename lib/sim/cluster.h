@@ -10,21 +10,24 @@
 
 #include "base/log.h"
 #include "mesh/mesh.h"
+#include "node/node.h"
 #include "replica/replica.h"
 #include "secure/crypto.h"
 #include "sim/queue.h"
 #include "state/state.h"
 
 enum {
-    MSY_SIM_DIALS_MAX = 64,          /* Most addresses that one node dials. */
-    MSY_SIM_BATCH_MAX = 32,          /* Most events in one commit. */
-    MSY_SIM_PIECE_BYTES_MAX = 16384, /* Most bytes of one packet. */
-    MSY_SIM_WORK_MAX = 100000,       /* Most pieces of work that wait for one writer. */
-    MSY_SIM_CONNECTIONS_MIN = 8192,  /* Room for this many connections, */
-    MSY_SIM_CONNECTIONS_NODE = 32,   /* or this many for each node, if that is more. */
-    MSY_SIM_PORT = 4000,             /* All nodes listen on this port. */
-    MSY_SIM_BEACON_BYTES_MAX = 1024, /* One datagram. */
-    MSY_SIM_CONNECT_MS_MAX = 3000    /* An unanswered connection fails after this time. */
+    MSY_SIM_DIALS_MAX = 64,             /* Most addresses that one node dials. */
+    MSY_SIM_BATCH_MAX = 32,             /* Most events in one commit. */
+    MSY_SIM_PIECE_BYTES_MAX = 16384,    /* Most bytes of one packet. */
+    MSY_SIM_WORK_MAX = 100000,          /* Most pieces of work that wait for one writer. */
+    MSY_SIM_CONNECTIONS_MIN = 8192,     /* Room for this many connections, */
+    MSY_SIM_CONNECTIONS_NODE = 32,      /* or this many for each node, if that is more. */
+    MSY_SIM_PORT = 4000,                /* All nodes listen on this port. */
+    MSY_SIM_BEACON_BYTES_MAX = 1024,    /* One datagram. */
+    MSY_SIM_CONNECT_MS_MAX = 3000,      /* An unanswered connection fails after this time. */
+    MSY_SIM_FLOW_BYTES_MAX = 256 << 20, /* Most bytes on their way in one direction. */
+    MSY_SIM_TRACE_BYTES = 65536         /* As many are folded into the trace at a time. */
 };
 
 /* A piece of work that waits for a node's writer. */
@@ -36,7 +39,8 @@ struct msy_sim_work {
     struct msy_ticket *ticket; /* Lent. */
     meshsync_sim_commit_fn callback;
     void *user;
-    uint64_t submit; /* CHANGES: the mesh machine's id. */
+    uint64_t submit;        /* CHANGES: the mesh machine's id. */
+    struct msy_work *asked; /* Work of an application's node; owned. NULL: answered, or none. */
 };
 
 /* Functions by which a test follows the nodes. Each may be NULL. */
@@ -62,7 +66,8 @@ struct msy_sim_node {
     uint8_t backup_seed[MSY_SIGN_SEED_BYTES];
     struct msy_replica *replica;
     struct msy_mesh *mesh;
-    struct msy_prng prng; /* Source of the node's entropy. */
+    struct msy_judges judges; /* For it. */
+    struct msy_prng prng;     /* Source of the node's entropy. */
     struct msy_log log;
     struct msy_alloc memory; /* Memory of the two state machines. The store, which stands for a
                                 disk, uses the simulation's. */
@@ -102,6 +107,10 @@ struct msy_sim_node {
     uint64_t alarms;
     struct msy_replica_effects replica_effects;
     struct msy_mesh_effects mesh_effects;
+    meshsync_node *app; /* The node that the application has; owned. NULL: none. */
+    bool app_ended;     /* Its process has ended: free it after the application's calls. */
+    uint32_t app_calls; /* Calls of the application that run now. */
+    struct msy_simulation simulation; /* For app. */
 };
 
 /* One direction of a connection: packets in order, each with its time of arrival. */
@@ -171,6 +180,9 @@ struct meshsync_sim {
     struct msy_ticket tickets[MESHSYNC_SIM_SPACES_MAX];
     bool has_space[MESHSYNC_SIM_SPACES_MAX];
     uint32_t chosen; /* Space. */
+    /* Of the next space that is founded, as in struct msy_replica_event. Tests set them. */
+    int32_t space_version;
+    const uint8_t *space_recovery;
     struct msy_sim_reader reader;
     bool reading;
     uint8_t trace[MSY_HASH_BYTES];
@@ -181,7 +193,12 @@ struct meshsync_sim {
     char failed_words[128];
 };
 
-/* cluster.c: the simulation as a whole. */
+/*
+ * The files of this room call each other in one direction: each of the following calls only those
+ * above it.
+ *
+ * common.c: what all of them share.
+ */
 void msy_sim_trace_add(struct meshsync_sim *sim, uint32_t what, uint32_t node, const void *data,
                        size_t len);
 uint64_t msy_sim_between(struct meshsync_sim *sim, uint64_t min, uint64_t max);
@@ -189,7 +206,73 @@ void msy_sim_at(struct meshsync_sim *sim, struct msy_sim_event *event, uint64_t 
 /* Marks the simulation as failed. */
 void msy_sim_break(struct meshsync_sim *sim, meshsync_status status, const char *words);
 struct msy_sim_node *msy_sim_node(const struct meshsync_sim *sim, uint32_t node);
-void msy_sim_hook(struct meshsync_sim *sim, const struct msy_sim_hooks *hooks);
+void msy_sim_address(uint32_t node, uint32_t port, char *text, size_t text_len);
+uint64_t msy_sim_node_unix_ms(const struct msy_sim_node *node);
+
+/* read.c */
+void msy_sim_read_end(struct meshsync_sim *sim);
+
+/* app.c: what the application of a node is told. */
+/* Frees the application's node if its process has ended and no call runs. */
+void msy_sim_app_finish(struct msy_sim_node *node);
+/* Answers the application's work with its outcome, and frees that work. */
+void msy_sim_app_answer(struct msy_sim_node *node, struct msy_sim_work *work,
+                        const struct msy_replica_effect *effect);
+/* The process of the node has ended, and its application with it. */
+void msy_sim_app_end(struct msy_sim_node *node);
+/* There is another mesh machine, or none. */
+void msy_sim_app_machine(struct msy_sim_node *node);
+/* Shows the application a commit, an alarm, or an effect of the mesh machine. */
+void msy_sim_app_show(struct msy_sim_node *node);
+void msy_sim_app_alarm(struct msy_sim_node *node, const struct msy_replica_effect *effect);
+void msy_sim_app_guard(struct msy_sim_node *node, const struct msy_replica_effect *effect);
+void msy_sim_app_notice(struct msy_sim_node *node, const struct msy_mesh_effect *effect);
+
+/* work.c: the work that waits for a node's writer. */
+struct msy_sim_work *msy_sim_work_new(struct msy_sim_node *node);
+void msy_sim_work_free(struct msy_sim_node *node, struct msy_sim_work *work);
+/* Adds work, and takes ownership of it. */
+void msy_sim_work_push(struct msy_sim_node *node, struct msy_sim_work *work);
+/* Takes the first work, of which there is some. */
+struct msy_sim_work *msy_sim_work_take(struct msy_sim_node *node);
+void msy_sim_work_answer(struct msy_sim_node *node, struct msy_sim_work *work,
+                         meshsync_status status, const struct msy_tip *tip);
+/* Answers all waiting work with E_CANCELLED. */
+void msy_sim_work_cancel(struct msy_sim_node *node);
+/* Lets the writer run when it would take the waiting work, if there is any; or when the disk has
+ * synced. */
+void msy_sim_work_arrange(struct msy_sim_node *node);
+void msy_sim_work_sync(struct msy_sim_node *node);
+
+/* net.c: connections, and what nodes send. */
+meshsync_status msy_sim_net_init(struct meshsync_sim *sim);
+void msy_sim_net_fini(struct meshsync_sim *sim);
+/* Sends a beacon to all nodes that look for others on the local network. */
+void msy_sim_net_beacon(struct msy_sim_node *node, meshsync_bytes bytes);
+void msy_sim_net_dial(struct msy_sim_node *node, uint32_t link, const char *text);
+void msy_sim_net_send(struct msy_sim_node *node, uint32_t link, meshsync_bytes bytes);
+void msy_sim_net_close(struct msy_sim_node *node, uint32_t link);
+/* Removes all connection ends of a node. told: its peers get a reset. */
+void msy_sim_net_drop_node(struct msy_sim_node *node, bool told);
+/* Continues the data that waits between two nodes. */
+void msy_sim_net_resume(struct meshsync_sim *sim, uint32_t from, uint32_t to);
+/* Breaks all connections between two nodes. */
+uint32_t msy_sim_net_break(struct meshsync_sim *sim, uint32_t a, uint32_t b, bool told);
+/* NULL: the connection is gone. */
+struct msy_sim_connection *msy_sim_net_find(struct meshsync_sim *sim, uint64_t id);
+/* The path from an end of a connection to the other one. */
+struct msy_sim_path *msy_sim_net_path(struct meshsync_sim *sim,
+                                      const struct msy_sim_connection *connection, uint32_t side);
+/* Draws how long a packet takes. */
+uint64_t msy_sim_net_latency(struct meshsync_sim *sim, const struct msy_sim_path *path);
+bool msy_sim_net_alive(const struct meshsync_sim *sim, const struct msy_sim_end *end);
+void msy_sim_net_arrange(struct meshsync_sim *sim, const struct msy_sim_connection *connection,
+                         enum msy_sim_event_type type, uint32_t side, uint64_t delay_us);
+/* Frees the slot when both ends are gone and no data can arrive. */
+void msy_sim_net_settle(struct meshsync_sim *sim, struct msy_sim_connection *connection);
+/* Lets the next packet of a direction arrive in its time. */
+void msy_sim_net_schedule(struct meshsync_sim *sim, struct msy_sim_connection *connection,
+                          uint32_t side);
 
 /* node.c: a node's machines. */
 meshsync_status msy_sim_node_new(struct meshsync_sim *sim, const uint8_t seed[MSY_SIGN_SEED_BYTES],
@@ -198,7 +281,8 @@ meshsync_status msy_sim_node_new(struct meshsync_sim *sim, const uint8_t seed[MS
 void msy_sim_node_free(struct msy_sim_node *node);
 meshsync_status msy_sim_node_start(struct msy_sim_node *node, meshsync_error *error);
 void msy_sim_node_stop(struct msy_sim_node *node, bool told);
-uint64_t msy_sim_node_unix_ms(const struct msy_sim_node *node);
+/* True if the process ended at an action of its store. Counts the crash. */
+bool msy_sim_node_died(struct msy_sim_node *node);
 void msy_sim_node_mesh(struct msy_sim_node *node, struct msy_mesh_event *event);
 /* Restarts a node because a state machine had no memory. */
 void msy_sim_node_anew(struct msy_sim_node *node);
@@ -210,18 +294,9 @@ void msy_sim_node_look(struct msy_sim_node *node);
 meshsync_status msy_sim_node_dial(struct msy_sim_node *node, uint32_t to);
 /* Finds the local numbers of the spaces in the store. */
 meshsync_status msy_sim_node_find_spaces(struct msy_sim_node *node);
-void msy_sim_address(uint32_t node, uint32_t port, char *text, size_t text_len);
 
-/* writer.c: the work that waits for a node's store. */
-struct msy_sim_work *msy_sim_work_new(struct msy_sim_node *node);
-void msy_sim_work_free(struct msy_sim_node *node, struct msy_sim_work *work);
-/* Adds work, and takes ownership of it. */
-void msy_sim_work_push(struct msy_sim_node *node, struct msy_sim_work *work);
+/* writer.c: takes the work that waits, and performs the effects of the replica machine. */
 void msy_sim_writer_run(struct msy_sim_node *node);
-/* True if the process ended at an action of its store. Counts the crash. */
-bool msy_sim_writer_died(struct msy_sim_node *node);
-/* Answers all waiting work with E_CANCELLED. */
-void msy_sim_writer_cancel(struct msy_sim_node *node);
 /* Syncs the disk immediately. The node may crash during this. */
 void msy_sim_writer_land(struct msy_sim_node *node);
 /* Steps the replica machine with one event immediately, without the queue, and performs the
@@ -229,24 +304,17 @@ void msy_sim_writer_land(struct msy_sim_node *node);
 meshsync_status msy_sim_writer_now(struct msy_sim_node *node, struct msy_replica_event *event,
                                    uint32_t *space, meshsync_error *error);
 
-/* net.c: connections. */
-meshsync_status msy_sim_net_init(struct meshsync_sim *sim);
-void msy_sim_net_fini(struct meshsync_sim *sim);
-/* Sends a beacon to all nodes that look for others on the local network. */
-void msy_sim_net_beacon(struct msy_sim_node *node, meshsync_bytes bytes);
-void msy_sim_net_on_beacon(struct meshsync_sim *sim, const struct msy_sim_event *event);
-void msy_sim_net_dial(struct msy_sim_node *node, uint32_t link, const char *text);
-void msy_sim_net_send(struct msy_sim_node *node, uint32_t link, meshsync_bytes bytes);
-void msy_sim_net_close(struct msy_sim_node *node, uint32_t link);
-void msy_sim_net_event(struct meshsync_sim *sim, const struct msy_sim_event *event);
-/* Removes all connection ends of a node. told: its peers get a reset. */
-void msy_sim_net_drop_node(struct msy_sim_node *node, bool told);
-/* Continues the data that waits between two nodes. */
-void msy_sim_net_resume(struct meshsync_sim *sim, uint32_t from, uint32_t to);
-/* Breaks all connections between two nodes. */
-uint32_t msy_sim_net_break(struct meshsync_sim *sim, uint32_t a, uint32_t b, bool told);
+/* space.c */
+/* Lets a node forget what it may of the chosen space: changes before an LSN; UINT64_MAX: all that
+ * it has. */
+meshsync_status msy_sim_forget(struct meshsync_sim *sim, uint32_t node, uint64_t lsn,
+                               meshsync_error *error);
 
-/* read.c */
-void msy_sim_read_end(struct meshsync_sim *sim);
+/* arrive.c: what a node hears from the network. */
+void msy_sim_arrive_beacon(struct meshsync_sim *sim, const struct msy_sim_event *event);
+void msy_sim_arrive(struct meshsync_sim *sim, const struct msy_sim_event *event);
+
+/* cluster.c: the simulation as a whole. */
+void msy_sim_hook(struct meshsync_sim *sim, const struct msy_sim_hooks *hooks);
 
 #endif

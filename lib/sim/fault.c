@@ -124,6 +124,7 @@ meshsync_status meshsync_sim_crash(meshsync_sim *sim, uint32_t node, meshsync_si
     sim->stats.crashes += 1;
     sim->stats.powers += kind == MESHSYNC_SIM_POWER ? 1 : 0;
     msy_sim_node_stop(found, kind == MESHSYNC_SIM_KILL);
+    msy_sim_app_end(found);
     return MESHSYNC_OK;
 }
 
@@ -241,6 +242,7 @@ static meshsync_status fault_replace(struct msy_sim_node *node, struct msy_store
 {
     msy_sim_read_end(node->sim);
     msy_sim_node_stop(node, true);
+    msy_sim_app_end(node);
     msy_store_close(node->store);
     node->store = store;
     return msy_sim_node_start(node, error);
@@ -255,6 +257,7 @@ static meshsync_status fault_key(struct msy_sim_node *node, const uint8_t seed[M
     if (status == MESHSYNC_OK) {
         /* Stop the node first, because its state machines use the identity. */
         msy_sim_node_stop(node, true);
+        msy_sim_app_end(node);
         msy_identity_free(node->identity);
         node->identity = identity;
         memcpy(node->seed, seed, sizeof node->seed);
@@ -399,14 +402,4 @@ meshsync_status meshsync_sim_clock_drift(meshsync_sim *sim, uint32_t node, int32
     sim->stats.drifts += ppm != 0 && found->drift_ppm == 0 ? 1 : 0;
     found->drift_ppm = ppm;
     return MESHSYNC_OK;
-}
-
-int64_t meshsync_sim_clock_offset(const meshsync_sim *sim, uint32_t node)
-{
-    const struct msy_sim_node *found = msy_sim_node(sim, node);
-    if (found == NULL) {
-        return 0;
-    }
-    int64_t since_ms = (int64_t)((sim->now_us - found->drift_since_us) / 1000);
-    return found->clock_offset_ms + since_ms * found->drift_ppm / 1000000;
 }

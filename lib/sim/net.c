@@ -3,19 +3,13 @@
  * The network: connections that behave like TCP. Bytes arrive in order or not at all, and a cut
  * delays them. A missing end answers with a reset, if its machine runs and the direction is open.
  */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/error.h"
+#include "base/array.h"
 #include "sim/cluster.h"
 
-enum {
-    NET_PORT_FIRST = 50000,
-    NET_RETRY_US_MAX = 400000,
-    NET_FLOW_BYTES_MAX = 256 << 20,
-    NET_DRAINED_EVERY = 4
-};
+enum { NET_RETRY_US_MAX = 400000 };
 
 meshsync_status msy_sim_net_init(struct meshsync_sim *sim)
 {
@@ -51,7 +45,7 @@ void msy_sim_net_fini(struct meshsync_sim *sim)
     sim->active = NULL;
 }
 
-static struct msy_sim_connection *net_find(struct meshsync_sim *sim, uint64_t id)
+struct msy_sim_connection *msy_sim_net_find(struct meshsync_sim *sim, uint64_t id)
 {
     struct msy_sim_connection *connection = &sim->connections[id % sim->connections_cap];
     return connection->id == id ? connection : NULL;
@@ -70,7 +64,7 @@ static struct msy_sim_connection *net_new(struct meshsync_sim *sim)
             connection->active_at = sim->active_count;
             sim->active[sim->active_count++] = (uint32_t)(id % sim->connections_cap);
             for (uint32_t k = 0; k < 2; k++) {
-                msy_buf_init(&connection->flows[k].bytes, &sim->alloc, NET_FLOW_BYTES_MAX);
+                msy_buf_init(&connection->flows[k].bytes, &sim->alloc, MSY_SIM_FLOW_BYTES_MAX);
             }
             return connection;
         }
@@ -79,13 +73,13 @@ static struct msy_sim_connection *net_new(struct meshsync_sim *sim)
     return NULL;
 }
 
-static struct msy_sim_path *net_path(struct meshsync_sim *sim,
-                                     const struct msy_sim_connection *connection, uint32_t side)
+struct msy_sim_path *msy_sim_net_path(struct meshsync_sim *sim,
+                                      const struct msy_sim_connection *connection, uint32_t side)
 {
     return &sim->paths[connection->ends[side].node][connection->ends[1 - side].node];
 }
 
-static uint64_t net_latency(struct meshsync_sim *sim, const struct msy_sim_path *path)
+uint64_t msy_sim_net_latency(struct meshsync_sim *sim, const struct msy_sim_path *path)
 {
     uint64_t us = msy_sim_between(sim, path->latency_us_min, path->latency_us_max);
     if (path->tail_permille > 0 && msy_sim_between(sim, 1, 1000) <= path->tail_permille) {
@@ -95,14 +89,14 @@ static uint64_t net_latency(struct meshsync_sim *sim, const struct msy_sim_path 
     return us;
 }
 
-static bool net_alive(const struct meshsync_sim *sim, const struct msy_sim_end *end)
+bool msy_sim_net_alive(const struct meshsync_sim *sim, const struct msy_sim_end *end)
 {
     const struct msy_sim_node *node = sim->nodes[end->node];
     return end->state == MSY_SIM_END_UP && node->up && node->life == end->life;
 }
 
-static void net_arrange(struct meshsync_sim *sim, const struct msy_sim_connection *connection,
-                        enum msy_sim_event_type type, uint32_t side, uint64_t delay_us)
+void msy_sim_net_arrange(struct meshsync_sim *sim, const struct msy_sim_connection *connection,
+                         enum msy_sim_event_type type, uint32_t side, uint64_t delay_us)
 {
     struct msy_sim_event event = {.type = type, .side = side, .token = connection->id};
     event.node = connection->ends[side].node;
@@ -110,7 +104,7 @@ static void net_arrange(struct meshsync_sim *sim, const struct msy_sim_connectio
 }
 
 /* Frees the slot when both ends are gone and no data can arrive. */
-static void net_settle(struct meshsync_sim *sim, struct msy_sim_connection *connection)
+void msy_sim_net_settle(struct meshsync_sim *sim, struct msy_sim_connection *connection)
 {
     if (connection->ends[0].state == MSY_SIM_END_GONE &&
         connection->ends[1].state == MSY_SIM_END_GONE) {
@@ -118,19 +112,7 @@ static void net_settle(struct meshsync_sim *sim, struct msy_sim_connection *conn
     }
 }
 
-/* --- connecting ------------------------------------------------------------------------------ */
-
-static void net_link_down(struct meshsync_sim *sim, const struct msy_sim_end *end,
-                          const char *words)
-{
-    struct msy_mesh_event event = {.type = MSY_MESH_LINK_DOWN,
-                                   .link = end->link,
-                                   .status = MESHSYNC_E_UNREACHABLE,
-                                   .text = words};
-    msy_sim_node_mesh(sim->nodes[end->node], &event);
-}
-
-/* --- beacons ---------------------------------------------------------------------------------- */
+/* --- sending --------------------------------------------------------------------------------- */
 
 void msy_sim_net_beacon(struct msy_sim_node *node, meshsync_bytes bytes)
 {
@@ -146,28 +128,9 @@ void msy_sim_net_beacon(struct msy_sim_node *node, meshsync_bytes bytes)
         if (to->on_lan && to->up && (i == node->index || !path->cut)) {
             struct msy_sim_event event = {
                 .type = MSY_SIM_HEARD, .node = i, .life = to->life, .side = node->index};
-            msy_sim_at(sim, &event, net_latency(sim, path));
+            msy_sim_at(sim, &event, msy_sim_net_latency(sim, path));
         }
     }
-}
-
-void msy_sim_net_on_beacon(struct meshsync_sim *sim, const struct msy_sim_event *event)
-{
-    struct msy_sim_node *node = sim->nodes[event->node];
-    bool heard = event->type == MSY_SIM_HEARD;
-    const struct msy_sim_node *from = heard ? sim->nodes[event->side] : node;
-    char host[MESHSYNC_ADDRESS_BYTES_MAX];
-    if (!node->up || node->life != event->life) {
-        return;
-    }
-    msy_sim_address(from->index, 0, host, sizeof host);
-    *strrchr(host, ':') = '\0';
-    struct msy_mesh_event said = {.type = heard ? MSY_MESH_BEACON_IN : MSY_MESH_BEACON_FROM,
-                                  .text = host};
-    if (heard) {
-        said.bytes = msy_bytes(from->beacon, from->beacon_len);
-    }
-    msy_sim_node_mesh(node, &said);
 }
 
 void msy_sim_net_dial(struct msy_sim_node *node, uint32_t link, const char *text)
@@ -186,59 +149,13 @@ void msy_sim_net_dial(struct msy_sim_node *node, uint32_t link, const char *text
     if (number == 0 || number > sim->nodes_count) {
         connection->ends[1] = dialler;
         connection->ends[1].state = MSY_SIM_END_GONE;
-        net_arrange(sim, connection, MSY_SIM_BROKEN, 0, MSY_SIM_CONNECT_MS_MAX * 1000);
+        msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 0, MSY_SIM_CONNECT_MS_MAX * 1000);
         return;
     }
     connection->ends[1].node = (uint32_t)number - 1;
-    net_arrange(sim, connection, MSY_SIM_CONNECT, 1,
-                net_latency(sim, net_path(sim, connection, 0)));
+    msy_sim_net_arrange(sim, connection, MSY_SIM_CONNECT, 1,
+                        msy_sim_net_latency(sim, msy_sim_net_path(sim, connection, 0)));
 }
-
-static void net_on_connect(struct meshsync_sim *sim, struct msy_sim_connection *connection)
-{
-    struct msy_sim_end *here = &connection->ends[1];
-    struct msy_sim_node *node = sim->nodes[here->node];
-    uint64_t back_us = net_latency(sim, net_path(sim, connection, 1));
-    bool open = !net_path(sim, connection, 0)->cut && !net_path(sim, connection, 1)->cut;
-    if (!open || !node->powered) {
-        here->state = MSY_SIM_END_GONE;
-        net_arrange(sim, connection, MSY_SIM_BROKEN, 0, MSY_SIM_CONNECT_MS_MAX * 1000);
-        return;
-    }
-    if (!node->up) {
-        here->state = MSY_SIM_END_GONE;
-        net_arrange(sim, connection, MSY_SIM_BROKEN, 0, back_us);
-        return;
-    }
-    char address[MESHSYNC_ADDRESS_BYTES_MAX];
-    msy_sim_address(connection->ends[0].node, NET_PORT_FIRST + (uint32_t)(connection->id % 10000),
-                    address, sizeof address);
-    struct msy_mesh_event event = {.type = MSY_MESH_LINK_UP, .accepted = 1, .text = address};
-    here->life = node->life;
-    here->link = node->link_next;
-    connection->flows[1].due_us = sim->now_us + back_us; /* No data overtakes the answer. */
-    node->link_next += 2;
-    here->state = MSY_SIM_END_UP;
-    event.link = here->link;
-    sim->stats.connections += 1;
-    net_arrange(sim, connection, MSY_SIM_ANSWER, 0, back_us);
-    msy_sim_node_mesh(node, &event);
-}
-
-static void net_on_answer(struct meshsync_sim *sim, struct msy_sim_connection *connection)
-{
-    char address[MESHSYNC_ADDRESS_BYTES_MAX];
-    struct msy_mesh_event event = {
-        .type = MSY_MESH_LINK_UP, .link = connection->ends[0].link, .text = address};
-    if (!net_alive(sim, &connection->ends[0])) {
-        net_arrange(sim, connection, MSY_SIM_BROKEN, 1, 1);
-        return;
-    }
-    msy_sim_address(connection->ends[1].node, MSY_SIM_PORT, address, sizeof address);
-    msy_sim_node_mesh(sim->nodes[connection->ends[0].node], &event);
-}
-
-/* --- carrying -------------------------------------------------------------------------------- */
 
 static struct msy_sim_connection *net_by_link(struct msy_sim_node *node, uint32_t link,
                                               uint32_t *side)
@@ -257,8 +174,8 @@ static struct msy_sim_connection *net_by_link(struct msy_sim_node *node, uint32_
     return NULL;
 }
 
-static void net_schedule(struct meshsync_sim *sim, struct msy_sim_connection *connection,
-                         uint32_t side)
+void msy_sim_net_schedule(struct meshsync_sim *sim, struct msy_sim_connection *connection,
+                          uint32_t side)
 {
     struct msy_sim_flow *flow = &connection->flows[side];
     if (flow->scheduled || flow->count == 0) {
@@ -266,30 +183,23 @@ static void net_schedule(struct meshsync_sim *sim, struct msy_sim_connection *co
     }
     uint64_t due_us = flow->pieces[flow->first].due_us;
     flow->scheduled = true;
-    net_arrange(sim, connection, MSY_SIM_FLOW, side,
-                due_us > sim->now_us ? due_us - sim->now_us : 0);
+    msy_sim_net_arrange(sim, connection, MSY_SIM_FLOW, side,
+                        due_us > sim->now_us ? due_us - sim->now_us : 0);
 }
 
 static void net_append(struct meshsync_sim *sim, struct msy_sim_connection *connection,
                        uint32_t side, meshsync_bytes bytes, bool last)
 {
     struct msy_sim_flow *flow = &connection->flows[side];
-    const struct msy_sim_path *path = net_path(sim, connection, side);
-    if (flow->first + flow->count == flow->cap) {
-        if (flow->first > 0) {
-            memmove(flow->pieces, flow->pieces + flow->first, flow->count * sizeof *flow->pieces);
-            flow->first = 0;
-        } else {
-            uint32_t cap = flow->cap == 0 ? 16 : flow->cap * 2;
-            void *grown = msy_resize(&sim->alloc, flow->pieces, flow->cap * sizeof *flow->pieces,
-                                     cap * sizeof *flow->pieces);
-            if (grown == NULL) {
-                msy_sim_break(sim, MESHSYNC_E_NO_MEMORY, "a connection");
-                return;
-            }
-            flow->pieces = grown;
-            flow->cap = cap;
-        }
+    const struct msy_sim_path *path = msy_sim_net_path(sim, connection, side);
+    if (flow->first > 0 && flow->first + flow->count == flow->cap) {
+        memmove(flow->pieces, flow->pieces + flow->first, flow->count * sizeof *flow->pieces);
+        flow->first = 0;
+    }
+    if (!msy_array_grow(&sim->alloc, &flow->pieces, &flow->cap, flow->first + flow->count + 1,
+                        sizeof *flow->pieces)) {
+        msy_sim_break(sim, MESHSYNC_E_NO_MEMORY, "a connection");
+        return;
     }
     if (msy_buf_append(&flow->bytes, bytes.data, bytes.len) != MESHSYNC_OK) {
         msy_sim_break(sim, MESHSYNC_E_NO_MEMORY, "a connection's bytes");
@@ -298,25 +208,12 @@ static void net_append(struct meshsync_sim *sim, struct msy_sim_connection *conn
     uint64_t start_us = flow->free_at_us > sim->now_us ? flow->free_at_us : sim->now_us;
     uint64_t wire_us = path->bytes_per_s == 0 ? 0 : bytes.len * 1000000 / path->bytes_per_s;
     flow->free_at_us = start_us + wire_us;
-    uint64_t due_us = flow->free_at_us + net_latency(sim, path);
+    uint64_t due_us = flow->free_at_us + msy_sim_net_latency(sim, path);
     flow->due_us = due_us > flow->due_us ? due_us : flow->due_us; /* Keep the order. */
     struct msy_sim_piece piece = {sim->now_us, flow->due_us, (uint32_t)bytes.len, last};
     flow->pieces[flow->first + flow->count] = piece;
     flow->count += 1;
-    net_schedule(sim, connection, side);
-}
-
-/* Tells the node how many bytes are unsent, like a socket: those that the network has not taken
- * yet. */
-static void net_tell_drained(struct meshsync_sim *sim, struct msy_sim_connection *connection,
-                             uint32_t side)
-{
-    struct msy_mesh_event event = {.type = MSY_MESH_LINK_DRAINED,
-                                   .link = connection->ends[side].link,
-                                   .out_bytes = connection->flows[side].bytes.len};
-    if (net_alive(sim, &connection->ends[side])) {
-        msy_sim_node_mesh(sim->nodes[connection->ends[side].node], &event);
-    }
+    msy_sim_net_schedule(sim, connection, side);
 }
 
 void msy_sim_net_send(struct msy_sim_node *node, uint32_t link, meshsync_bytes bytes)
@@ -346,129 +243,7 @@ void msy_sim_net_close(struct msy_sim_node *node, uint32_t link)
         net_append(node->sim, connection, side, msy_bytes(NULL, 0), true);
     }
     connection->ends[side].state = MSY_SIM_END_GONE;
-    net_settle(node->sim, connection);
-}
-
-/* Handles a packet that reached a missing end. */
-static void net_refuse(struct meshsync_sim *sim, struct msy_sim_connection *connection,
-                       uint32_t side)
-{
-    const struct msy_sim_end *end = &connection->ends[1 - side];
-    if (sim->nodes[end->node]->powered && !net_path(sim, connection, 1 - side)->cut) {
-        net_arrange(sim, connection, MSY_SIM_BROKEN, side,
-                    net_latency(sim, net_path(sim, connection, 1 - side)));
-    }
-}
-
-static void net_corrupt(struct meshsync_sim *sim, struct msy_sim_path *path, uint8_t *data,
-                        size_t len)
-{
-    if (path->corrupt == 0 || len == 0) {
-        return;
-    }
-    path->corrupt -= 1;
-    data[msy_prng_below(&sim->prng, len)] ^= (uint8_t)(1 + msy_prng_below(&sim->prng, 255));
-    sim->stats.corruptions += 1;
-}
-
-static void net_deliver(struct meshsync_sim *sim, struct msy_sim_connection *connection,
-                        uint32_t side, const struct msy_sim_piece *piece)
-{
-    struct msy_sim_flow *flow = &connection->flows[side];
-    struct msy_sim_end *end = &connection->ends[1 - side];
-    uint64_t id = connection->id;
-    if (!net_alive(sim, end)) {
-        msy_buf_consume(&flow->bytes, piece->len);
-        net_refuse(sim, connection, side);
-        return;
-    }
-    net_corrupt(sim, net_path(sim, connection, side), flow->bytes.data, piece->len);
-    struct msy_sim_node *node = sim->nodes[end->node];
-    sim->stats.reordered += piece->sent_us < node->sent_us_last ? 1 : 0;
-    node->sent_us_last = piece->sent_us > node->sent_us_last ? piece->sent_us : node->sent_us_last;
-    sim->stats.bytes += piece->len;
-    if (piece->len > 0) {
-        struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES,
-                                       .link = end->link,
-                                       .bytes = msy_bytes(flow->bytes.data, piece->len)};
-        /* The step may send on this connection, so the bytes that it reads must not move. */
-        struct msy_buf lent = flow->bytes;
-        msy_buf_init(&flow->bytes, &sim->alloc, NET_FLOW_BYTES_MAX);
-        msy_sim_node_mesh(sim->nodes[end->node], &event);
-        if (net_find(sim, id) == NULL) {
-            msy_buf_fini(&lent);
-            return;
-        }
-        msy_buf_consume(&lent, piece->len);
-        if (flow->bytes.len > 0 &&
-            msy_buf_append(&lent, flow->bytes.data, flow->bytes.len) != MESHSYNC_OK) {
-            msy_sim_break(sim, MESHSYNC_E_NO_MEMORY, "a connection's bytes");
-        }
-        msy_buf_fini(&flow->bytes);
-        flow->bytes = lent;
-    }
-    if (piece->last && net_find(sim, id) != NULL && net_alive(sim, end)) {
-        struct msy_sim_end gone = *end;
-        end->state = MSY_SIM_END_GONE;
-        net_settle(sim, connection);
-        net_link_down(sim, &gone, "closed by the peer");
-        return;
-    }
-    if (flow->bytes.len == 0 || flow->count % NET_DRAINED_EVERY == 0) {
-        net_tell_drained(sim, connection, side);
-    }
-}
-
-static void net_on_flow(struct meshsync_sim *sim, struct msy_sim_connection *connection,
-                        uint32_t side)
-{
-    struct msy_sim_flow *flow = &connection->flows[side];
-    uint64_t id = connection->id;
-    flow->scheduled = false;
-    if (flow->count == 0 || net_path(sim, connection, side)->cut) {
-        return; /* A cut: continue when the direction is open again. */
-    }
-    struct msy_sim_piece piece = flow->pieces[flow->first];
-    flow->first += 1;
-    flow->count -= 1;
-    net_deliver(sim, connection, side, &piece);
-    connection = net_find(sim, id);
-    if (connection != NULL) {
-        net_schedule(sim, connection, side);
-    }
-}
-
-static void net_on_broken(struct meshsync_sim *sim, struct msy_sim_connection *connection,
-                          uint32_t side)
-{
-    struct msy_sim_end gone = connection->ends[side];
-    bool alive = net_alive(sim, &gone);
-    connection->ends[side].state = MSY_SIM_END_GONE;
-    net_settle(sim, connection);
-    if (alive) {
-        net_link_down(sim, &gone, "connection lost");
-    }
-}
-
-void msy_sim_net_event(struct meshsync_sim *sim, const struct msy_sim_event *event)
-{
-    struct msy_sim_connection *connection = net_find(sim, event->token);
-    if (connection == NULL) {
-        return;
-    }
-    switch (event->type) {
-    case MSY_SIM_CONNECT: net_on_connect(sim, connection); return;
-    case MSY_SIM_ANSWER: net_on_answer(sim, connection); return;
-    case MSY_SIM_FLOW: net_on_flow(sim, connection, event->side); return;
-    case MSY_SIM_BROKEN: net_on_broken(sim, connection, event->side); return;
-    case MSY_SIM_TIMER:
-    case MSY_SIM_SECOND:
-    case MSY_SIM_ANEW:
-    case MSY_SIM_BACK:
-    case MSY_SIM_BEACON:
-    case MSY_SIM_HEARD:
-    case MSY_SIM_WRITER: return; /* Not an event of the network. */
-    }
+    msy_sim_net_settle(node->sim, connection);
 }
 
 /* --- breaking -------------------------------------------------------------------------------- */
@@ -486,11 +261,11 @@ void msy_sim_net_drop_node(struct msy_sim_node *node, bool told)
             }
             end->state = MSY_SIM_END_GONE;
             if (told && !connection->forgotten && connection->ends[1 - k].state == MSY_SIM_END_UP &&
-                !net_path(sim, connection, k)->cut) {
-                net_arrange(sim, connection, MSY_SIM_BROKEN, 1 - k,
-                            net_latency(sim, net_path(sim, connection, k)));
+                !msy_sim_net_path(sim, connection, k)->cut) {
+                msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 1 - k,
+                                    msy_sim_net_latency(sim, msy_sim_net_path(sim, connection, k)));
             }
-            net_settle(sim, connection);
+            msy_sim_net_settle(sim, connection);
         }
     }
 }
@@ -506,8 +281,8 @@ void msy_sim_net_resume(struct meshsync_sim *sim, uint32_t from, uint32_t to)
                 continue;
             }
             flow->scheduled = true; /* Data that was sent during the cut is sent again. */
-            net_arrange(sim, connection, MSY_SIM_FLOW, k,
-                        msy_sim_between(sim, 1, NET_RETRY_US_MAX));
+            msy_sim_net_arrange(sim, connection, MSY_SIM_FLOW, k,
+                                msy_sim_between(sim, 1, NET_RETRY_US_MAX));
         }
     }
 }
@@ -526,8 +301,8 @@ uint32_t msy_sim_net_break(struct meshsync_sim *sim, uint32_t a, uint32_t b, boo
         }
         broken += 1;
         if (told) {
-            net_arrange(sim, connection, MSY_SIM_BROKEN, 0, 1);
-            net_arrange(sim, connection, MSY_SIM_BROKEN, 1, 1);
+            msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 0, 1);
+            msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 1, 1);
             continue;
         }
         /* A router between the nodes forgot the connection: all data is lost without notice. */

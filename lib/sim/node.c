@@ -4,24 +4,12 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "log/history.h"
+#include "couple/couple.h"
+#include "log/log.h"
 #include "sim/cluster.h"
 
 /* Waits after a state machine had no memory (lib/node/bounds.h, MSY_ANEW_MS_MIN and _MAX). */
 enum { SIM_LINK_FIRST = 2, SIM_ANEW_US_MIN = 200000, SIM_ANEW_US_MAX = 30000000 };
-
-void msy_sim_address(uint32_t node, uint32_t port, char *text, size_t text_len)
-{
-    (void)snprintf(text, text_len, "10.0.0.%u:%u", node + 1, port);
-}
-
-uint64_t msy_sim_node_unix_ms(const struct msy_sim_node *node)
-{
-    const struct meshsync_sim *sim = node->sim;
-    int64_t now_ms = (int64_t)(sim->options.unix_ms + sim->now_us / 1000) +
-                     meshsync_sim_clock_offset(sim, node->index);
-    return now_ms < 0 ? 0 : (uint64_t)now_ms;
-}
 
 static void node_log(void *user, int32_t level, const char *component, const char *message)
 {
@@ -84,6 +72,7 @@ out:
 void msy_sim_node_free(struct msy_sim_node *node)
 {
     struct msy_alloc *alloc = &node->sim->alloc;
+    msy_sim_app_end(node);
     while (node->work_first != NULL) {
         struct msy_sim_work *work = node->work_first;
         node->work_first = work->next;
@@ -93,6 +82,7 @@ void msy_sim_node_free(struct msy_sim_node *node)
         msy_sim_work_free(node, node->landing[i]);
     }
     msy_mesh_close(node->mesh);
+    msy_judges_fini(&node->judges);
     msy_replica_close(node->replica);
     msy_store_close(node->store);
     msy_store_close(node->backup);
@@ -104,43 +94,6 @@ void msy_sim_node_free(struct msy_sim_node *node)
     msy_free(alloc, node->sim->paths[node->index],
              MESHSYNC_SIM_NODES_MAX * sizeof *node->sim->paths[0]);
     msy_free(alloc, node, sizeof *node);
-}
-
-/* --- what the mesh machine asks --------------------------------------------------------------- */
-
-static meshsync_status port_is_member(void *user, struct msy_store_txn *txn, uint32_t space,
-                                      const uint8_t device[32], bool *has)
-{
-    return msy_members_has(txn, space, device, user, has);
-}
-
-static meshsync_status port_may_join(void *user, struct msy_store_txn *txn, uint32_t space,
-                                     const struct msy_join_claim *claim, bool *may)
-{
-    return msy_members_may_join(txn, space, claim, user, may);
-}
-
-static meshsync_status port_digest(void *user, struct msy_store_txn *txn, uint32_t space,
-                                   uint8_t digest[32])
-{
-    meshsync_digest whole = {.size = sizeof whole};
-    (void)user;
-    meshsync_status status = msy_space_digest(txn, space, &whole);
-    memcpy(digest, whole.digest, 32);
-    return status;
-}
-
-static meshsync_status port_collection(void *user, struct msy_store_txn *txn, uint32_t space,
-                                       struct msy_mesh_collection *collection)
-{
-    struct msy_schema schema;
-    (void)user;
-    meshsync_status status = msy_schema_next(txn, space, msy_key_name(collection->name), &schema);
-    if (status == MESHSYNC_OK) {
-        memcpy(collection->name, schema.name, sizeof collection->name);
-        collection->priority = schema.priority;
-    }
-    return status;
 }
 
 /* --- starting and stopping ------------------------------------------------------------------ */
@@ -199,11 +152,7 @@ static meshsync_status node_open(struct msy_sim_node *node, meshsync_error *erro
                                     .store = node->store,
                                     .identity = node->identity,
                                     .entropy = msy_prng_entropy(&node->prng),
-                                    .ports = {.is_member = port_is_member,
-                                              .may_join = port_may_join,
-                                              .digest = port_digest,
-                                              .collection = port_collection,
-                                              .user = sim->verified},
+                                    .ports = msy_couple_ports(&node->judges),
                                     .verified = sim->verified,
                                     .keepalive_ms = sim->options.keepalive_ms,
                                     .metered = node->metered,
@@ -216,6 +165,8 @@ static meshsync_status node_open(struct msy_sim_node *node, meshsync_error *erro
                                               .unknown = node->protocol.unknown != 0},
                                     .clock_ahead_ms_max = sim->options.clock_ahead_ms_max,
                                     .retry_ms_max = MSY_DIAL_BACKOFF_MS_MAX};
+    msy_judges_fini(&node->judges);
+    msy_judges_init(&node->judges, &sim->alloc, sim->verified);
     if (sim->options.log != NULL) {
         node->log.fn = node_log;
         node->log.user = node;
@@ -257,6 +208,15 @@ void msy_sim_node_look(struct msy_sim_node *node)
     }
 }
 
+bool msy_sim_node_died(struct msy_sim_node *node)
+{
+    bool died = msy_store_memory_failed(node->store);
+    node->sim->stats.crashes += died ? 1 : 0;
+    node->sim->stats.crashes_at += died ? 1 : 0;
+    msy_store_memory_fail_at(node->store, 0);
+    return died;
+}
+
 meshsync_status msy_sim_node_start(struct msy_sim_node *node, meshsync_error *error)
 {
     char address[MESHSYNC_ADDRESS_BYTES_MAX];
@@ -269,11 +229,12 @@ meshsync_status msy_sim_node_start(struct msy_sim_node *node, meshsync_error *er
         msy_replica_close(node->replica);
         node->mesh = NULL;
         node->replica = NULL;
-        (void)msy_sim_writer_died(node);
+        (void)msy_sim_node_died(node);
         return status;
     }
     node->life += 1;
     node->up = true;
+    msy_sim_app_machine(node);
     node->link_next = SIM_LINK_FIRST;
     node->timer_at_ms = UINT64_MAX;
     node->writer_due = false;
@@ -315,8 +276,9 @@ void msy_sim_node_stop(struct msy_sim_node *node, bool told)
     msy_replica_close(node->replica);
     node->mesh = NULL;
     node->replica = NULL;
+    msy_sim_app_machine(node);
     msy_sim_net_drop_node(node, told);
-    msy_sim_writer_cancel(node);
+    msy_sim_work_cancel(node);
 }
 
 meshsync_status msy_sim_node_dial(struct msy_sim_node *node, uint32_t to)
@@ -353,8 +315,7 @@ static void node_wake_at(struct msy_sim_node *node, uint64_t at_ms)
     msy_sim_at(node->sim, &event, wait_ms * 1000 + msy_sim_between(node->sim, 1, 999));
 }
 
-static void node_submit(struct msy_sim_node *node, const struct msy_mesh_effect *effect,
-                        enum msy_replica_event_type type)
+static void node_submit(struct msy_sim_node *node, const struct msy_mesh_effect *effect)
 {
     struct msy_sim_work *work = msy_sim_work_new(node);
     if (work == NULL) {
@@ -366,9 +327,7 @@ static void node_submit(struct msy_sim_node *node, const struct msy_mesh_effect 
         msy_sim_break(node->sim, status, "copying received changes");
         return;
     }
-    work->event.type = type;
-    work->event.space = effect->space;
-    work->event.early = effect->early ? 1 : 0;
+    (void)msy_couple_to_replica(effect, &work->event);
     work->event.bytes = msy_buf_bytes(&work->bytes);
     work->submit = effect->id;
     msy_sim_work_push(node, work);
@@ -398,6 +357,7 @@ static void node_perform(struct msy_sim_node *node, const struct msy_mesh_effect
     msy_put_be32(head + 4, effect->link);
     msy_put_be32(head + 8, (uint32_t)effect->status);
     msy_sim_trace_add(node->sim, 'E', node->index, head, sizeof head);
+    msy_sim_app_notice(node, effect);
     switch (effect->type) {
     case MSY_MESH_BEACON_DUE: node_beacon_due(node); return;
     case MSY_MESH_BEACON: msy_sim_net_beacon(node, effect->bytes); return;
@@ -407,14 +367,14 @@ static void node_perform(struct msy_sim_node *node, const struct msy_mesh_effect
         msy_sim_net_send(node, effect->link, effect->bytes);
         return;
     case MSY_MESH_CLOSE: msy_sim_net_close(node, effect->link); return;
-    case MSY_MESH_SUBMIT: node_submit(node, effect, MSY_REPLICA_CHANGES); return;
-    case MSY_MESH_REMEMBER: node_submit(node, effect, MSY_REPLICA_REMEMBER); return;
+    case MSY_MESH_SUBMIT:
+    case MSY_MESH_REMEMBER: node_submit(node, effect); return;
     case MSY_MESH_ALARM: node_alarm(node, effect->text != NULL ? effect->text : ""); return;
     case MSY_MESH_PEER:
     case MSY_MESH_SYNCED:
     case MSY_MESH_TOLD: /* A restarted node dials its configured peers. */
     case MSY_MESH_MEMBER:
-    case MSY_MESH_HELD: return; /* Notices to the application. */
+    case MSY_MESH_HELD: return; /* See msy_sim_app_notice(). */
     }
 }
 

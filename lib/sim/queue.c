@@ -3,7 +3,9 @@
 
 #include <string.h>
 
-enum { QUEUE_FIRST = 256, QUEUE_MAX = 1 << 24 };
+#include "base/array.h"
+
+enum { QUEUE_MAX = 1 << 24 };
 
 void msy_sim_queue_init(struct msy_sim_queue *queue, struct msy_alloc *alloc)
 {
@@ -31,18 +33,12 @@ static void queue_swap(struct msy_sim_queue *queue, uint32_t a, uint32_t b)
 
 meshsync_status msy_sim_queue_push(struct msy_sim_queue *queue, const struct msy_sim_event *event)
 {
-    if (queue->count == queue->cap) {
-        uint32_t cap = queue->cap == 0 ? QUEUE_FIRST : queue->cap * 2;
-        if (cap > QUEUE_MAX) {
-            return MESHSYNC_E_LIMIT;
-        }
-        void *grown = msy_resize(queue->alloc, queue->heap, queue->cap * sizeof *queue->heap,
-                                 cap * sizeof *queue->heap);
-        if (grown == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        queue->heap = grown;
-        queue->cap = cap;
+    if (queue->count == QUEUE_MAX) {
+        return MESHSYNC_E_LIMIT;
+    }
+    if (!msy_array_grow(queue->alloc, &queue->heap, &queue->cap, queue->count + 1,
+                        sizeof *queue->heap)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     uint32_t at = queue->count++;
     queue->heap[at] = *event;

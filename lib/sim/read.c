@@ -4,7 +4,7 @@
 
 #include "base/error.h"
 #include "base/path.h"
-#include "replica/verify.h"
+#include "replica/replica.h"
 #include "sim/cluster.h"
 
 void msy_sim_read_end(struct meshsync_sim *sim)

@@ -4,11 +4,11 @@
 
 #include "base/error.h"
 #include "base/path.h"
-#include "log/history.h"
+#include "log/log.h"
 #include "sim/cluster.h"
 #include "wire/msgpack_check.h"
 
-enum { SPACE_BEGIN_MS_MAX = 60000, SPACE_RECORD_BYTES_MAX = 1024 };
+enum { SPACE_BEGIN_MS_MAX = 60000, SPACE_RECORD_BYTES_MAX = 1024, SPACE_FORGET_STEPS_MAX = 100000 };
 
 static const char space_names[MESHSYNC_SIM_SPACES_MAX][8] = {"sim",  "sim1", "sim2", "sim3",
                                                              "sim4", "sim5", "sim6", "sim7"};
@@ -77,6 +77,7 @@ static meshsync_status space_invite(struct msy_sim_node *node, meshsync_error *e
     }
     struct msy_ticket *ticket = &sim->tickets[sim->chosen];
     memset(ticket, 0, sizeof *ticket);
+    ticket->version = row.version;
     memcpy(ticket->space, row.id, sizeof ticket->space);
     memcpy(ticket->founder, row.founder, sizeof ticket->founder);
     memcpy(ticket->nonce, row.nonce, sizeof ticket->nonce);
@@ -115,7 +116,9 @@ meshsync_status meshsync_sim_space_create(meshsync_sim *sim, uint32_t node, mesh
         return status;
     }
     struct msy_replica_event event = {.type = MSY_REPLICA_CREATE,
-                                      .bytes = msy_key_name(space_names[sim->chosen])};
+                                      .bytes = msy_key_name(space_names[sim->chosen]),
+                                      .version = sim->space_version,
+                                      .recovery = sim->space_recovery};
     uint32_t number = 0;
     status = msy_sim_writer_now(found, &event, &number, error);
     if (status == MESHSYNC_OK) {
@@ -164,6 +167,32 @@ meshsync_status meshsync_sim_space_leave(meshsync_sim *sim, uint32_t node, meshs
     if (status == MESHSYNC_OK) {
         msy_sim_node_set_space(found, 0);
         sim->stats.spaces_left += 1;
+    }
+    return status;
+}
+
+static bool space_goes_on(struct msy_replica_brake *brake)
+{
+    (void)brake;
+    return false; /* A step has bounds of its own. */
+}
+
+meshsync_status msy_sim_forget(struct meshsync_sim *sim, uint32_t node, uint64_t lsn,
+                               meshsync_error *error)
+{
+    struct msy_sim_node *found = NULL;
+    struct msy_replica_brake brake = {.enough = space_goes_on};
+    meshsync_status status = space_node(sim, node, &found, error);
+    if (status == MESHSYNC_OK && found->space == 0) {
+        status = msy_fail(error, MESHSYNC_E_STATE, "node %u is not in the space", node);
+    }
+    uint32_t left = status == MESHSYNC_OK ? found->space : 0;
+    for (uint32_t i = 0; status == MESHSYNC_OK && left != 0; i++) {
+        struct msy_replica_event event = {
+            .type = MSY_REPLICA_FORGET, .space = found->space, .lsn = lsn, .brake = &brake};
+        status = i < SPACE_FORGET_STEPS_MAX
+                     ? msy_sim_writer_now(found, &event, &left, error)
+                     : msy_fail(error, MESHSYNC_E_LIMIT, "node %u forgets without an end", node);
     }
     return status;
 }

@@ -7,127 +7,14 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "couple/couple.h"
 #include "sim/cluster.h"
-
-/* Longest time of a writer's work, without the sync of the disk. */
-enum { WRITER_WORK_US_MAX = 200 };
 
 /* Work whose changes may be forwarded before the commit. */
 struct writer_early {
     uint64_t ids[MSY_SIM_BATCH_MAX];
     uint32_t count;
 };
-
-struct msy_sim_work *msy_sim_work_new(struct msy_sim_node *node)
-{
-    struct msy_alloc *alloc = &node->sim->alloc;
-    struct msy_sim_work *work = msy_new(alloc, sizeof *work);
-    if (work == NULL) {
-        msy_sim_break(node->sim, MESHSYNC_E_NO_MEMORY, "work for a writer");
-        return NULL;
-    }
-    msy_buf_init(&work->bytes, alloc, SIZE_MAX / 2);
-    msy_request_init(&work->request, alloc);
-    return work;
-}
-
-void msy_sim_work_free(struct msy_sim_node *node, struct msy_sim_work *work)
-{
-    msy_buf_fini(&work->bytes);
-    msy_request_fini(&work->request);
-    msy_free(&node->sim->alloc, work, sizeof *work);
-}
-
-static void writer_after(struct msy_sim_node *node, uint64_t us_max)
-{
-    struct msy_sim_event event = {.type = MSY_SIM_WRITER, .node = node->index, .life = node->life};
-    node->writer_due = true;
-    node->writer_token += 1;
-    event.token = node->writer_token;
-    msy_sim_at(node->sim, &event, msy_sim_between(node->sim, 1, us_max));
-}
-
-/* The longest time that a sync of the disk takes. */
-static uint64_t writer_sync_us(const struct msy_sim_node *node)
-{
-    return node->commit_us_max != 0 ? node->commit_us_max : node->sim->options.commit_us_max;
-}
-
-static void writer_arrange(struct msy_sim_node *node)
-{
-    uint64_t us_max = writer_sync_us(node);
-    if (node->writer_due || node->work_first == NULL) {
-        return;
-    }
-    /* Batches that may be forwarded early wait for the disk later, and the other events here write
-     * nothing by themselves. */
-    const struct msy_replica_event *first = &node->work_first->event;
-    bool soon =
-        first->early != 0 || first->type == MSY_REPLICA_TICK || first->type == MSY_REPLICA_REMEMBER;
-    writer_after(node, soon && us_max > WRITER_WORK_US_MAX ? WRITER_WORK_US_MAX : us_max);
-}
-
-void msy_sim_work_push(struct msy_sim_node *node, struct msy_sim_work *work)
-{
-    if (node->work_count >= MSY_SIM_WORK_MAX) {
-        msy_sim_break(node->sim, MESHSYNC_E_LIMIT, "a writer that is given too much");
-    }
-    work->event.id = ++node->id_next;
-    work->next = NULL;
-    if (node->work_last != NULL) {
-        node->work_last->next = work;
-    } else {
-        node->work_first = work;
-    }
-    node->work_last = work;
-    node->work_count += 1;
-    writer_arrange(node);
-}
-
-static struct msy_sim_work *writer_take(struct msy_sim_node *node)
-{
-    struct msy_sim_work *work = node->work_first;
-    node->work_first = work->next;
-    if (node->work_first == NULL) {
-        node->work_last = NULL;
-    }
-    node->work_count -= 1;
-    return work;
-}
-
-static void writer_answer(struct msy_sim_node *node, struct msy_sim_work *work,
-                          meshsync_status status, const struct msy_tip *tip)
-{
-    meshsync_token token = {0};
-    if (status != MESHSYNC_OK) {
-        node->sim->stats.commits_refused += status != MESHSYNC_E_CANCELLED ? 1 : 0;
-        node->sim->stats.commits_unknown += status == MESHSYNC_E_CANCELLED ? 1 : 0;
-    } else if (tip != NULL && tip->seq != 0) {
-        status = msy_token_make(tip, 1, &token);
-    }
-    if (work->callback != NULL) {
-        work->callback(work->user, status, &token);
-    }
-}
-
-void msy_sim_writer_cancel(struct msy_sim_node *node)
-{
-    for (uint32_t i = 0; i < node->landing_count; i++) {
-        if (node->landing[i]->event.type == MSY_REPLICA_COMMIT) {
-            writer_answer(node, node->landing[i], MESHSYNC_E_CANCELLED, NULL);
-        }
-        msy_sim_work_free(node, node->landing[i]);
-    }
-    node->landing_count = 0;
-    /* A callback may add work for other nodes, but not for this one, which is down. */
-    while (node->work_first != NULL) {
-        struct msy_sim_work *work = writer_take(node);
-        if (work->event.type == MSY_REPLICA_COMMIT) {
-            writer_answer(node, work, MESHSYNC_E_CANCELLED, NULL);
-        }
-        msy_sim_work_free(node, work);
-    }
-}
 
 /* --- effects --------------------------------------------------------------------------------- */
 
@@ -146,31 +33,30 @@ static void writer_trace(struct msy_sim_node *node, const struct msy_replica_eff
     msy_sim_trace_add(node->sim, 'T', node->index, effect->tip.hash, sizeof effect->tip.hash);
 }
 
+/* Tells the mesh machine what follows from an effect. work: the work that the effect answers; may
+ * be NULL. */
+static void writer_tell_mesh(struct msy_sim_node *node, const struct msy_replica_effect *effect,
+                             const struct msy_sim_work *work)
+{
+    struct msy_mesh_event event;
+    uint64_t submit_id = work != NULL ? work->submit : 0;
+    if (msy_couple_to_mesh(effect, work != NULL ? &work->event : NULL, submit_id, &event)) {
+        msy_sim_node_mesh(node, &event);
+    }
+}
+
 static void writer_received(struct msy_sim_node *node, const struct msy_replica_effect *effect,
-                            const struct msy_sim_work *work)
+                            struct msy_sim_work *work)
 {
     meshsync_sim_stats *stats = &node->sim->stats;
     stats->changes_in += effect->accepted;
     stats->duplicates += effect->duplicate;
     stats->pending += effect->pending;
     stats->rejected += effect->rejected;
-    if (work != NULL) {
-        struct msy_mesh_event event = {.type = MSY_MESH_RECEIVED,
-                                       .id = work->submit,
-                                       .status = effect->status,
-                                       .accepted_count = effect->accepted,
-                                       .duplicate_count = effect->duplicate,
-                                       .rejected_count = effect->rejected};
-        msy_sim_node_mesh(node, &event);
-    }
-}
-
-static void writer_ahead(struct msy_sim_node *node, const struct msy_replica_effect *effect)
-{
-    bool lacking = false;
-    if (msy_mesh_lacking(node->mesh, effect->space, &effect->tip, &lacking) == MESHSYNC_OK &&
-        lacking) {
-        msy_replica_put_right(node->replica);
+    if (work != NULL && work->asked != NULL) {
+        msy_sim_app_answer(node, work, effect);
+    } else {
+        writer_tell_mesh(node, effect, work);
     }
 }
 
@@ -178,15 +64,13 @@ static void writer_perform(struct msy_sim_node *node, const struct msy_replica_e
                            struct msy_sim_work *work)
 {
     struct meshsync_sim *sim = node->sim;
-    struct msy_mesh_event event = {.space = effect->space,
-                                   .tip = effect->tip,
-                                   .lsn_first = effect->lsn_first,
-                                   .lsn_last = effect->lsn_last};
     writer_trace(node, effect);
     switch (effect->type) {
     case MSY_REPLICA_DONE:
-        if (work != NULL) {
-            writer_answer(node, work, effect->status, &effect->tip);
+        if (work != NULL && work->asked != NULL) {
+            msy_sim_app_answer(node, work, effect);
+        } else if (work != NULL) {
+            msy_sim_work_answer(node, work, effect->status, &effect->tip);
         }
         return;
     case MSY_REPLICA_VERIFIED:       /* writer_tell_early() has performed this. */
@@ -196,30 +80,33 @@ static void writer_perform(struct msy_sim_node *node, const struct msy_replica_e
         if (sim->hooks.committed != NULL) {
             sim->hooks.committed(sim->hooks.user, node->index, effect->lsn_first, effect->lsn_last);
         }
-        event.type = MSY_MESH_COMMITTED;
         break;
-    case MSY_REPLICA_SPACES: event.type = MSY_MESH_SPACES; break;
-    case MSY_REPLICA_MISSING:
-        sim->stats.missing += 1;
-        event.type = MSY_MESH_MISSING;
-        break;
-    case MSY_REPLICA_LATER: event.type = MSY_MESH_LATER; break;
-    case MSY_REPLICA_AHEAD: writer_ahead(node, effect); return;
+    case MSY_REPLICA_MISSING: sim->stats.missing += 1; break;
+    case MSY_REPLICA_SPACES:
+    case MSY_REPLICA_LATER: break;
+    case MSY_REPLICA_AHEAD:
+        if (msy_couple_lacking(node->mesh, effect->space, &effect->tip)) {
+            msy_replica_put_right(node->replica);
+        }
+        return;
+    case MSY_REPLICA_GUARD: msy_sim_app_guard(node, effect); return;
     case MSY_REPLICA_ALARM:
         node->alarms += 1;
         sim->stats.alarms += 1;
+        msy_sim_app_alarm(node, effect);
         if (sim->hooks.alarm != NULL) {
             sim->hooks.alarm(sim->hooks.user, node->index, effect->error.message);
         }
         return;
     }
-    msy_sim_node_mesh(node, &event);
+    writer_tell_mesh(node, effect, NULL);
 }
 
 /* Performs the effects of a commit. batch: the work of each event; may be NULL. */
 static void writer_tell(struct msy_sim_node *node, struct msy_sim_work **batch, uint32_t count)
 {
     uint32_t life = node->life;
+    msy_sim_app_show(node);
     for (uint32_t i = 0; i < node->replica_effects.count && node->life == life; i++) {
         const struct msy_replica_effect *effect = &node->replica_effects.items[i];
         struct msy_sim_work *work = NULL;
@@ -257,8 +144,8 @@ static void writer_failed(struct msy_sim_node *node, struct msy_sim_work **batch
         msy_sim_break(sim, status, "a batch failed");
     }
     for (uint32_t i = 0; i < count; i++) {
-        if (batch[i]->event.type == MSY_REPLICA_COMMIT) {
-            writer_answer(node, batch[i], status, NULL);
+        if (batch[i]->event.type == MSY_REPLICA_COMMIT || batch[i]->asked != NULL) {
+            msy_sim_work_answer(node, batch[i], status, NULL);
         }
         msy_sim_work_free(node, batch[i]);
         batch[i] = NULL;
@@ -289,11 +176,10 @@ static void writer_tell_early(struct msy_sim_node *node, struct msy_sim_work **b
 {
     for (uint32_t i = 0; i < early->count; i++) {
         for (uint32_t k = 0; k < count; k++) {
-            struct msy_mesh_event event = {.type = MSY_MESH_VERIFIED,
-                                           .space = batch[k]->event.space,
-                                           .bytes = batch[k]->event.bytes};
             if (batch[k]->event.id == early->ids[i]) {
-                msy_sim_node_mesh(node, &event);
+                struct msy_replica_effect effect = {.type = MSY_REPLICA_VERIFIED,
+                                                    .space = batch[k]->event.space};
+                writer_tell_mesh(node, &effect, batch[k]);
             }
         }
     }
@@ -307,25 +193,15 @@ static meshsync_status writer_step(struct msy_sim_node *node,
                                    struct writer_early *early)
 {
     uint64_t unix_ms = msy_sim_node_unix_ms(node);
-    struct msy_peer_time wall;
-    msy_mesh_get_wall(node->mesh, &wall);
-    struct msy_peer_time_time time = msy_peer_time_time(&wall, unix_ms, node->sim->now_us / 1000);
-    msy_replica_set_time(node->replica, time.at_least_ms, time.at_most_ms, time.agree);
+    struct msy_peer_time at_peers;
+    msy_mesh_get_peer_time(node->mesh, &at_peers);
+    msy_couple_time(node->replica, &at_peers, unix_ms, node->sim->now_us / 1000);
     if (early != NULL) {
         msy_store_memory_hold(node->store);
     }
     return msy_replica_step(node->replica, events, count, unix_ms,
                             early != NULL ? writer_note_early : NULL, early,
                             &node->replica_effects);
-}
-
-bool msy_sim_writer_died(struct msy_sim_node *node)
-{
-    bool died = msy_store_memory_failed(node->store);
-    node->sim->stats.crashes += died ? 1 : 0;
-    node->sim->stats.crashes_at += died ? 1 : 0;
-    msy_store_memory_fail_at(node->store, 0);
-    return died;
 }
 
 static void writer_crash(struct msy_sim_node *node, struct msy_sim_work **batch, uint32_t count)
@@ -338,12 +214,13 @@ static void writer_crash(struct msy_sim_node *node, struct msy_sim_work **batch,
     }
     for (uint32_t i = 0; i < count; i++) {
         if (batch[i]->event.type == MSY_REPLICA_COMMIT) {
-            writer_answer(node, batch[i], MESHSYNC_E_CANCELLED, NULL);
+            msy_sim_work_answer(node, batch[i], MESHSYNC_E_CANCELLED, NULL);
         }
         msy_sim_work_free(node, batch[i]);
         batch[i] = NULL;
     }
     msy_sim_node_stop(node, true);
+    msy_sim_app_end(node);
 }
 
 /* Answers all waiting work, because the commit is durable. */
@@ -358,7 +235,7 @@ static void writer_land(struct msy_sim_node *node, struct msy_sim_work **batch, 
         }
     }
     if (node->life == life) {
-        writer_arrange(node);
+        msy_sim_work_arrange(node);
     }
 }
 
@@ -368,7 +245,7 @@ static void writer_end(struct msy_sim_node *node, struct msy_sim_work **batch, u
 {
     if (status != MESHSYNC_OK && msy_store_memory_failed(node->store)) {
         node->crash_armed = false;
-        (void)msy_sim_writer_died(node);
+        (void)msy_sim_node_died(node);
         writer_crash(node, batch, count);
         return;
     }
@@ -418,7 +295,7 @@ void msy_sim_writer_run(struct msy_sim_node *node)
     }
     node->writer_due = false;
     while (node->work_first != NULL && count < MSY_SIM_BATCH_MAX) {
-        batch[count] = writer_take(node);
+        batch[count] = msy_sim_work_take(node);
         events[count] = batch[count]->event;
         count += 1;
     }
@@ -434,7 +311,7 @@ void msy_sim_writer_run(struct msy_sim_node *node)
     memcpy(node->landing, batch, count * sizeof batch[0]);
     node->landing_count = count;
     node->landing_status = status;
-    writer_after(node, writer_sync_us(node));
+    msy_sim_work_sync(node);
     writer_tell_early(node, batch, count, &early);
 }
 
@@ -449,8 +326,9 @@ meshsync_status msy_sim_writer_now(struct msy_sim_node *node, struct msy_replica
     event->id = ++node->id_next;
     status = writer_step(node, event, 1, NULL);
     if (status != MESHSYNC_OK) {
-        if (msy_sim_writer_died(node)) {
+        if (msy_sim_node_died(node)) {
             msy_sim_node_stop(node, true);
+            msy_sim_app_end(node);
         } else {
             writer_failed(node, NULL, 0, status);
         }

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "state/control.h"
 
-#include "log/history.h"
+#include "base/path.h"
+#include "log/log.h"
 #include "secure/crypto.h"
 #include "wire/change.h"
+#include "wire/msgpack_check.h"
 #include "wire/value.h"
 
 meshsync_bytes msy_key_collection(uint8_t key[5 + MESHSYNC_NAME_BYTES_MAX], uint32_t space,
@@ -68,7 +70,8 @@ meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_
         return msy_store_suspect(txn, entry->lsn, MESHSYNC_E_STORE_CORRUPT);
     }
     *payload = msy_bytes(record.change.data + entry->payload_at, entry->payload_len);
-    return msy_crc32c(0, payload->data, payload->len) == entry->payload_crc
+    const struct msy_store_part part = {entry->lsn, *payload, entry->payload_crc};
+    return msy_store_is_sound(txn, &part)
                ? MESHSYNC_OK
                : msy_store_suspect(txn, entry->lsn, MESHSYNC_E_STORE_CORRUPT);
 }
@@ -81,11 +84,45 @@ bool msy_control_array(meshsync_bytes payload, meshsync_bytes *array)
     return value.type == MESHSYNC_VALUE_MSGPACK;
 }
 
+bool msy_control_always(meshsync_bytes collection, meshsync_bytes path)
+{
+    static const char *const words[] = {"access", "genesis", "invite", "member", "ahead", "merge"};
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes word;
+    bool found = false;
+    if (collection.len > 0 || !msy_path_next(&path, scratch, &word)) {
+        return false;
+    }
+    for (size_t i = 0; i < sizeof words / sizeof words[0] && !found; i++) {
+        found = msy_bytes_equal(word, msy_key_name(words[i]));
+    }
+    return found;
+}
+
+bool msy_control_second(meshsync_bytes path, meshsync_bytes payload)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    struct msy_cursor cursor;
+    meshsync_bytes word;
+    meshsync_bytes array;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    if (!msy_path_next(&path, scratch, &word)) {
+        return false;
+    }
+    if (msy_bytes_equal(word, msy_key_name("access"))) {
+        return true;
+    }
+    if (!msy_bytes_equal(word, msy_key_name("invite")) || !msy_control_array(payload, &array)) {
+        return false;
+    }
+    msy_cursor_init(&cursor, array);
+    return msy_mp_array(&cursor, &count) && msy_mp_uint(&cursor, &version) && version > 1;
+}
+
 meshsync_status msy_control_header(const struct msy_record *record,
                                    struct msy_change_header *header)
 {
-    static const struct msy_hasher hasher = {
-        .hash = msy_hash, .stream = msy_stream, .hash_four = msy_hash_four};
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
     meshsync_bytes header_bytes;
     meshsync_bytes body;
@@ -94,7 +131,7 @@ meshsync_status msy_control_header(const struct msy_record *record,
         MESHSYNC_OK) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
-    msy_change_hash(&hasher, header_bytes, signature, hash);
+    msy_change_hash(&msy_hasher_default, header_bytes, signature, hash);
     return memcmp(hash, record->hash, sizeof hash) == 0 ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
 }
 
@@ -103,9 +140,29 @@ meshsync_status msy_control_stamp(struct msy_store_txn *txn, uint64_t lsn, uint6
     struct msy_record record;
     struct msy_change_header header;
     meshsync_status status = msy_history_record(txn, lsn, &record);
-    if (status == MESHSYNC_OK) {
+    header.hlc = 0; /* Nobody knows that of a forgotten change. */
+    if (status == MESHSYNC_OK && !msy_record_forgotten(&record)) {
         status = msy_store_suspect(txn, lsn, msy_control_header(&record, &header));
     }
     *hlc = status == MESHSYNC_OK ? header.hlc : 0;
+    return status;
+}
+
+meshsync_status msy_control_order(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
+                                  struct msy_sibling_order *order)
+{
+    struct msy_record record;
+    struct msy_change_header header;
+    meshsync_status status = msy_history_record(txn, entry->lsn, &record);
+    if (status == MESHSYNC_OK) {
+        status = msy_control_header(&record, &header);
+    }
+    if (status == MESHSYNC_OK) {
+        order->hlc = header.hlc;
+        order->actor = header.actor;
+        order->seq = header.seq;
+        order->index = entry->index;
+        order->hash_prefix = msy_get_be64(record.hash);
+    }
     return status;
 }

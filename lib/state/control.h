@@ -3,8 +3,9 @@
 #ifndef MSY_STATE_CONTROL_H
 #define MSY_STATE_CONTROL_H
 
-#include "log/schema.h"
+#include "log/log.h"
 #include "state/leaf.h"
+#include "state/order.h"
 #include "wire/change.h"
 
 enum { MSY_CONTROL_KIND_VALUE = 1 };
@@ -25,15 +26,20 @@ meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_
                                     meshsync_bytes *payload);
 /* Gets the array inside a MSGPACK value. */
 bool msy_control_array(meshsync_bytes payload, meshsync_bytes *array);
+/* Does a record of the control collection count whoever wrote it? What decides about rights is
+ * judged by the rules of rights alone, and some records only say which changes are taken in. */
+bool msy_control_always(meshsync_bytes collection, meshsync_bytes path);
+/* Is it a record that version 1 would misread: "access", or an invitation of version 2? payload: a
+ * value, as in an op. */
+bool msy_control_second(meshsync_bytes path, meshsync_bytes payload);
 /* Reads the header of a record of the log. E_STORE_CORRUPT if it does not match its hash. */
 meshsync_status msy_control_header(const struct msy_record *record,
                                    struct msy_change_header *header);
 /* Gets the stamp of the change at an LSN. */
 meshsync_status msy_control_stamp(struct msy_store_txn *txn, uint64_t lsn, uint64_t *hlc);
-/* Checks that the invitation is on record, and has not expired at at_ms. */
-meshsync_status msy_members_invite_good(struct msy_store_txn *txn, uint32_t space,
-                                        const uint8_t invite[32], uint64_t at_ms, bool *good);
-/* Reads the invitation and the proof from a member record. */
-bool msy_members_parse(meshsync_bytes array, uint8_t invite[32], uint8_t proof[64]);
+
+/* Where the writer of an entry stands among concurrent ones. */
+meshsync_status msy_control_order(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
+                                  struct msy_sibling_order *order);
 
 #endif

@@ -2,7 +2,7 @@
 /* Digests of collections and spaces, and version tokens. Declared in state/state.h. */
 #include "state/state.h"
 
-#include "log/history.h"
+#include "log/log.h"
 #include "secure/crypto.h"
 #include "state/control.h"
 #include "state/sums.h"
@@ -26,6 +26,21 @@ meshsync_status msy_collection_digest(struct msy_store_txn *txn, uint32_t space,
                                       uint32_t collection, uint64_t *entries, uint8_t digest[32])
 {
     return digest_row(txn, space, collection, entries, digest);
+}
+
+meshsync_status msy_collection_tell(struct msy_store_txn *txn, uint32_t space,
+                                    const struct msy_schema *schema, meshsync_collection_info *info)
+{
+    memset(info, 0, sizeof *info);
+    info->type = schema->type;
+    info->view = schema->view;
+    info->merge_version = schema->merge_version;
+    info->priority = (uint64_t)schema->priority;
+    info->clash = msy_schema_clash(schema);
+    info->fields = schema->fields_count;
+    memcpy(info->name, schema->name, sizeof info->name);
+    memcpy(info->merge_name, schema->merge_name, sizeof info->merge_name);
+    return msy_collection_digest(txn, space, schema->collection, &info->entries, info->digest);
 }
 
 /* Hashes the version vector: tips in ascending order of actor, with their seq and hash. */
@@ -54,42 +69,37 @@ static meshsync_status digest_clock(struct msy_store_txn *txn, uint32_t space, u
     return status;
 }
 
-/* Hashes all collections in ascending order of names, which is the order of the names table. */
-static meshsync_status digest_collections(struct msy_store_txn *txn, uint32_t space,
-                                          uint8_t running[32], uint64_t *entries)
+void msy_digest_add(uint8_t running[32], meshsync_bytes name, const uint8_t digest[32])
+{
+    uint8_t next[32];
+    const uint8_t name_len = (uint8_t)name.len;
+    const meshsync_bytes parts[] = {msy_key_name("collection"), msy_bytes(running, 32),
+                                    msy_bytes(&name_len, 1), name, msy_bytes(digest, 32)};
+    msy_hash(next, sizeof next, parts, 5);
+    memcpy(running, next, sizeof next);
+}
+
+/* In ascending order of names, which is the order of the names table. */
+meshsync_status msy_collections_digest(struct msy_store_txn *txn, uint32_t space,
+                                       uint8_t running[32], uint64_t *entries)
 {
     uint8_t prefix[5];
-    struct msy_store_iter *iter = NULL;
-    meshsync_bytes key;
-    meshsync_bytes value;
+    struct msy_store_each row = {
+        .txn = txn, .table = MSY_TABLE_NAMES, .prefix = msy_bytes(prefix, sizeof prefix)};
     msy_put_be32(prefix, space);
     prefix[4] = 0;
-    meshsync_status status = msy_store_iter_open(txn, MSY_TABLE_NAMES, &iter);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_store_seek(iter, msy_bytes(prefix, sizeof prefix), &key, &value);
-    while (status == MESHSYNC_OK && key.len >= 5 && memcmp(key.data, prefix, 5) == 0) {
+    while (msy_store_each(&row)) {
         uint8_t digest[32];
-        uint8_t next[32];
         uint64_t count = 0;
-        uint8_t name_len = (uint8_t)(key.len - 5);
-        status = value.len == 4 ? digest_row(txn, space, msy_get_be32(value.data), &count, digest)
-                                : MESHSYNC_E_STORE_CORRUPT;
-        if (status == MESHSYNC_OK && count > 0) {
-            const meshsync_bytes parts[] = {
-                msy_key_name("collection"), msy_bytes(running, 32), msy_bytes(&name_len, 1),
-                msy_bytes(key.data + 5, key.len - 5), msy_bytes(digest, sizeof digest)};
-            msy_hash(next, sizeof next, parts, 5);
-            memcpy(running, next, sizeof next);
+        row.status = row.value.len == 4
+                         ? digest_row(txn, space, msy_get_be32(row.value.data), &count, digest)
+                         : MESHSYNC_E_STORE_CORRUPT;
+        if (row.status == MESHSYNC_OK && count > 0) {
+            msy_digest_add(running, msy_bytes(row.key.data + 5, row.key.len - 5), digest);
             *entries += count;
         }
-        if (status == MESHSYNC_OK) {
-            status = msy_store_next(iter, &key, &value);
-        }
     }
-    msy_store_iter_close(iter);
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    return row.status;
 }
 
 meshsync_status msy_space_digest(struct msy_store_txn *txn, uint32_t space, meshsync_digest *digest)
@@ -101,7 +111,7 @@ meshsync_status msy_space_digest(struct msy_store_txn *txn, uint32_t space, mesh
     meshsync_status status = digest_clock(txn, space, digest->clock);
     memcpy(digest->digest, digest->clock, sizeof digest->digest);
     if (status == MESHSYNC_OK) {
-        status = digest_collections(txn, space, digest->digest, &digest->entries);
+        status = msy_collections_digest(txn, space, digest->digest, &digest->entries);
     }
     if (status == MESHSYNC_OK) {
         status = msy_store_get(txn, MSY_TABLE_SPACES,

@@ -2,24 +2,59 @@
 /* The change feed: turns each op of the log into an event. */
 #include "base/error.h"
 #include "base/path.h"
-#include "log/history.h"
+#include "log/log.h"
 #include "secure/crypto.h"
 #include "state/control.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
 
-enum { CURSOR_BYTES = 8 + 4 + 8 + 4, CURSOR_STORE_BYTES = 8 };
+enum { CURSOR_STORE_BYTES = 8 };
 
-static void feed_cursor(const struct msy_feed_reader *feed, uint64_t lsn, uint32_t op,
+static void feed_cursor(const uint8_t *store_id, uint32_t space, uint64_t lsn, uint32_t op,
                         meshsync_cursor *cursor)
 {
     memset(cursor, 0, sizeof *cursor);
-    cursor->len = CURSOR_BYTES;
-    memcpy(cursor->bytes, feed->store_id, CURSOR_STORE_BYTES);
-    msy_put_be32(cursor->bytes + 8, feed->space);
+    cursor->len = MSY_CURSOR_BYTES;
+    memcpy(cursor->bytes, store_id, CURSOR_STORE_BYTES);
+    msy_put_be32(cursor->bytes + 8, space);
     msy_put_be64(cursor->bytes + 12, lsn);
     msy_put_be32(cursor->bytes + 20, op);
+}
+
+/* Adds to a cursor which marks were known there, where its LSN does not say it: a mark may come
+ * without a new record. 0: the state was to be read again. */
+static void feed_cursor_marked(meshsync_cursor *cursor, uint64_t marked_at)
+{
+    cursor->len = MSY_CURSOR_MARKED_BYTES;
+    msy_put_be64(cursor->bytes + MSY_CURSOR_BYTES, marked_at);
+}
+
+/* Looks whether something that was shown was marked since. */
+static meshsync_status feed_look(struct msy_feed_reader *feed, struct msy_store_txn *txn)
+{
+    struct msy_marked marked;
+    meshsync_status status = msy_history_marked(txn, feed->space, &marked);
+    if (status == MESHSYNC_OK && marked.at > feed->marked_at) {
+        feed->marked_at = marked.at;
+        feed->outdated = feed->outdated || marked.from < feed->next_lsn ||
+                         (marked.from == feed->next_lsn && feed->next_op > 0);
+    }
+    return status;
+}
+
+/* Nothing was shown yet, so that nothing can be outdated. */
+static meshsync_status feed_fresh(struct msy_feed_reader *feed, struct msy_store_txn *txn,
+                                  meshsync_error *error)
+{
+    struct msy_floor floor;
+    meshsync_status status = feed_look(feed, txn);
+    feed->outdated = false;
+    if (status == MESHSYNC_OK) {
+        status = msy_floor_read(txn, feed->space, &floor);
+        feed->floor = floor.lsn;
+    }
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
 }
 
 static meshsync_status feed_from(struct msy_feed_reader *feed, struct msy_store_txn *txn,
@@ -33,9 +68,9 @@ static meshsync_status feed_from(struct msy_feed_reader *feed, struct msy_store_
     }
     feed->next_lsn = options->from_now != 0 ? last + 1 : 1;
     if (from->len == 0) {
-        return MESHSYNC_OK;
+        return feed_fresh(feed, txn, error);
     }
-    if (from->len != CURSOR_BYTES) {
+    if (from->len != MSY_CURSOR_BYTES && from->len != MSY_CURSOR_MARKED_BYTES) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the cursor is malformed");
     }
     if (memcmp(from->bytes, feed->store_id, CURSOR_STORE_BYTES) != 0) {
@@ -46,10 +81,51 @@ static meshsync_status feed_from(struct msy_feed_reader *feed, struct msy_store_
     }
     feed->next_lsn = msy_get_be64(from->bytes + 12);
     feed->next_op = msy_get_be32(from->bytes + 20);
+    feed->marked_at = feed->next_lsn - 1;
+    if (from->len == MSY_CURSOR_MARKED_BYTES) {
+        feed->marked_at = msy_get_be64(from->bytes + MSY_CURSOR_BYTES);
+        feed->outdated = feed->marked_at == 0;
+    }
     if (feed->next_lsn > last + 1) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the cursor is ahead of this store");
     }
     return MESHSYNC_OK;
+}
+
+static meshsync_status feed_store_id(struct msy_store_txn *txn, meshsync_bytes *id)
+{
+    meshsync_status status =
+        msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_STORE_ID), id);
+    bool damaged = status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && id->len != 16);
+    return damaged ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+meshsync_status msy_feed_after(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                               meshsync_cursor *cursor)
+{
+    meshsync_bytes id;
+    meshsync_status status = feed_store_id(txn, &id);
+    if (status == MESHSYNC_OK) {
+        feed_cursor(id.data, space, lsn + 1, 0, cursor);
+    }
+    return status;
+}
+
+meshsync_status msy_feed_end(struct msy_store_txn *txn, uint32_t space, meshsync_cursor *cursor)
+{
+    struct msy_marked marked;
+    uint64_t last = 0;
+    meshsync_status status = msy_history_last_lsn(txn, &last);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_marked(txn, space, &marked);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_feed_after(txn, space, last, cursor);
+    }
+    if (status == MESHSYNC_OK && marked.at > last) {
+        feed_cursor_marked(cursor, marked.at);
+    }
+    return status;
 }
 
 meshsync_status msy_feed_init(struct msy_feed_reader *feed, struct msy_alloc *alloc,
@@ -71,12 +147,21 @@ meshsync_status msy_feed_init(struct msy_feed_reader *feed, struct msy_alloc *al
         }
         memcpy(feed->collection, options->collection, strlen(options->collection));
     }
-    meshsync_status status =
-        msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_STORE_ID), &id);
-    if (status == MESHSYNC_E_NOT_FOUND ||
-        (status == MESHSYNC_OK && id.len != sizeof feed->store_id)) {
-        status = MESHSYNC_E_STORE_CORRUPT;
+    if (options->must_exist != 0) {
+        struct msy_schema schema;
+        meshsync_status found =
+            msy_schema_find(txn, space, msy_key_name(feed->collection), &schema);
+        if (found != MESHSYNC_OK) {
+            return found == MESHSYNC_E_NOT_FOUND
+                       ? msy_fail(error, found, "there is no collection \"%s\"", feed->collection)
+                       : msy_fail(error, found, "the collection's schema cannot be read");
+        }
     }
+    if (!msy_path_append_prefix(feed->prefix, &feed->prefix_len, sizeof feed->prefix,
+                                options->prefix)) {
+        return msy_fail(error, MESHSYNC_E_LIMIT, "the prefix is longer than any key");
+    }
+    meshsync_status status = feed_store_id(txn, &id);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the store's id cannot be read");
     }
@@ -100,8 +185,21 @@ void msy_feed_fini(struct msy_feed_reader *feed)
     msy_buf_fini(&feed->hashes);
 }
 
-static const struct msy_hasher feed_hasher = {
-    .hash = msy_hash, .stream = msy_stream, .hash_four = msy_hash_four};
+/* Is there something to show? Not of a forgotten change: it may have deleted what was shown before.
+ * Where a peer gave only the name, what it had deleted is marked. */
+static meshsync_status feed_counts(struct msy_feed_reader *feed, struct msy_store_txn *txn,
+                                   uint64_t lsn, const struct msy_record *record, bool *counts)
+{
+    struct msy_floor floor;
+    *counts = record->space == feed->space;
+    if (!*counts || !msy_record_forgotten(record)) {
+        return *counts ? msy_history_counts(txn, feed->space, lsn, counts) : MESHSYNC_OK;
+    }
+    *counts = false;
+    meshsync_status status = msy_floor_read(txn, feed->space, &floor);
+    feed->outdated = feed->outdated || (lsn >= feed->floor && lsn < floor.lsn);
+    return status;
+}
 
 /* Loads the next change of the space: copies its bytes and parses the copy. E_END. */
 static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_txn *txn)
@@ -118,7 +216,12 @@ static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_
             feed->next_lsn = lsn;
             feed->next_op = 0;
         }
-        if (record.space == feed->space) {
+        bool counts = false;
+        status = feed_counts(feed, txn, lsn, &record, &counts);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (counts) {
             break;
         }
         feed->next_lsn += 1;
@@ -131,7 +234,7 @@ static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_
     }
     status = msy_change_parse(feed->change, msy_buf_bytes(&feed->copy), NULL);
     if (status == MESHSYNC_OK && !msy_record_sealed(&record)) {
-        status = msy_change_check(&feed_hasher, feed->change, record.hash, &feed->hashes);
+        status = msy_change_check(&msy_hasher_default, feed->change, record.hash, &feed->hashes);
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NO_MEMORY
@@ -156,7 +259,7 @@ static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_
     return MESHSYNC_OK;
 }
 
-static int32_t feed_type(uint32_t kind, bool control)
+int32_t msy_feed_type(uint32_t kind, bool control)
 {
     if (control) {
         return MESHSYNC_EVENT_CONTROL;
@@ -173,13 +276,15 @@ static int32_t feed_type(uint32_t kind, bool control)
     }
 }
 
-static bool feed_wants(const struct msy_feed_reader *feed, meshsync_bytes collection)
+static bool feed_wants(const struct msy_feed_reader *feed, meshsync_bytes collection,
+                       meshsync_bytes path)
 {
     if (collection.len == 0) {
         return feed->control;
     }
-    return feed->collection[0] == '\0' ||
-           msy_bytes_equal(collection, msy_key_name(feed->collection));
+    return (feed->collection[0] == '\0' ||
+            msy_bytes_equal(collection, msy_key_name(feed->collection))) &&
+           path.len >= feed->prefix_len && memcmp(path.data, feed->prefix, feed->prefix_len) == 0;
 }
 
 static meshsync_status feed_fill(struct msy_feed_reader *feed, uint32_t index,
@@ -197,7 +302,7 @@ static meshsync_status feed_fill(struct msy_feed_reader *feed, uint32_t index,
     event->size = sizeof *event;
     event->collection = feed->name;
     event->key = op->path;
-    event->type = feed_type(op->kind, name.len == 0);
+    event->type = msy_feed_type(op->kind, name.len == 0);
     msy_value_decode(op->payload, &event->value);
     event->hlc = change->header.hlc;
     event->lsn = feed->parsed_lsn;
@@ -207,19 +312,43 @@ static meshsync_status feed_fill(struct msy_feed_reader *feed, uint32_t index,
     memcpy(event->actor, change->header.actor.id, sizeof event->actor);
     memcpy(event->device, feed->device, sizeof event->device);
     bool last = index + 1 == change->ops_count;
-    feed_cursor(feed, last ? feed->parsed_lsn + 1 : feed->parsed_lsn, last ? 0 : index + 1,
-                &event->cursor);
+    const uint64_t next_lsn = last ? feed->parsed_lsn + 1 : feed->parsed_lsn;
+    feed_cursor(feed->store_id, feed->space, next_lsn, last ? 0 : index + 1, &event->cursor);
+    if (feed->outdated || feed->marked_at >= next_lsn) {
+        feed_cursor_marked(&event->cursor, feed->outdated ? 0 : feed->marked_at);
+    }
     return msy_token_make(&tip, 1, &event->version);
+}
+
+/* At the end of the log: E_END, or that the state is to be read again. */
+static meshsync_status feed_end(struct msy_feed_reader *feed, struct msy_store_txn *txn,
+                                meshsync_event *event, meshsync_error *error)
+{
+    if (!feed->outdated) {
+        return MESHSYNC_E_END;
+    }
+    memset(event, 0, sizeof *event);
+    memset(feed->name, 0, sizeof feed->name);
+    event->size = sizeof *event;
+    event->type = MESHSYNC_EVENT_OVERFLOW;
+    event->collection = feed->name;
+    meshsync_status status = msy_feed_end(txn, feed->space, &event->cursor);
+    feed->outdated = status != MESHSYNC_OK;
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
 }
 
 meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                               meshsync_event *event, meshsync_error *error)
 {
+    meshsync_status looked = feed_look(feed, txn);
+    if (looked != MESHSYNC_OK) {
+        return msy_fail(error, looked, "the log cannot be read");
+    }
     for (;;) {
         if (feed->parsed_lsn != feed->next_lsn) {
             meshsync_status status = feed_load(feed, txn);
             if (status == MESHSYNC_E_END) {
-                return status;
+                return feed_end(feed, txn, event, error);
             }
             if (status != MESHSYNC_OK) {
                 return msy_fail(error, status, "a record of the log is damaged");
@@ -229,7 +358,17 @@ meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn
         while (feed->next_op < change->ops_count) {
             uint32_t index = feed->next_op;
             feed->next_op += 1;
-            if (feed_wants(feed, change->collections[change->ops[index].collection])) {
+            const struct msy_op *op = &change->ops[index];
+            if (!feed_wants(feed, change->collections[op->collection], op->path)) {
+                continue;
+            }
+            bool dead = false; /* What had killed it may be forgotten, and not come any more. */
+            meshsync_status status =
+                msy_history_dead(txn, feed->space, feed->parsed_lsn, index, &dead);
+            if (status != MESHSYNC_OK) {
+                return msy_fail(error, status, "the log cannot be read");
+            }
+            if (!dead) {
                 return feed_fill(feed, index, event);
             }
         }

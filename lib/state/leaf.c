@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/array.h"
 #include "base/error.h"
 
 enum { LEAF_VERSION = 1, LEAF_COUNTER = 0x80, LEAF_VERSION_MASK = 0x0f, LEAF_CRC_BYTES = 4 };
@@ -30,44 +31,22 @@ void msy_leaf_reset(struct msy_leaf *leaf)
     leaf->has_counter = false;
 }
 
-static meshsync_status leaf_grow(struct msy_alloc *alloc, void **items, uint32_t *cap,
-                                 uint32_t count, size_t size)
-{
-    if (count <= *cap) {
-        return MESHSYNC_OK;
-    }
-    uint32_t grown_cap = *cap == 0 ? 2 : *cap;
-    while (grown_cap < count) {
-        if (grown_cap > UINT32_MAX / 2) {
-            return MESHSYNC_E_LIMIT;
-        }
-        grown_cap *= 2;
-    }
-    void *grown = msy_resize(alloc, *items, *cap * size, grown_cap * size);
-    if (grown == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    *items = grown;
-    *cap = grown_cap;
-    return MESHSYNC_OK;
-}
-
 static meshsync_status leaf_room_entries(struct msy_leaf *leaf, uint32_t count)
 {
-    void *items = leaf->entries;
-    meshsync_status status =
-        leaf_grow(leaf->alloc, &items, &leaf->entries_cap, count, sizeof *leaf->entries);
-    leaf->entries = (struct msy_leaf_entry *)items;
-    return status;
+    if (!msy_array_grow(leaf->alloc, &leaf->entries, &leaf->entries_cap, count,
+                        sizeof *leaf->entries)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    return MESHSYNC_OK;
 }
 
 static meshsync_status leaf_room_resets(struct msy_leaf *leaf, uint32_t count)
 {
-    void *items = leaf->resets;
-    meshsync_status status =
-        leaf_grow(leaf->alloc, &items, &leaf->resets_cap, count, sizeof *leaf->resets);
-    leaf->resets = (struct msy_leaf_reset *)items;
-    return status;
+    if (!msy_array_grow(leaf->alloc, &leaf->resets, &leaf->resets_cap, count,
+                        sizeof *leaf->resets)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    return MESHSYNC_OK;
 }
 
 static meshsync_status leaf_read_entries(struct msy_leaf *leaf, struct msy_cursor *cursor)
@@ -224,7 +203,7 @@ meshsync_status msy_leaf_read(struct msy_leaf *leaf, meshsync_bytes key, meshsyn
     return status;
 }
 
-static meshsync_status leaf_write_entry(const struct msy_leaf_entry *entry, struct msy_buf *out)
+static void leaf_write_entry(const struct msy_leaf_entry *entry, struct msy_buf *out)
 {
     uint8_t head[5 * 10 + MSY_LEAF_HASH_BYTES + 4];
     size_t len = msy_put_varint(head, entry->lsn);
@@ -239,23 +218,18 @@ static meshsync_status leaf_write_entry(const struct msy_leaf_entry *entry, stru
         msy_put_be32(head + len, entry->payload_crc);
         len += 4;
     }
-    meshsync_status status = msy_buf_append(out, head, len);
-    if (status == MESHSYNC_OK && here && entry->payload_len > 0) {
-        status = msy_buf_append(out, entry->payload.data, entry->payload_len);
+    (void)msy_buf_append(out, head, len);
+    if (here && entry->payload_len > 0) {
+        (void)msy_buf_append(out, entry->payload.data, entry->payload_len);
     }
-    return status;
 }
 
-static meshsync_status leaf_write_counter(const struct msy_leaf *leaf, struct msy_buf *out)
+static void leaf_write_counter(const struct msy_leaf *leaf, struct msy_buf *out)
 {
-    meshsync_status status = msy_buf_append_varint(out, leaf->plus);
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append_varint(out, leaf->minus);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append_varint(out, leaf->resets_count);
-    }
-    for (uint32_t i = 0; i < leaf->resets_count && status == MESHSYNC_OK; i++) {
+    (void)msy_buf_append_varint(out, leaf->plus);
+    (void)msy_buf_append_varint(out, leaf->minus);
+    (void)msy_buf_append_varint(out, leaf->resets_count);
+    for (uint32_t i = 0; i < leaf->resets_count; i++) {
         const struct msy_leaf_reset *reset = &leaf->resets[i];
         uint8_t bytes[sizeof reset->actor.id + 30];
         size_t len = sizeof reset->actor.id;
@@ -263,33 +237,25 @@ static meshsync_status leaf_write_counter(const struct msy_leaf *leaf, struct ms
         len += msy_put_varint(bytes + len, reset->seq);
         len += msy_put_varint(bytes + len, reset->plus);
         len += msy_put_varint(bytes + len, reset->minus);
-        status = msy_buf_append(out, bytes, len);
+        (void)msy_buf_append(out, bytes, len);
     }
-    return status;
 }
 
 meshsync_status msy_leaf_write(const struct msy_leaf *leaf, meshsync_bytes key, struct msy_buf *out)
 {
-    size_t start = out->len;
-    uint8_t head = (uint8_t)(LEAF_VERSION | (leaf->has_counter ? LEAF_COUNTER : 0));
-    meshsync_status status = msy_buf_append_be32(out, 0);
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append_u8(out, head);
+    size_t start = msy_buf_begin(out);
+    (void)msy_buf_append_be32(out, 0);
+    (void)msy_buf_append_u8(out, (uint8_t)(LEAF_VERSION | (leaf->has_counter ? LEAF_COUNTER : 0)));
+    (void)msy_buf_append_varint(out, leaf->last_lsn);
+    (void)msy_buf_append_varint(out, leaf->entries_count);
+    for (uint32_t i = 0; i < leaf->entries_count; i++) {
+        leaf_write_entry(&leaf->entries[i], out);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append_varint(out, leaf->last_lsn);
+    if (leaf->has_counter) {
+        leaf_write_counter(leaf, out);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append_varint(out, leaf->entries_count);
-    }
-    for (uint32_t i = 0; i < leaf->entries_count && status == MESHSYNC_OK; i++) {
-        status = leaf_write_entry(&leaf->entries[i], out);
-    }
-    if (status == MESHSYNC_OK && leaf->has_counter) {
-        status = leaf_write_counter(leaf, out);
-    }
+    meshsync_status status = msy_buf_end(out, start);
     if (status != MESHSYNC_OK) {
-        out->len = start;
         return status;
     }
     const uint8_t *content = out->data + start + LEAF_CRC_BYTES;
@@ -326,8 +292,7 @@ meshsync_status msy_leaf_add(struct msy_leaf *leaf, const struct msy_leaf_entry 
         return status;
     }
     uint32_t at = leaf_lower(leaf, entry->lsn, entry->index);
-    memmove(&leaf->entries[at + 1], &leaf->entries[at],
-            (leaf->entries_count - at) * sizeof *leaf->entries);
+    msy_array_open(leaf->entries, leaf->entries_count, at, sizeof *leaf->entries);
     leaf->entries[at] = *entry;
     leaf->entries_count += 1;
     return MESHSYNC_OK;
@@ -339,8 +304,7 @@ void msy_leaf_remove(struct msy_leaf *leaf, uint32_t at)
     if (at >= leaf->entries_count) {
         return;
     }
-    memmove(&leaf->entries[at], &leaf->entries[at + 1],
-            (leaf->entries_count - at - 1) * sizeof *leaf->entries);
+    msy_array_close(leaf->entries, leaf->entries_count, at, sizeof *leaf->entries);
     leaf->entries_count -= 1;
 }
 
@@ -376,8 +340,7 @@ meshsync_status msy_leaf_add_reset(struct msy_leaf *leaf, const struct msy_leaf_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    memmove(&leaf->resets[at + 1], &leaf->resets[at],
-            (leaf->resets_count - at) * sizeof *leaf->resets);
+    msy_array_open(leaf->resets, leaf->resets_count, at, sizeof *leaf->resets);
     leaf->resets[at] = *reset;
     leaf->resets_count += 1;
     return MESHSYNC_OK;
@@ -391,6 +354,24 @@ void msy_leaf_add_delta(struct msy_leaf *leaf, int64_t delta)
     } else {
         leaf->minus += UINT64_C(0) - (uint64_t)delta;
     }
+}
+
+void msy_leaf_take_delta(struct msy_leaf *leaf, int64_t delta)
+{
+    if (delta >= 0) {
+        leaf->plus -= (uint64_t)delta;
+    } else {
+        leaf->minus -= UINT64_C(0) - (uint64_t)delta;
+    }
+}
+
+bool msy_leaf_resets(const struct msy_leaf *leaf, const struct msy_actor *actor, uint64_t seq)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < leaf->resets_count && !found; i++) {
+        found = leaf->resets[i].seq >= seq && msy_actor_equal(&leaf->resets[i].actor, actor);
+    }
+    return found;
 }
 
 static uint64_t leaf_sum_bits(const struct msy_leaf *leaf)

@@ -2,6 +2,7 @@
 #include "state/order.h"
 
 #include "base/buf.h"
+#include "wire/value.h"
 
 int msy_sibling_compare(const struct msy_sibling_order *a, const struct msy_sibling_order *b)
 {
@@ -21,6 +22,8 @@ int msy_sibling_compare(const struct msy_sibling_order *a, const struct msy_sibl
     return a->hash_prefix == b->hash_prefix ? 0 : (a->hash_prefix < b->hash_prefix ? -1 : 1);
 }
 
+enum { ORDER_STORED = 7 };
+
 static int order_class(int32_t type)
 {
     switch (type) {
@@ -32,7 +35,7 @@ static int order_class(int32_t type)
     case MESHSYNC_VALUE_BYTES: return 4;
     case MESHSYNC_VALUE_JSON: return 5;
     case MESHSYNC_VALUE_MSGPACK: return 6;
-    default: return 7;
+    default: return ORDER_STORED; /* OPAQUE, ARRAY, ROW. */
     }
 }
 
@@ -113,6 +116,18 @@ static int order_numbers(const meshsync_value *a, const meshsync_value *b)
     return a->type == MESHSYNC_VALUE_INT ? -1 : 1;
 }
 
+/* Versions that do not know ARRAY and ROW compare them as OPAQUE, by their stored bytes. All nodes
+ * must show the same winner. */
+static int order_stored(const meshsync_value *a, const meshsync_value *b)
+{
+    uint8_t fronts[2][MSY_VALUE_FRONT_BYTES];
+    meshsync_bytes rests[2];
+    size_t first = msy_value_front(a, fronts[0], &rests[0]);
+    size_t second = msy_value_front(b, fronts[1], &rests[1]);
+    int order = msy_bytes_compare(msy_bytes(fronts[0], first), msy_bytes(fronts[1], second));
+    return order != 0 ? order : msy_bytes_compare(rests[0], rests[1]);
+}
+
 int msy_value_compare(const meshsync_value *a, const meshsync_value *b)
 {
     int left = order_class(a->type);
@@ -125,6 +140,9 @@ int msy_value_compare(const meshsync_value *a, const meshsync_value *b)
     }
     if (left == 1) {
         return a->integer == b->integer ? 0 : (a->integer < b->integer ? -1 : 1);
+    }
+    if (left == ORDER_STORED) {
+        return order_stored(a, b);
     }
     return left == 2 ? order_numbers(a, b) : msy_bytes_compare(a->bytes, b->bytes);
 }

@@ -110,6 +110,36 @@ static meshsync_status overlay_add(struct overlay *at, uint32_t kind, meshsync_b
     return msy_leaf_add(&at->leaf, &entry);
 }
 
+/* Loads the first leaf from key `low` on and below `high`. E_END: there is none. */
+static meshsync_status overlay_next(struct overlay *at, meshsync_bytes low, meshsync_bytes high)
+{
+    struct msy_view_range range = {.low = low, .high = high};
+    meshsync_bytes key;
+    meshsync_bytes value;
+    meshsync_status status = msy_store_iter_open(at->view->txn, MSY_TABLE_STATE, &range.iter);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_store_iter_open(at->view->over, MSY_TABLE_STATE, &range.over);
+    if (status == MESHSYNC_OK) {
+        status = msy_view_seek(&range, &key, &value);
+    }
+    if (status == MESHSYNC_OK) {
+        status = overlay_load(at, key);
+    }
+    msy_store_iter_close(range.iter);
+    msy_store_iter_close(range.over);
+    return status;
+}
+
+/* Takes away what lives in the loaded leaf. */
+static meshsync_status overlay_empty(struct overlay *at)
+{
+    overlay_drop(&at->leaf, 0, true);
+    meshsync_status status = at->leaf.has_counter ? overlay_reset(&at->leaf) : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? overlay_store(at) : status;
+}
+
 /* Empties every leaf at and below the path. */
 static meshsync_status overlay_clear(struct overlay *at, meshsync_bytes path_key, bool itself)
 {
@@ -117,46 +147,25 @@ static meshsync_status overlay_clear(struct overlay *at, meshsync_bytes path_key
     uint8_t high[MSY_KEY_BYTES_MAX];
     size_t low_len = path_key.len;
     size_t high_len = path_key.len;
-    meshsync_status status = MESHSYNC_OK;
     memcpy(low, path_key.data, path_key.len);
     memcpy(high, path_key.data, path_key.len);
     (void)msy_key_after(high, &high_len);
     if (!itself) {
         low[low_len++] = 0;
     }
-    while (status == MESHSYNC_OK) {
-        struct msy_store_iter *iter = NULL;
-        struct msy_store_iter *over = NULL;
-        meshsync_bytes key;
-        meshsync_bytes value;
-        status = msy_store_iter_open(at->view->txn, MSY_TABLE_STATE, &iter);
-        if (status == MESHSYNC_OK) {
-            status = msy_store_iter_open(at->view->over, MSY_TABLE_STATE, &over);
-        }
-        if (status == MESHSYNC_OK) {
-            const struct msy_view_range range = {.iter = iter,
-                                                 .over = over,
-                                                 .low = msy_bytes(low, low_len),
-                                                 .high = msy_bytes(high, high_len)};
-            status = msy_view_seek(&range, &key, &value);
-        }
-        if (status == MESHSYNC_OK) {
-            status = overlay_load(at, key);
-        }
-        msy_store_iter_close(iter);
-        msy_store_iter_close(over);
+    for (;;) {
+        meshsync_status status =
+            overlay_next(at, msy_bytes(low, low_len), msy_bytes(high, high_len));
         if (status == MESHSYNC_OK && !msy_leaf_empty(&at->leaf)) {
-            overlay_drop(&at->leaf, 0, true);
-            status = at->leaf.has_counter ? overlay_reset(&at->leaf) : MESHSYNC_OK;
-            status = status == MESHSYNC_OK ? overlay_store(at) : status;
+            status = overlay_empty(at);
         }
-        if (status == MESHSYNC_OK) {
-            memcpy(low, at->key, at->key_len);
-            low_len = at->key_len;
-            low[low_len++] = 0;
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
         }
+        memcpy(low, at->key, at->key_len);
+        low_len = at->key_len;
+        low[low_len++] = 0;
     }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 /* Putting a field removes scalars at the paths above it. */
@@ -233,6 +242,7 @@ static meshsync_status overlay_intent(struct overlay *at, meshsync_bytes key)
         overlay_drop(&at->leaf, MSY_OP_MARKER, false);
         status = overlay_add(at, MSY_OP_MARKER, msy_bytes(overlay_nil, 1));
         break;
+    case MSY_INTENT_EXACT: return MESHSYNC_E_INTERNAL; /* No application writes one. */
     }
     return status == MESHSYNC_OK ? overlay_store(at) : status;
 }

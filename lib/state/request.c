@@ -3,7 +3,8 @@
 
 #include <string.h>
 
-enum { INTENT_HEAD_BYTES = 2 };
+/* In the byte of the condition. */
+enum { INTENT_HEAD_BYTES = 2, INTENT_EXACT = 0x80 };
 
 void msy_request_init(struct msy_request *request, struct msy_alloc *alloc)
 {
@@ -21,6 +22,7 @@ void msy_request_reset(struct msy_request *request)
     msy_buf_reset(&request->bytes);
     request->intents_count = 0;
     request->explicit_txn = false;
+    request->mass = false;
     request->meta = (meshsync_bytes){NULL, 0};
 }
 
@@ -40,7 +42,8 @@ meshsync_status msy_request_add(struct msy_request *request, const struct msy_in
     }
     meshsync_status status = msy_buf_append_u8(&request->bytes, (uint8_t)intent->type);
     if (status == MESHSYNC_OK) {
-        status = msy_buf_append_u8(&request->bytes, (uint8_t)intent->condition);
+        status = msy_buf_append_u8(
+            &request->bytes, (uint8_t)(intent->condition | (intent->exact ? INTENT_EXACT : 0)));
     }
     for (size_t i = 0; i < sizeof parts / sizeof parts[0] && status == MESHSYNC_OK; i++) {
         status = request_part(&request->bytes, parts[i]);
@@ -63,7 +66,8 @@ bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_
     meshsync_bytes *parts[] = {&intent->collection, &intent->path, &intent->payload,
                                &intent->context};
     intent->type = (enum msy_intent_type)start[0];
-    intent->condition = (enum meshsync_condition_kind)start[1];
+    intent->condition = (enum meshsync_condition_kind)(start[1] & ~INTENT_EXACT);
+    intent->exact = (start[1] & INTENT_EXACT) != 0;
     msy_cursor_init(&cursor, (meshsync_bytes){start + INTENT_HEAD_BYTES,
                                               request->bytes.len - *at - INTENT_HEAD_BYTES});
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
@@ -74,6 +78,27 @@ bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_
         }
     }
     *at = (size_t)(cursor.at - request->bytes.data);
+    return true;
+}
+
+bool msy_exact_read(meshsync_bytes context, struct msy_exact *exact)
+{
+    uint64_t kind = 0;
+    msy_cursor_init(&exact->dots, context);
+    bool good = msy_cursor_varint(&exact->dots, &kind) &&
+                msy_cursor_varint(&exact->dots, &exact->looked_lsn);
+    exact->kind = (uint32_t)kind;
+    return good;
+}
+
+bool msy_exact_dot(struct msy_exact *exact, uint64_t *lsn, uint32_t *index)
+{
+    uint64_t number = 0;
+    if (msy_cursor_left(&exact->dots) == 0 || !msy_cursor_varint(&exact->dots, lsn) ||
+        !msy_cursor_varint(&exact->dots, &number)) {
+        return false;
+    }
+    *index = (uint32_t)number;
     return true;
 }
 

@@ -17,12 +17,16 @@ enum msy_intent_type {
     MSY_INTENT_ADD = 3,        /* payload: msgpack int. */
     MSY_INTENT_SET_ADD = 4,    /* path: key, element. */
     MSY_INTENT_SET_REMOVE = 5, /* path: key, element. */
-    MSY_INTENT_TOUCH = 6
+    MSY_INTENT_TOUCH = 6,
+    MSY_INTENT_EXACT = 7 /* One op as it is, which names just the dots of its context. Its kind and
+                            its condition are there, too. */
 };
 
 struct msy_intent {
     enum msy_intent_type type;
     enum meshsync_condition_kind condition;
+    bool exact;                /* Names just what it takes away, as undoing does; a write of a user
+                                  also names what others had killed at the path. */
     meshsync_bytes collection; /* Name; "" for control records. */
     meshsync_bytes path;       /* Encoded. */
     meshsync_bytes payload;
@@ -33,6 +37,7 @@ struct msy_request {
     struct msy_buf bytes;
     uint32_t intents_count;
     bool explicit_txn;   /* The transaction gets a change of its own. */
+    bool mass;           /* Whatever it removes is meant. */
     meshsync_bytes meta; /* Raw msgpack map or empty; owned by the caller. */
 };
 
@@ -46,6 +51,19 @@ meshsync_status msy_request_add(struct msy_request *request, const struct msy_in
 bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_intent *intent);
 /* Contexts: u8 1, the first bytes of the store's id, then per dot varints LSN and index. */
 enum { MSY_CONTEXT_STORE_BYTES = 8, MSY_CONTEXT_HEAD_BYTES = 1 + MSY_CONTEXT_STORE_BYTES };
+/*
+ * The context of an EXACT intent: varint kind of the op, varint LSN, then per dot varints LSN and
+ * index. The intent only holds (E_CONFLICT) while no change after that LSN wrote its path or one
+ * above.
+ */
+struct msy_exact {
+    uint32_t kind; /* enum msy_op_kind. */
+    uint64_t looked_lsn;
+    struct msy_cursor dots; /* For msy_exact_dot(). */
+};
+bool msy_exact_read(meshsync_bytes context, struct msy_exact *exact);
+/* Reads the next dot. False at the end. */
+bool msy_exact_dot(struct msy_exact *exact, uint64_t *lsn, uint32_t *index);
 /* True if a context (of meshsync_entry) names the dot with this LSN and index. */
 bool msy_context_has(meshsync_bytes context, uint64_t lsn, uint32_t index);
 

@@ -1,35 +1,58 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads the properties of collections from their schema records. */
-#include "state/members.h"
+#include "state/schemas.h"
 
 #include "base/path.h"
-#include "log/history.h"
+#include "log/log.h"
 #include "state/control.h"
 #include "state/order.h"
+#include "state/without.h"
 #include "wire/change.h"
 #include "wire/msgpack_check.h"
 
-static meshsync_status schema_order_of(struct msy_store_txn *txn,
-                                       const struct msy_leaf_entry *entry,
-                                       struct msy_sibling_order *order)
+bool msy_schema_field(meshsync_bytes *left, meshsync_bytes *name, meshsync_bytes *type)
 {
-    struct msy_record record;
-    struct msy_change_header header;
-    meshsync_status status = msy_history_record(txn, entry->lsn, &record);
-    if (status == MESHSYNC_OK) {
-        status = msy_control_header(&record, &header);
+    struct msy_cursor cursor;
+    msy_cursor_init(&cursor, *left);
+    if (left->len == 0 || !msy_mp_str(&cursor, name) || !msy_mp_str(&cursor, type)) {
+        return false;
     }
-    if (status == MESHSYNC_OK) {
-        order->hlc = header.hlc;
-        order->actor = header.actor;
-        order->seq = header.seq;
-        order->index = entry->index;
-        order->hash_prefix = msy_get_be64(record.hash);
-    }
-    return status;
+    *left = msy_bytes(cursor.at, msy_cursor_left(&cursor));
+    return true;
 }
 
-/* [1, type, view, merge name, merge version, priority, born, views]; the last two may be
+/* [name, type, name, type, ...]. Columns that this version could not show count as none. */
+static void schema_fields(struct msy_cursor *cursor, struct msy_schema *schema)
+{
+    meshsync_bytes name;
+    meshsync_bytes type;
+    meshsync_bytes raw;
+    uint32_t count = 0;
+    if (!msy_mp_raw(cursor, &raw)) {
+        return;
+    }
+    struct msy_cursor array;
+    msy_cursor_init(&array, raw);
+    if (!msy_mp_array(&array, &count) || count % 2 != 0 || count / 2 > MESHSYNC_FIELDS_MAX) {
+        return;
+    }
+    const meshsync_bytes fields = msy_bytes(array.at, msy_cursor_left(&array));
+    meshsync_bytes left = fields;
+    uint32_t found = 0;
+    while (msy_schema_field(&left, &name, &type)) {
+        if (name.len == 0 || name.len > MESHSYNC_NAME_BYTES_MAX ||
+            type.len > MESHSYNC_FIELD_TYPE_BYTES_MAX || memchr(name.data, 0, name.len) != NULL) {
+            return;
+        }
+        found += 1;
+    }
+    if (found == count / 2) {
+        schema->fields = fields;
+        schema->fields_count = found;
+    }
+}
+
+/* [1, type, view, merge name, merge version, priority, born, views, fields]; the last three may be
  * missing. */
 bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema)
 {
@@ -62,6 +85,8 @@ bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema)
     schema->priority = known ? (int32_t)priority : MESHSYNC_PRIORITY_NORMAL;
     if (count >= 8 && (!msy_mp_uint(&cursor, &schema->born) || !msy_mp_uint(&cursor, &views))) {
         schema->born = 0; /* The field comes from a later version. */
+    } else if (count >= 9) {
+        schema_fields(&cursor, schema);
     }
     schema->views = (uint32_t)views;
     if (merge.len > 0) {
@@ -87,7 +112,7 @@ static meshsync_status schema_record(struct msy_store_txn *txn, const struct msy
     }
     schema->lsn = entry->lsn;
     if (leaf->entries_count > 1) {
-        status = schema_order_of(txn, entry, order);
+        status = msy_control_order(txn, entry, order);
         schema->born = schema->born != 0 ? schema->born : order->hlc;
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
@@ -131,14 +156,19 @@ static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy
     return found ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }
 
+/* without: NULL, or leaves out some changes. */
 static meshsync_status schema_from_leaf(struct msy_store_txn *txn, meshsync_bytes key,
-                                        meshsync_bytes value, struct msy_schema *schema)
+                                        meshsync_bytes value, struct msy_without *without,
+                                        struct msy_schema *schema)
 {
     struct msy_leaf leaf;
     struct msy_alloc alloc;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_leaf_init(&leaf, &alloc);
     meshsync_status status = msy_leaf_read(&leaf, key, value);
+    if (status == MESHSYNC_OK && without != NULL) {
+        status = msy_without(without, key, &leaf);
+    }
     if (status == MESHSYNC_OK) {
         status = schema_choose(txn, &leaf, schema);
     }
@@ -180,6 +210,12 @@ const char *msy_schema_type_name(int32_t type)
 meshsync_status msy_schema_find(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
                                 struct msy_schema *schema)
 {
+    return msy_schema_find_past(txn, space, name, NULL, schema);
+}
+
+meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
+                                     struct msy_without *without, struct msy_schema *schema)
+{
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     uint8_t key[MSY_KEY_BYTES_MAX];
     uint32_t control = 0;
@@ -195,7 +231,10 @@ meshsync_status msy_schema_find(struct msy_store_txn *txn, uint32_t space, meshs
         msy_key_state(key, space, control, msy_bytes(path, schema_path(path, name)));
     status = msy_store_get(txn, MSY_TABLE_STATE, state, &value);
     if (status == MESHSYNC_OK) {
-        status = schema_from_leaf(txn, state, value, schema);
+        status = schema_from_leaf(txn, state, value, without, schema);
+    }
+    if (status == MESHSYNC_E_NOT_FOUND && without != NULL) {
+        return msy_schema_find_past(txn, space, name, NULL, schema); /* It came later. */
     }
     return status == MESHSYNC_OK ? schema_name(txn, space, name, schema) : status;
 }
@@ -208,47 +247,30 @@ meshsync_status msy_schema_next(struct msy_store_txn *txn, uint32_t space, meshs
     uint8_t from[MSY_KEY_BYTES_MAX];
     uint8_t prefix_key[MSY_KEY_BYTES_MAX];
     uint32_t control = 0;
-    struct msy_store_iter *iter = NULL;
-    meshsync_bytes key;
-    meshsync_bytes value;
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
+    bool found = false;
     meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     }
-    meshsync_bytes prefix = msy_key_state(prefix_key, space, control,
-                                          msy_bytes(path, schema_path(path, msy_bytes(NULL, 0))));
-    meshsync_bytes start =
-        msy_key_state(from, space, control, msy_bytes(path, schema_path(path, after)));
-    status = msy_store_iter_open(txn, MSY_TABLE_STATE, &iter);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_store_seek(iter, start, &key, &value);
-    while (status == MESHSYNC_OK) {
-        meshsync_bytes rest;
+    row.prefix = msy_key_state(prefix_key, space, control,
+                               msy_bytes(path, schema_path(path, msy_bytes(NULL, 0))));
+    row.from = msy_key_state(from, space, control, msy_bytes(path, schema_path(path, after)));
+    while (msy_store_each(&row)) {
+        meshsync_bytes rest =
+            msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
         meshsync_bytes part;
-        if (key.len <= prefix.len || memcmp(key.data, prefix.data, prefix.len) != 0) {
-            if (key.len == prefix.len && memcmp(key.data, prefix.data, prefix.len) == 0) {
-                status = msy_store_next(iter, &key, &value);
-                continue;
-            }
-            status = MESHSYNC_E_END;
-            break;
+        if (!msy_path_next(&rest, scratch, &part) || rest.len != 0 ||
+            msy_bytes_compare(part, after) <= 0 || part.len > MESHSYNC_NAME_BYTES_MAX) {
+            continue;
         }
-        rest = msy_bytes(key.data + prefix.len, key.len - prefix.len);
-        if (msy_path_next(&rest, scratch, &part) && rest.len == 0 &&
-            msy_bytes_compare(part, after) > 0 && part.len <= MESHSYNC_NAME_BYTES_MAX) {
-            status = schema_from_leaf(txn, key, value, schema);
-            if (status == MESHSYNC_OK) {
-                status = schema_name(txn, space, part, schema);
-                break;
-            }
-            if (status != MESHSYNC_E_NOT_FOUND) {
-                break;
-            }
+        status = schema_from_leaf(txn, row.key, row.value, NULL, schema);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            continue;
         }
-        status = msy_store_next(iter, &key, &value);
+        status = status == MESHSYNC_OK ? schema_name(txn, space, part, schema) : status;
+        found = status == MESHSYNC_OK;
+        row.status = found ? MESHSYNC_E_END : status;
     }
-    msy_store_iter_close(iter);
-    return status;
+    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
 }

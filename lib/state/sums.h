@@ -7,7 +7,7 @@
 #ifndef MSY_STATE_SUMS_H
 #define MSY_STATE_SUMS_H
 
-#include "log/schema.h"
+#include "log/log.h"
 #include "secure/crypto.h"
 
 /* Notes beside the sums: key 32, nonce 12, u8 1 added or 0 removed. */

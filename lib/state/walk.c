@@ -70,6 +70,9 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
     meshsync_bytes found;
     meshsync_bytes value;
     *lives = false;
+    if (view->bare) {
+        return MESHSYNC_OK;
+    }
     memcpy(low, key.data, key.len);
     memcpy(high, key.data, key.len);
     low[low_len++] = 0; /* Strictly below the path itself. */
@@ -86,7 +89,7 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
                                              .high = msy_bytes(high, high_len)};
         status = msy_view_seek(&range, &found, &value);
         if (status == MESHSYNC_OK) {
-            status = msy_leaf_read(&leaf, found, value);
+            status = msy_view_leaf(view, found, value, &leaf);
         }
         if (status == MESHSYNC_OK) {
             *lives = walk_leaf_lives(&leaf);
@@ -103,17 +106,6 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
 
 /* ---- Opening ---- */
 
-/* Appends the encoded form of part without its end mark. */
-static bool walk_append_prefix(uint8_t *key, size_t *len, meshsync_bytes part)
-{
-    size_t before = *len;
-    if (!msy_path_append(key, len, MSY_KEY_BYTES_MAX, part)) {
-        return false;
-    }
-    *len -= 2;
-    return *len >= before;
-}
-
 static bool walk_bounds(struct msy_walk *walk, const meshsync_scan_options *options)
 {
     uint8_t *from = walk->descending ? walk->high : walk->low;
@@ -124,7 +116,8 @@ static bool walk_bounds(struct msy_walk *walk, const meshsync_scan_options *opti
     size_t edge_len;
     size_t base = walk->base_len;
     if (options->prefix.len > 0) {
-        if (!walk_append_prefix(walk->low, &walk->low_len, options->prefix)) {
+        if (!msy_path_append_prefix(walk->low, &walk->low_len, MSY_KEY_BYTES_MAX,
+                                    options->prefix)) {
             return false;
         }
         memcpy(walk->high, walk->low, walk->low_len);
@@ -234,6 +227,7 @@ void msy_walk_close(struct msy_walk *walk)
 {
     msy_store_iter_close(walk->iter);
     msy_store_iter_close(walk->over_iter);
+    msy_walk_empty(walk);
     walk->iter = NULL;
     walk->over_iter = NULL;
     walk->done = true;
@@ -301,10 +295,9 @@ static meshsync_status walk_load(struct msy_walk *walk, meshsync_bytes key, mesh
     struct msy_view *view = walk->view;
     memcpy(view->key, key.data, key.len);
     view->key_len = key.len;
-    meshsync_status status = msy_leaf_read(&view->leaf, key, value);
+    meshsync_status status = msy_view_leaf(view, key, value, &view->leaf);
     return status == MESHSYNC_OK ? status
-                                 : msy_fail(error, msy_store_doubt_leaf(view->txn, key, status),
-                                            "a record in the scan is damaged");
+                                 : msy_fail(error, status, "a record in the scan is damaged");
 }
 
 /* Changes to another collection, by its number, while scanning conflicts. */

@@ -7,17 +7,17 @@
 #include "base/buf.h"
 #include "store/store_ops.h"
 
-static void spoilt_add(struct msy_store *store, uint64_t lsn)
+static void damage_add(struct msy_store *store, uint64_t lsn)
 {
-    for (uint32_t i = 0; i < MSY_STORE_SPOILT_MAX; i++) {
-        if (atomic_load(&store->spoilt[i]) == lsn) {
+    for (uint32_t i = 0; i < MSY_STORE_DAMAGED_MAX; i++) {
+        if (atomic_load(&store->damaged[i]) == lsn) {
             return;
         }
     }
-    for (uint32_t i = 0; i < MSY_STORE_SPOILT_MAX; i++) {
+    for (uint32_t i = 0; i < MSY_STORE_DAMAGED_MAX; i++) {
         uint64_t none = 0;
-        if (atomic_compare_exchange_strong(&store->spoilt[i], &none, lsn)) {
-            atomic_fetch_add(&store->spoilt_count, 1);
+        if (atomic_compare_exchange_strong(&store->damaged[i], &none, lsn)) {
+            atomic_fetch_add(&store->damaged_count, 1);
             return;
         }
     }
@@ -27,19 +27,26 @@ static void spoilt_add(struct msy_store *store, uint64_t lsn)
 meshsync_status msy_store_suspect(struct msy_store_txn *txn, uint64_t lsn, meshsync_status status)
 {
     if (status == MESHSYNC_E_STORE_CORRUPT && lsn != 0) {
-        spoilt_add(txn->store, lsn);
+        damage_add(txn->store, lsn);
     }
     return status;
 }
 
-uint32_t msy_store_spoilt(struct msy_store *store, uint64_t lsns[MSY_STORE_SPOILT_MAX])
+bool msy_store_is_sound(struct msy_store_txn *txn, const struct msy_store_part *part)
+{
+    return txn->ops->is_sound != NULL
+               ? txn->ops->is_sound(txn, part)
+               : msy_crc32c(0, part->bytes.data, part->bytes.len) == part->crc;
+}
+
+uint32_t msy_store_damaged(struct msy_store *store, uint64_t lsns[MSY_STORE_DAMAGED_MAX])
 {
     uint32_t count = 0;
-    if (atomic_load(&store->spoilt_count) == 0) {
+    if (atomic_load(&store->damaged_count) == 0) {
         return 0;
     }
-    for (uint32_t i = 0; i < MSY_STORE_SPOILT_MAX; i++) {
-        uint64_t lsn = atomic_load(&store->spoilt[i]);
+    for (uint32_t i = 0; i < MSY_STORE_DAMAGED_MAX; i++) {
+        uint64_t lsn = atomic_load(&store->damaged[i]);
         bool known = lsn == 0;
         for (uint32_t k = 0; k < count && !known; k++) {
             known = lsns[k] == lsn;
@@ -52,10 +59,10 @@ uint32_t msy_store_spoilt(struct msy_store *store, uint64_t lsns[MSY_STORE_SPOIL
     return count;
 }
 
-bool msy_store_is_spoilt(struct msy_store *store, uint64_t lsn)
+bool msy_store_is_damaged(struct msy_store *store, uint64_t lsn)
 {
-    uint64_t lsns[MSY_STORE_SPOILT_MAX];
-    uint32_t count = msy_store_spoilt(store, lsns);
+    uint64_t lsns[MSY_STORE_DAMAGED_MAX];
+    uint32_t count = msy_store_damaged(store, lsns);
     bool found = false;
     for (uint32_t i = 0; i < count && !found; i++) {
         found = lsns[i] == lsn;
@@ -65,11 +72,11 @@ bool msy_store_is_spoilt(struct msy_store *store, uint64_t lsn)
 
 void msy_store_mended(struct msy_store *store, uint64_t lsn)
 {
-    for (uint32_t i = 0; i < MSY_STORE_SPOILT_MAX; i++) {
+    for (uint32_t i = 0; i < MSY_STORE_DAMAGED_MAX; i++) {
         uint64_t old = lsn;
         /* Two readers may have added the record at the same time, so remove it everywhere. */
-        if (atomic_compare_exchange_strong(&store->spoilt[i], &old, 0)) {
-            atomic_fetch_sub(&store->spoilt_count, 1);
+        if (atomic_compare_exchange_strong(&store->damaged[i], &old, 0)) {
+            atomic_fetch_sub(&store->damaged_count, 1);
         }
     }
 }
@@ -92,6 +99,11 @@ meshsync_status msy_store_doubt_leaf(struct msy_store_txn *txn, meshsync_bytes k
 uint32_t msy_store_doubted(struct msy_store *store)
 {
     return atomic_load(&store->doubted);
+}
+
+bool msy_store_doubts(const struct msy_store_txn *txn, uint32_t space)
+{
+    return msy_store_doubted(txn->store) == space;
 }
 
 void msy_store_doubt_ends(struct msy_store *store, uint32_t space)

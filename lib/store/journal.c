@@ -11,7 +11,7 @@
 
 #include "base/error.h"
 #include "base/owner.h"
-#include "store/whole.h"
+#include "store/disk.h"
 
 /* A record: be32 "mjn1"; be32 CRC32C over the rest; be64 salt; be64 base; be64 number, from 1;
  * be32 length without what fills its last block. Then the rows: u8 kind, u8 table, be16 length of
@@ -89,7 +89,7 @@ static bool journal_make(struct msy_journal *journal)
     msy_owner_follow(journal->folder_fd, MSY_JOURNAL_NAME);
     journal->file_bytes = 0;
     if (journal->fd >= 0) {
-        msy_whole_in_place(journal->fd);
+        msy_disk_in_place(journal->fd);
     }
     if (journal->fd >= 0 && journal_grow(journal, 1) && fsync(journal->fd) == 0 &&
         (fsync(journal->folder_fd) == 0 || errno == EINVAL)) {

@@ -61,6 +61,7 @@ struct journaled_store {
     uint64_t room_bytes;         /* Bytes that memory may take before the room in the tree is
                                     checked again. */
     uint64_t commits_count;      /* Atomic: commits so far. */
+    uint64_t aside_bytes;        /* Of memory, for which the disk has room. */
     uint64_t direct_count;       /* The first commits, if small, go to the tree. */
     uint64_t gone_count;         /* Atomic: deleted rows that cursors had to skip. */
     bool large;                  /* The last transaction was large, so the next probably is too. */
@@ -82,6 +83,14 @@ meshsync_status msy_journaled_move(struct msy_store_iter *iter, enum msy_store_m
                                    meshsync_bytes key, meshsync_bytes *found_key,
                                    meshsync_bytes *value);
 void msy_journaled_free_iters(struct journaled_txn *txn);
+
+/* journaled_snapshot.c */
+meshsync_status msy_journaled_look(struct msy_store_txn *txn, enum msy_table table,
+                                   meshsync_bytes key, meshsync_bytes *value,
+                                   struct msy_store_beside *beside);
+bool msy_journaled_is_sound(struct msy_store_txn *txn, const struct msy_store_part *part);
+meshsync_status msy_journaled_share(struct msy_store_txn *txn, struct msy_store_txn **out);
+bool msy_journaled_is_newest(struct msy_store_txn *txn);
 
 /* Adds a journal to a tree. Always takes ownership of tree. Changes that a crash left in the
  * folder's journal go into the tree, or into memory if the store is opened for reading. */

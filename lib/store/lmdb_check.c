@@ -306,6 +306,34 @@ static meshsync_status check_copy_entry(struct check *at, uint8_t *bytes, uint32
     return status;
 }
 
+static meshsync_status check_entry(struct check *at, uint64_t page, uint8_t *bytes, uint32_t index)
+{
+    struct msy_page_node node;
+    msy_page_node_read(bytes, index, &node);
+    meshsync_status status = check_key(at, page, node.key, false);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (node.flags_wrong) {
+        return check_bad(at, page, "an entry has flags that we never set");
+    }
+    if (node.is_tree && at->kind != CHECK_ROOTS) {
+        return check_bad(at, page, "an entry claims to be a table");
+    }
+    if (node.overflow != 0) {
+        status = check_overflow(at, page, &node);
+    }
+    if (status == MESHSYNC_OK && at->kind == CHECK_FREE) {
+        status = check_free_entry(at, page, &node, node.overflow);
+    } else if (status == MESHSYNC_OK && at->kind == CHECK_ROOTS) {
+        status = check_roots_entry(at, page, &node);
+    }
+    if (status != MESHSYNC_OK || at->sink == NULL) {
+        return status;
+    }
+    return check_copy_entry(at, bytes, index, &node);
+}
+
 static meshsync_status check_leaf(struct check *at, uint64_t page, uint8_t *bytes)
 {
     uint32_t count = msy_page_count(bytes);
@@ -313,26 +341,7 @@ static meshsync_status check_leaf(struct check *at, uint64_t page, uint8_t *byte
     at->found.leaf_pages += 1;
     at->found.entries += count;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        struct msy_page_node node;
-        msy_page_node_read(bytes, i, &node);
-        status = check_key(at, page, node.key, false);
-        if (status == MESHSYNC_OK && node.flags_wrong) {
-            status = check_bad(at, page, "an entry has flags that we never set");
-        }
-        if (status == MESHSYNC_OK && node.is_tree && at->kind != CHECK_ROOTS) {
-            status = check_bad(at, page, "an entry claims to be a table");
-        }
-        if (status == MESHSYNC_OK && node.overflow != 0) {
-            status = check_overflow(at, page, &node);
-        }
-        if (status == MESHSYNC_OK && at->kind == CHECK_FREE) {
-            status = check_free_entry(at, page, &node, node.overflow);
-        } else if (status == MESHSYNC_OK && at->kind == CHECK_ROOTS) {
-            status = check_roots_entry(at, page, &node);
-        }
-        if (status == MESHSYNC_OK && at->sink != NULL) {
-            status = check_copy_entry(at, bytes, i, &node);
-        }
+        status = check_entry(at, page, bytes, i);
     }
     return status;
 }

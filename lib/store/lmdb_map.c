@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How large a map may be. Declared in store/lmdb_store.h. */
+/* How large a map may be, and its growth. Declared in store/lmdb_store.h. */
 #include <sys/mman.h>
 #include <sys/stat.h>
 
@@ -45,4 +45,17 @@ size_t msy_lmdb_map_more(MDB_env *env)
     uint64_t file_bytes = (uint64_t)data.st_size;
     uint64_t most = file_bytes > info.me_mapsize ? file_bytes : info.me_mapsize;
     return (size_t)msy_lmdb_map_bytes(2 * most, file_bytes);
+}
+
+bool msy_lmdb_widen(struct msy_store *base)
+{
+    struct msy_lmdb_store *store = (struct msy_lmdb_store *)base;
+    MDB_envinfo info;
+    bool wider = mdb_env_info(store->env, &info) == MDB_SUCCESS &&
+                 info.me_mapsize <= SIZE_MAX / 4 &&
+                 mdb_env_set_mapsize(store->env, info.me_mapsize * 2) == MDB_SUCCESS;
+    if (wider) {
+        msy_tree_map(store);
+    }
+    return wider;
 }

@@ -10,10 +10,11 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/inherit.h"
 #include "base/owner.h"
+#include "store/disk.h"
 #include "store/journaled.h"
 #include "store/lmdb_check.h"
-#include "store/whole.h"
 
 #define OPEN_DATA_NAME "data.mdb"
 #define OPEN_NEW_NAME "new.mdb"
@@ -27,58 +28,6 @@ enum { OPEN_CHECKED_PAGES = 1024 };
  * on the data file (lmdb_others.c), lock the file to its end. This shows readers which kind of
  * writer runs. */
 #define OPEN_LOCK_BYTES (INT64_C(1) << 62)
-
-/* Names of the tables on disk: part of the format. The small ones had them up to format 2. */
-const char *const msy_lmdb_table_names[MSY_TABLE_COUNT] = {
-    [MSY_TABLE_META] = "meta",     [MSY_TABLE_SPACES] = "spaces",     [MSY_TABLE_NAMES] = "names",
-    [MSY_TABLE_LOG] = "log",       [MSY_TABLE_BY_ACTOR] = "by_actor", [MSY_TABLE_STATE] = "state",
-    [MSY_TABLE_CLOCK] = "clock",   [MSY_TABLE_HEADS] = "heads",       [MSY_TABLE_KILLS] = "kills",
-    [MSY_TABLE_DIGEST] = "digest", [MSY_TABLE_PEERS] = "peers",
-};
-
-/*
- * The stores that this process has open, by folder. Two environments for one file would release
- * each other's locks, and LMDB does not notice this. Guarded by registry_lock.
- */
-static pthread_mutex_t registry_lock = PTHREAD_MUTEX_INITIALIZER;
-static struct msy_lmdb_store *registry_first;
-
-static bool registry_add(struct msy_lmdb_store *store)
-{
-    (void)pthread_mutex_lock(&registry_lock);
-    struct msy_lmdb_store *other = registry_first;
-    while (other != NULL && (other->device != store->device || other->inode != store->inode)) {
-        other = other->next;
-    }
-    if (other == NULL) {
-        store->next = registry_first;
-        registry_first = store;
-        store->registered = true;
-    }
-    (void)pthread_mutex_unlock(&registry_lock);
-    return other == NULL;
-}
-
-void msy_lmdb_unlock(struct msy_lmdb_store *store)
-{
-    if (store->lock_fd >= 0) {
-        (void)close(store->lock_fd); /* Nothing was written to it. */
-        store->lock_fd = -1;
-    }
-    if (!store->registered) {
-        return;
-    }
-    (void)pthread_mutex_lock(&registry_lock);
-    struct msy_lmdb_store **at = &registry_first;
-    while (*at != NULL && *at != store) {
-        at = &(*at)->next;
-    }
-    if (*at == store) {
-        *at = store->next;
-    }
-    store->registered = false;
-    (void)pthread_mutex_unlock(&registry_lock);
-}
 
 /* Data for all steps of opening. */
 struct opening {
@@ -114,8 +63,9 @@ static meshsync_status open_fail_lmdb(const struct opening *opening, int result,
 {
     if (result == EAGAIN) { /* From LMDB's lock for the process id. */
         return msy_fail(opening->error, MESHSYNC_E_RESOURCE,
-                        "store %.100s: another container has it open in a process with the same "
-                        "id, %ld, and an earlier version: start that one again with this version",
+                        "store %.100s: it is open in process %ld, this one or one of another "
+                        "container, beside a node of an earlier version: start that one again with "
+                        "this version",
                         opening->options->path, (long)getpid());
     }
     if (result > 0) {
@@ -179,16 +129,7 @@ static meshsync_status open_folder(struct opening *opening)
                                      "its disk"
                                    : "open the folder");
     }
-    struct stat folder;
-    if (fstat(opening->dir_fd, &folder) != 0) {
-        return open_fail_errno(opening, errno, "look at the folder");
-    }
-    opening->store->device = folder.st_dev;
-    opening->store->inode = folder.st_ino;
-    return registry_add(opening->store)
-               ? MESHSYNC_OK
-               : msy_fail(opening->error, MESHSYNC_E_STORE_LOCKED,
-                          "store %s: this process has it open already", options->path);
+    return MESHSYNC_OK;
 }
 
 /* Syncs the names of the store's files and folder. Their creator may have been killed before
@@ -238,13 +179,14 @@ static meshsync_status open_lock(struct opening *opening)
     if (store->lock_fd < 0) {
         return open_fail_errno(opening, errno, "open " OPEN_LOCK_NAME);
     }
+    msy_inherit_note(store->lock_fd);
     struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_len = OPEN_LOCK_BYTES};
     if (fcntl(store->lock_fd, F_OFD_SETLK, &lock) == 0) {
         return MESHSYNC_OK;
     }
     if (errno == EAGAIN || errno == EACCES) {
         return msy_fail(opening->error, MESHSYNC_E_STORE_LOCKED,
-                        "store %s: another process has it open for writing",
+                        "store %s: it is open for writing already, here or in another process",
                         opening->options->path);
     }
     return open_fail_errno(opening, errno, "lock " OPEN_LOCK_NAME);
@@ -295,7 +237,7 @@ static MDB_env *open_env_with_readers(const struct opening *opening, unsigned fl
     const struct msy_store_options *options = opening->options;
     struct stat before = {0};
     struct stat after = {0};
-    *result = msy_whole_lock(opening->dir_fd, options->readers_max);
+    *result = msy_disk_reserve_lock(opening->dir_fd, options->readers_max);
     if (*result != 0) {
         return NULL;
     }
@@ -307,40 +249,6 @@ static MDB_env *open_env_with_readers(const struct opening *opening, unsigned fl
         env = open_env(opening, options->path, flags, result);
     }
     return env;
-}
-
-/* All tables in one transaction, which it ends. *apart: do the small ones have trees of their own?
- * Then one of them is the first. */
-int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool *apart)
-{
-    MDB_txn *txn = NULL;
-    MDB_dbi rows;
-    int result = mdb_txn_begin(env, NULL, txn_flags, &txn);
-    if (result != MDB_SUCCESS) {
-        return result;
-    }
-    unsigned flags = (txn_flags & MDB_RDONLY) != 0 ? 0 : MDB_CREATE;
-    *apart = false;
-    if (flags == 0) {
-        result = msy_lmdb_table_open(txn, msy_lmdb_table_names[MSY_TABLE_META], 0, &rows);
-        *apart = result == MDB_SUCCESS;
-        result = result == MDB_NOTFOUND ? MDB_SUCCESS : result;
-    }
-    if (result == MDB_SUCCESS) {
-        result = msy_lmdb_table_open(txn, NULL, 0, &rows); /* Needed for cursors of this table. */
-    }
-    for (unsigned i = 0; i < MSY_TABLE_COUNT && result == MDB_SUCCESS; i++) {
-        if (msy_lmdb_table_names[i] != NULL && (*apart || !msy_table_is_small((enum msy_table)i))) {
-            result = msy_lmdb_table_open(txn, msy_lmdb_table_names[i], flags, &tables[i]);
-        }
-    }
-    if (result == MDB_SUCCESS) {
-        return msy_lmdb_commit(txn); /* Ends it whatever it returns. */
-    }
-    if (result != MSY_LMDB_ASSERTED || (txn_flags & MDB_RDONLY) != 0) {
-        mdb_txn_abort(txn);
-    }
-    return result;
 }
 
 /* Creates a store. LMDB syncs neither its first pages nor the folder. So a new store is created
@@ -371,7 +279,7 @@ static meshsync_status open_create(const struct opening *opening)
     }
     int fd = openat(opening->dir_fd, OPEN_NEW_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd >= 0) { /* LMDB accepts an empty file as a new store, and reports other errors. */
-        msy_whole_in_place(fd);
+        msy_disk_in_place(fd);
         (void)close(fd); /* Nothing was written through it. */
     }
     int result = MDB_SUCCESS;
@@ -558,13 +466,13 @@ static meshsync_status open_reader(struct opening *opening)
     store->env = store->shows
                      ? open_env(opening, opening->options->path, MDB_RDONLY | MDB_NOLOCK, &result)
                      : open_env_with_readers(opening, MDB_RDONLY, &result);
-    if (store->env != NULL) {
+    if (store->env != NULL && !store->shows) {
         result = mdb_env_get_fd(store->env, &store->data_fd);
     }
     if (result != MDB_SUCCESS) {
         return open_fail_env(opening, result);
     }
-    return !store->shows || msy_lmdb_show_opening(store)
+    return !store->shows || msy_lmdb_show_opening(store, opening->dir_fd)
                ? MESHSYNC_OK
                : open_fail_errno(opening, errno, "lock " OPEN_DATA_NAME " for reading");
 }
@@ -652,41 +560,40 @@ static meshsync_status open_data(struct opening *opening)
     return MESHSYNC_OK;
 }
 
-bool msy_lmdb_widen(struct msy_store *base)
-{
-    struct msy_lmdb_store *store = (struct msy_lmdb_store *)base;
-    MDB_envinfo info;
-    bool wider = mdb_env_info(store->env, &info) == MDB_SUCCESS &&
-                 info.me_mapsize <= SIZE_MAX / 4 &&
-                 mdb_env_set_mapsize(store->env, info.me_mapsize * 2) == MDB_SUCCESS;
-    if (wider) {
-        msy_tree_map(store);
-    }
-    return wider;
-}
-
 static meshsync_status open_steps(struct opening *opening)
 {
     bool writes = !opening->options->read_only;
     meshsync_status status = open_folder(opening);
-    if (status == MESHSYNC_OK && writes) {
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (writes) {
         status = open_lock(opening);
     }
-    if (status == MESHSYNC_OK) {
-        status = open_find_data(opening);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK && writes) {
+    status = open_find_data(opening);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (writes) {
         status = open_sync_names(opening);
     }
-    if (status == MESHSYNC_OK && writes) {
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (writes) {
         status = open_sync_data(opening);
     }
-    if (status == MESHSYNC_OK) {
-        status = open_check_data(opening);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = open_data(opening);
+    status = open_check_data(opening);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
+    status = open_data(opening);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -16,9 +16,12 @@
  * process. They are lost when the host program closes any other descriptor of the file, for example
  * after copying the folder. So this file holds its own locks.
  */
+#include <errno.h>
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/inherit.h"
 #include "store/lmdb_store.h"
 
 #define OTHERS_OPEN_AT (INT64_C(1) << 62)
@@ -39,10 +42,22 @@ static bool others_have(int fd, int64_t at, int64_t len)
 
 /* ---- The reader ---- */
 
-bool msy_lmdb_show_opening(const struct msy_lmdb_store *store)
+bool msy_lmdb_show_opening(struct msy_lmdb_store *store, int folder_fd)
 {
     struct flock lock = others_range(F_RDLCK, OTHERS_OPEN_AT, 0);
-    return fcntl(store->data_fd, F_OFD_SETLK, &lock) == 0;
+    struct stat mapped;
+    struct stat own;
+    int map_fd = -1;
+    /* Not LMDB's descriptor: its locks last until the map is gone, also that of a forked child. */
+    store->data_fd = openat(folder_fd, "data.mdb", O_RDONLY | O_CLOEXEC);
+    msy_inherit_note(store->data_fd);
+    if (store->data_fd < 0 || mdb_env_get_fd(store->env, &map_fd) != MDB_SUCCESS ||
+        fstat(map_fd, &mapped) != 0 || fstat(store->data_fd, &own) != 0) {
+        return false;
+    }
+    errno = ESTALE; /* Another store was put in its place meanwhile. */
+    return mapped.st_dev == own.st_dev && mapped.st_ino == own.st_ino &&
+           fcntl(store->data_fd, F_OFD_SETLK, &lock) == 0;
 }
 
 void msy_lmdb_show_opened(const struct msy_lmdb_store *store)
@@ -90,6 +105,34 @@ void msy_lmdb_hide(struct msy_lmdb_txn *txn)
     }
     (void)pthread_mutex_unlock(&store->lock);
     txn->next = NULL;
+}
+
+meshsync_status msy_lmdb_share(struct msy_store_txn *base, struct msy_store_txn **out)
+{
+    struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
+    struct msy_lmdb_txn *pin = txn->pin != NULL ? txn->pin : txn;
+    if (!msy_lmdb_walks(txn)) {
+        return MESHSYNC_E_UNSUPPORTED; /* LMDB's functions change their transaction. */
+    }
+    struct msy_lmdb_txn *made = (struct msy_lmdb_txn *)msy_new(txn->store->alloc, sizeof *made);
+    if (made == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    made->store = txn->store;
+    made->txn = txn->txn;
+    made->pin = pin;
+    made->root = txn->root;
+    (void)__atomic_fetch_add(&pin->users, 1, __ATOMIC_RELAXED);
+    *out = &made->head;
+    return MESHSYNC_OK;
+}
+
+bool msy_lmdb_is_newest(const struct msy_store_txn *base)
+{
+    const struct msy_lmdb_txn *txn = (const struct msy_lmdb_txn *)base;
+    MDB_envinfo info;
+    return mdb_env_info(txn->store->env, &info) == MDB_SUCCESS &&
+           info.me_last_txnid == mdb_txn_id(txn->txn);
 }
 
 /* ---- The writer ---- */
@@ -160,6 +203,7 @@ static bool others_take_over(int fd, int64_t at)
 bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd)
 {
     store->readers_fd = openat(folder_fd, "lock.mdb", O_RDWR | O_CLOEXEC);
+    msy_inherit_note(store->readers_fd);
     /* The lock on the first byte shows that the file is in use; the one at a process id shows that
      * this process runs. */
     return store->readers_fd >= 0 && others_take_over(store->readers_fd, 0) &&

@@ -8,8 +8,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "store/disk.h"
 #include "store/lmdb_store.h"
-#include "store/whole.h"
 
 /* Room kept for removals. On a small disk or in a small store only a 16th of its size. */
 enum { ROOM_KEPT_BYTES = 1 << 20, ROOM_KEPT_SHARE = 16 };
@@ -49,9 +49,9 @@ static bool room_set_aside(struct msy_lmdb_store *store, const struct room *room
     if (to <= from) {
         return true;
     }
-    bool asks = to - from <= room->free_bytes || msy_whole_copies(room->fd);
-    int result = asks ? msy_whole_fill(room->fd, from, to - from) : ENOSPC;
-    if (msy_whole_is_full(result)) {
+    bool asks = to - from <= room->free_bytes || msy_disk_copies(room->fd);
+    int result = asks ? msy_disk_reserve(room->fd, from, to - from) : ENOSPC;
+    if (msy_disk_is_full(result)) {
         return false;
     }
     store->aside_end = to; /* Also if the file system cannot reserve room. */

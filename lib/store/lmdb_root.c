@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/buf.h"
 #include "store/lmdb_store.h"
 
 void msy_lmdb_root_keep(const struct msy_lmdb_txn *txn, struct msy_lmdb_root *kept)
@@ -49,24 +50,30 @@ static int root_open_again(struct msy_lmdb_store *store, MDB_env *env)
     msy_lmdb_guard_install(env);
     (void)snprintf(path, sizeof path, "/proc/self/fd/%d", store->data_fd);
     int result = mdb_env_info(store->env, &info);
-    if (result == MDB_SUCCESS) { /* The map never grows again. */
-        result = mdb_env_set_mapsize(env, (info.me_last_pgno + 1) * (size_t)store->page_bytes);
+    if (result != MDB_SUCCESS) {
+        return result;
     }
-    if (result == MDB_SUCCESS) {
-        result = mdb_env_set_maxdbs(env, MSY_TABLE_COUNT);
+    /* The map never grows again. */
+    result = mdb_env_set_mapsize(env, (info.me_last_pgno + 1) * (size_t)store->page_bytes);
+    if (result != MDB_SUCCESS) {
+        return result;
     }
-    if (result == MDB_SUCCESS) {
-        result = mdb_env_open(
-            env, path, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK | MDB_NOTLS | MDB_NORDAHEAD, 0600);
+    result = mdb_env_set_maxdbs(env, MSY_TABLE_COUNT);
+    if (result != MDB_SUCCESS) {
+        return result;
     }
-    if (result == MDB_SUCCESS) {
-        result = mdb_env_get_fd(env, &fd);
+    result = mdb_env_open(env, path,
+                          MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK | MDB_NOTLS | MDB_NORDAHEAD, 0600);
+    if (result != MDB_SUCCESS) {
+        return result;
     }
-    if (result == MDB_SUCCESS) {
-        (void)fcntl(fd, F_SETFD, FD_CLOEXEC);         /* LMDB leaves it open across exec. */
-        memcpy(tables, store->tables, sizeof tables); /* Some tables have no tree. */
-        result = msy_lmdb_open_tables(env, MDB_RDONLY, tables, &apart);
+    result = mdb_env_get_fd(env, &fd);
+    if (result != MDB_SUCCESS) {
+        return result;
     }
+    (void)fcntl(fd, F_SETFD, FD_CLOEXEC);         /* LMDB leaves it open across exec. */
+    memcpy(tables, store->tables, sizeof tables); /* Some tables have no tree. */
+    result = msy_lmdb_open_tables(env, MDB_RDONLY, tables, &apart);
     /* The tables get the same numbers again, because these depend on the order of opening. */
     return result == MDB_SUCCESS && memcmp(tables, store->tables, sizeof tables) != 0 ? MDB_BAD_DBI
                                                                                       : result;
@@ -108,4 +115,22 @@ int msy_lmdb_root_why(const struct msy_lmdb_root *kept, int result)
                                                                                       : EIO;
     }
     return wrote < (ssize_t)sizeof page ? ENOSPC : EIO;
+}
+
+uint64_t msy_lmdb_txn_id(const struct msy_store_txn *txn)
+{
+    return mdb_txn_id(((const struct msy_lmdb_txn *)txn)->txn);
+}
+
+uint64_t msy_lmdb_mark(struct msy_store *base, uint64_t commit)
+{
+    const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
+    uint8_t root[MSY_PAGE_ROOT_BYTES];
+    int fd = -1;
+    off_t at = (off_t)((commit & 1) * store->page_bytes);
+    if (mdb_env_get_fd(store->env, &fd) != MDB_SUCCESS ||
+        pread(fd, root, sizeof root, at) != (ssize_t)sizeof root) {
+        return 0;
+    }
+    return commit << 32 | msy_crc32c(0, root, sizeof root);
 }

@@ -45,10 +45,19 @@ struct msy_lmdb_iter {
     bool ahead; /* The cursor stands at an earlier entry of that page. */
 };
 
+/* The committed leaf whose way a writer checked last, in one tree. */
+struct msy_lmdb_checked {
+    const uint8_t *leaf; /* In the map; NULL: none. */
+    bool last;           /* No leaf follows. */
+    bool beside;         /* Its neighbours were checked, too. */
+};
+
 struct msy_lmdb_txn {
     struct msy_store_txn head;
     struct msy_lmdb_store *store; /* Borrowed: outlives it. */
     MDB_txn *txn;                 /* Owned; in an idle read transaction it is reset. */
+    struct msy_lmdb_txn *pin;     /* Whose MDB_txn this one uses; NULL: its own. */
+    uint32_t users;               /* Atomic: readers that use the MDB_txn, this one included. */
     struct msy_lmdb_txn *next;    /* Next in one of the store's lists. */
     struct msy_lmdb_iter
         *idle[MSY_TABLE_COUNT];  /* Owned, closed by their users, ready for reuse. */
@@ -58,6 +67,7 @@ struct msy_lmdb_txn {
     struct msy_page_root root;
     struct msy_page_tree trees[MSY_TABLE_COUNT + 1];
     uint32_t trees_known;
+    struct msy_lmdb_checked checked[MSY_TABLE_COUNT + 1]; /* Writer: as trees. */
     uint64_t room_bytes; /* Writer: bytes that can be put before the used pages are counted
                             again. */
 };
@@ -78,7 +88,7 @@ struct msy_lmdb_store {
     bool aligned;              /* Pages of a reader begin at multiples of their size. */
     int lock_fd;               /* Holds the writer's lock; -1 in a store for reading. */
     const uint8_t *map;        /* LMDB's, for readers; NULL: only LMDB reads. */
-    int data_fd;               /* LMDB's. */
+    int data_fd;               /* LMDB's; if shows: own, with the locks. */
     int readers_fd;            /* Holds this process's locks on lock.mdb; -1: LMDB does not use this
                                   file. */
     bool shows;                /* A store for reading, which shows writers what it reads
@@ -102,10 +112,8 @@ struct msy_lmdb_store {
     bool distrusted;                    /* For the writing thread: a commit had a disk error. */
     bool broken; /* Atomic. A write ended halfway, so the store must never write again. */
 
-    dev_t device; /* Identifies the folder, with inode, in the list of open stores. */
-    ino_t inode;
-    struct msy_lmdb_store *next; /* In the registry, while registered. */
-    bool registered;
+    struct msy_lmdb_sound *sound; /* Atomic. Owned; NULL: no large part was read yet. */
+
     bool opened; /* Opening has finished. */
     bool unsure; /* Atomic. A commit failed while writing, so the next opening checks every page. */
 };
@@ -205,6 +213,9 @@ meshsync_status msy_lmdb_copy(struct msy_store *store, int fd, meshsync_error *e
 /* lmdb_tree.c: does for readers what LMDB's cursors do, but does not trust the pages. */
 int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op);
 int msy_tree_find(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, MDB_val *value);
+/* msy_store_look() */
+meshsync_status msy_lmdb_look(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
+                              meshsync_bytes *value, struct msy_store_beside *beside);
 /* Goes to the root of a table; MSY_TABLE_COUNT: the main tree. */
 int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_way *way);
 const struct msy_page_tree *msy_tree_of(struct msy_lmdb_txn *txn, unsigned table);
@@ -220,9 +231,13 @@ int msy_tree_begin(struct msy_lmdb_txn *txn);
 /* A cursor of either kind. */
 int msy_lmdb_iter_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op);
 
+/* lmdb_sound.c */
+bool msy_lmdb_is_sound(struct msy_store_txn *txn, const struct msy_store_part *part);
+void msy_lmdb_sound_free(struct msy_lmdb_store *store);
+
 /* lmdb_others.c: readers in other processes. While a reader opens the store, it shows that it may
  * read any commit, and afterwards only that it exists. False: the system refuses the lock. */
-bool msy_lmdb_show_opening(const struct msy_lmdb_store *store);
+bool msy_lmdb_show_opening(struct msy_lmdb_store *store, int folder_fd);
 void msy_lmdb_show_opened(const struct msy_lmdb_store *store);
 /* msy_lmdb_show() shows which commit a snapshot reads; msy_lmdb_hide() ends that. False: there was
  * a newer commit meanwhile. */
@@ -239,6 +254,10 @@ bool msy_lmdb_is_watched(const struct msy_store *store);
 
 /* For the journaled store: the number of the commit that a transaction reads. */
 uint64_t msy_lmdb_txn_id(const struct msy_store_txn *txn);
+/* Another reader with the same MDB_txn. */
+meshsync_status msy_lmdb_share(struct msy_store_txn *txn, struct msy_store_txn **out);
+/* True if there was no commit since the transaction began. */
+bool msy_lmdb_is_newest(const struct msy_store_txn *txn);
 /* A mark of the last commit that differs in every other store; 0: the disk does not provide it. */
 uint64_t msy_lmdb_mark(struct msy_store *store, uint64_t commit);
 /* Doubles the map. No transaction may be open. False: the map cannot grow any more. */
@@ -264,7 +283,5 @@ void msy_lmdb_settle(struct msy_lmdb_iter *iter, size_t page_bytes, const uint8_
 extern const struct msy_store_ops msy_lmdb_ops;
 /* Frees everything that opening made. The environment may be NULL. */
 void msy_lmdb_close(struct msy_store *store);
-/* Removes the folder from the list of open stores, and releases the writer's lock. */
-void msy_lmdb_unlock(struct msy_lmdb_store *store);
 
 #endif

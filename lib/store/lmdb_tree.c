@@ -232,10 +232,63 @@ int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_way
 
 int msy_tree_find(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, MDB_val *value)
 {
-    struct msy_lmdb_iter iter = {.cursor = NULL};
+    struct msy_lmdb_iter iter; /* Only its way is used. */
     MDB_val found = *key;
     int result = msy_tree_enter(txn, table, &iter.way);
     return result == MDB_SUCCESS ? msy_tree_get(&iter, &found, value, MDB_SET) : result;
+}
+
+/* Gets the entry at the way's place. */
+static int tree_row(const struct msy_lmdb_way *way, struct msy_store_row *row)
+{
+    struct msy_page_node node;
+    int result =
+        tree_entry(way->txn, way->pages[way->depth - 1], way->indexes[way->depth - 1], &node);
+    if (result == MDB_SUCCESS) {
+        row->key = node.key;
+        row->value = (meshsync_bytes){node.data, (size_t)node.data_len};
+    }
+    return result;
+}
+
+/* Goes down the tree once. The key's row, or those beside its place, are in the leaf that this
+ * leads to, or one step from there. */
+static int tree_look(struct msy_lmdb_iter *iter, meshsync_bytes key, meshsync_bytes *value,
+                     struct msy_store_beside *beside)
+{
+    struct msy_store_row found = {{NULL, 0}, {NULL, 0}};
+    int result = iter->way.root == UINT64_MAX ? MDB_NOTFOUND : tree_seek(iter, key);
+    if (iter->way.root == UINT64_MAX || (result != MDB_SUCCESS && result != MDB_NOTFOUND)) {
+        return result;
+    }
+    if (result == MDB_SUCCESS) {
+        result = tree_row(&iter->way, &found);
+        if (result != MDB_SUCCESS) {
+            return result;
+        }
+        if (msy_bytes_equal(found.key, key)) {
+            *value = found.value;
+            return MDB_SUCCESS;
+        }
+        beside->behind = found;
+    }
+    result = tree_step(iter, true);
+    if (result == MDB_SUCCESS) {
+        result = tree_row(&iter->way, &beside->before);
+    }
+    return result == MDB_SUCCESS ? MDB_NOTFOUND : result;
+}
+
+meshsync_status msy_lmdb_look(struct msy_store_txn *base, enum msy_table table, meshsync_bytes key,
+                              meshsync_bytes *value, struct msy_store_beside *beside)
+{
+    struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
+    struct msy_lmdb_iter iter; /* Only its way is used. */
+    if (!msy_lmdb_walks(txn)) {
+        return msy_store_look_slowly(base, table, key, value, beside);
+    }
+    int result = msy_tree_enter(txn, table, &iter.way);
+    return msy_lmdb_status(result == MDB_SUCCESS ? tree_look(&iter, key, value, beside) : result);
 }
 
 static bool tree_read_root(struct msy_lmdb_txn *txn, uint64_t commit)
@@ -334,11 +387,32 @@ static bool vouch_children(const struct msy_lmdb_txn *txn, const uint8_t *page, 
     return good;
 }
 
-int msy_tree_vouch(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, bool beside)
+static int vouch_entry(struct msy_lmdb_txn *txn, const uint8_t *leaf, uint32_t index)
+{
+    struct msy_page_node node;
+    return index >= msy_page_count(leaf) ? MDB_SUCCESS : tree_entry(txn, leaf, index, &node);
+}
+
+/* Most keys are near the one before, so that their way needs no second check. */
+static bool vouch_near(const struct msy_lmdb_txn *txn, const struct msy_lmdb_checked *checked,
+                       meshsync_bytes key, bool beside, uint32_t *index)
+{
+    return checked->leaf != NULL && (checked->beside || !beside) &&
+           tree_find(checked->leaf, (size_t)txn->store->page_bytes, true, key, index) &&
+           *index > 0 && (*index < msy_page_count(checked->leaf) || checked->last);
+}
+
+int msy_tree_vouch(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *place, bool beside)
 {
     const struct msy_lmdb_store *store = txn->store;
+    const meshsync_bytes key = {place->mv_data, place->mv_size};
+    struct msy_lmdb_checked *checked = &txn->checked[table];
+    uint32_t index = 0;
     if (store->covered == NULL || store->map == NULL) {
         return MDB_SUCCESS;
+    }
+    if (vouch_near(txn, checked, key, beside, &index)) {
+        return vouch_entry(txn, checked->leaf, index);
     }
     const struct msy_page_tree *tree = msy_tree_of(txn, table);
     if (tree == NULL ||
@@ -346,18 +420,17 @@ int msy_tree_vouch(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key,
         return MDB_CORRUPTED;
     }
     uint64_t number = tree->root;
+    bool last = true;
     for (uint32_t level = 0; level < tree->depth; level++) {
         const uint8_t *page = store->map + number * store->page_bytes;
         bool leaf = level + 1 == tree->depth;
-        uint32_t index = 0;
-        (void)tree_find(page, (size_t)store->page_bytes, leaf,
-                        (meshsync_bytes){key->mv_data, key->mv_size}, &index);
+        (void)tree_find(page, (size_t)store->page_bytes, leaf, key, &index);
         if (leaf) {
-            struct msy_page_node node;
-            return index >= msy_page_count(page) ? MDB_SUCCESS
-                                                 : tree_entry(txn, page, index, &node);
+            *checked = (struct msy_lmdb_checked){page, last, beside};
+            return vouch_entry(txn, page, index);
         }
         bool leaves = level + 2 == tree->depth;
+        last = last && index + 1 == msy_page_count(page);
         if (!vouch_children(txn, page, index, leaves, beside || !leaves) ||
             !msy_page_child(page, (size_t)store->page_bytes, index, &number)) {
             return MDB_CORRUPTED;
@@ -425,6 +498,7 @@ int msy_tree_begin_write(struct msy_lmdb_txn *txn)
     }
     uint64_t commit = mdb_txn_id(txn->txn) - 1;
     memset(store->vouched, 0, sizeof store->vouched);
+    memset(txn->checked, 0, sizeof txn->checked);
     int result = tree_read_root(txn, commit) ? vouch_free(txn) : MDB_CORRUPTED;
     /* A commit writes the roots of the tables into the main tree. */
     for (unsigned i = 0; i < MSY_TABLE_COUNT && result == MDB_SUCCESS; i++) {

@@ -85,8 +85,11 @@ meshsync_status msy_store_begin(struct msy_store *store, enum msy_txn_mode mode,
     begun->store = store;
     begun->mode = mode;
     begun->sealed = store->sealed;
-    begun->forked = store->read_only ? (uint32_t)MSY_FORKS_UNKNOWN : atomic_load(&store->forked);
+    begun->forked = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->forked);
+    begun->holed = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->holed);
+    begun->forgot = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->forgot);
     begun->uses_reserve = false;
+    begun->large = false;
     begun->changes_count = 0;
     begun->failed = MESHSYNC_OK;
     *txn = begun;
@@ -113,6 +116,11 @@ void msy_store_abort(struct msy_store_txn *txn)
 void msy_store_use_reserve(struct msy_store_txn *txn)
 {
     txn->uses_reserve = true;
+}
+
+void msy_store_expect_many(struct msy_store_txn *txn)
+{
+    txn->large = true;
 }
 
 meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
@@ -283,30 +291,91 @@ meshsync_status msy_store_prev(struct msy_store_iter *iter, meshsync_bytes *key,
     return iter_step(iter, MSY_MOVE_PREV, MSY_MOVE_LAST, key, value);
 }
 
-/* Only the writing process can keep the answer. Other processes must look in each snapshot. */
-bool msy_store_forked(struct msy_store_txn *txn)
+bool msy_store_each(struct msy_store_each *row)
+{
+    if (row->status == MESHSYNC_OK && row->iter != NULL) {
+        row->status = msy_store_next(row->iter, &row->key, &row->value);
+    } else if (row->status == MESHSYNC_OK) {
+        row->status = msy_store_iter_open(row->txn, row->table, &row->iter);
+        if (row->status == MESHSYNC_OK) {
+            row->status = msy_store_seek(row->iter, row->from.len > 0 ? row->from : row->prefix,
+                                         &row->key, &row->value);
+        }
+    }
+    if (row->status == MESHSYNC_OK && row->key.len >= row->prefix.len &&
+        (row->prefix.len == 0 || memcmp(row->key.data, row->prefix.data, row->prefix.len) == 0)) {
+        return true;
+    }
+    msy_store_iter_close(row->iter);
+    row->iter = NULL;
+    row->status = row->status == MESHSYNC_E_END ? MESHSYNC_OK : row->status;
+    return false;
+}
+
+/* Looks whether a row of the meta table is there and, unless bits is 0, has one of these bits. Only
+ * the writing process can keep the answer. Other processes must look in each snapshot. */
+static bool store_has(struct msy_store_txn *txn, const char *name, uint32_t bits, uint32_t *has,
+                      _Atomic uint32_t *known)
 {
     meshsync_bytes value;
-    if (txn->forked == MSY_FORKS_UNKNOWN) {
-        meshsync_status status = msy_store_get(
-            txn, MSY_TABLE_META,
-            (meshsync_bytes){(const uint8_t *)MSY_META_FORKS, sizeof MSY_META_FORKS - 1}, &value);
-        if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
-            txn->failed = status; /* All later calls return this error. */
-            return true;
-        }
-        txn->forked = status == MESHSYNC_OK ? MSY_FORKS_SOME : MSY_FORKS_NONE;
-        /* An old snapshot must not replace newer knowledge. */
-        uint32_t unknown = MSY_FORKS_UNKNOWN;
-        (void)atomic_compare_exchange_strong(&txn->store->forked, &unknown, txn->forked);
+    const meshsync_bytes key = {(const uint8_t *)name, strlen(name)};
+    meshsync_status status = msy_store_get(txn, MSY_TABLE_META, key, &value);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        txn->failed = status; /* All later calls return this error. */
+        return true;
     }
-    return txn->forked == MSY_FORKS_SOME;
+    const bool there = status == MESHSYNC_OK &&
+                       (bits == 0 || (value.len == 4 && (msy_get_be32(value.data) & bits) != 0));
+    *has = there ? MSY_HAS_SOME : MSY_HAS_NONE;
+    /* An old snapshot must not replace newer knowledge. */
+    uint32_t unknown = MSY_HAS_UNKNOWN;
+    (void)atomic_compare_exchange_strong(known, &unknown, *has);
+    return there;
+}
+
+bool msy_store_forked(struct msy_store_txn *txn)
+{
+    return txn->forked == MSY_HAS_UNKNOWN
+               ? store_has(txn, MSY_META_FORKS, 0, &txn->forked, &txn->store->forked)
+               : txn->forked == MSY_HAS_SOME;
 }
 
 void msy_store_set_forked(struct msy_store_txn *txn)
 {
-    txn->forked = MSY_FORKS_SOME;
-    atomic_store(&txn->store->forked, MSY_FORKS_SOME);
+    txn->forked = MSY_HAS_SOME;
+    atomic_store(&txn->store->forked, MSY_HAS_SOME);
+}
+
+bool msy_store_holed(struct msy_store_txn *txn)
+{
+    return txn->holed == MSY_HAS_UNKNOWN ? store_has(txn, MSY_META_NEEDS, MSY_META_NEEDS_HOLES,
+                                                     &txn->holed, &txn->store->holed)
+                                         : txn->holed == MSY_HAS_SOME;
+}
+
+void msy_store_set_holed(struct msy_store_txn *txn)
+{
+    txn->holed = MSY_HAS_SOME;
+    atomic_store(&txn->store->holed, MSY_HAS_SOME);
+}
+
+bool msy_store_forgot(struct msy_store_txn *txn)
+{
+    return txn->forgot == MSY_HAS_UNKNOWN ? store_has(txn, MSY_META_NEEDS, MSY_META_NEEDS_FORGOTTEN,
+                                                      &txn->forgot, &txn->store->forgot)
+                                          : txn->forgot == MSY_HAS_SOME;
+}
+
+void msy_store_set_forgot(struct msy_store_txn *txn)
+{
+    txn->forgot = MSY_HAS_SOME;
+    txn->store->forgets += 1;
+    atomic_store(&txn->store->forgot, MSY_HAS_SOME);
+}
+
+uint64_t msy_store_forgets(const struct msy_store *store)
+{
+    return store->forgets;
 }
 
 meshsync_status msy_store_get_stats(struct msy_store *store, struct msy_store_stats *stats)
@@ -324,6 +393,31 @@ meshsync_status msy_store_sweep_readers(struct msy_store *store, uint32_t *freed
 {
     *freed = 0;
     return store->ops->sweep_readers(store, freed);
+}
+
+struct msy_store_txn *msy_store_on_disk(struct msy_store_txn *txn)
+{
+    return txn->ops->on_disk != NULL ? txn->ops->on_disk(txn) : txn;
+}
+
+meshsync_status msy_store_share(struct msy_store_txn *txn, struct msy_store_txn **out)
+{
+    *out = NULL;
+    if (txn->mode != MSY_TXN_READ || txn->ops->share == NULL) {
+        return MESHSYNC_E_UNSUPPORTED;
+    }
+    struct msy_store_txn *made = NULL;
+    meshsync_status status = txn->ops->share(txn, &made);
+    if (status == MESHSYNC_OK) {
+        *made = *txn; /* What both have in common. */
+        *out = made;
+    }
+    return status;
+}
+
+bool msy_store_is_newest(struct msy_store_txn *txn)
+{
+    return txn->store->ops->is_newest != NULL && txn->store->ops->is_newest(txn);
 }
 
 meshsync_status msy_store_rest(struct msy_store *store)

@@ -18,9 +18,14 @@
 
 /* The format of the tables (docs/storage.md), and rows of MSY_TABLE_META that the store itself
  * reads. */
-enum { MSY_SCHEMA_VERSION = 4 };
+enum {
+    MSY_SCHEMA_VERSION = 4,    /* Of new stores. */
+    MSY_SCHEMA_VERSION_MAX = 5 /* Of stores that need more; see log/holes.h. */
+};
 #define MSY_META_FORMAT "format" /* be32 */
+#define MSY_META_NEEDS "needs"   /* be32: enum msy_need, in log/holes.h. */
 #define MSY_META_FORKS "forks"   /* be64: branches found; see log/forks.c. */
+enum { MSY_META_NEEDS_FORGOTTEN = 1, MSY_META_NEEDS_HOLES = 2 };
 
 /* Part of the disk format: only append. META, SPACES, CLOCK, HEADS, DIGEST and RECENT are the small
  * tables, which share pages. */
@@ -41,7 +46,7 @@ enum msy_table {
 };
 
 /* Most damaged records of the log that the store remembers. */
-#define MSY_STORE_SPOILT_MAX 16u
+#define MSY_STORE_DAMAGED_MAX 16u
 
 enum msy_txn_mode { MSY_TXN_READ = 0, MSY_TXN_WRITE = 1 };
 enum msy_put_mode {
@@ -79,8 +84,9 @@ struct msy_store_options {
 void msy_store_library(int *major, int *minor, int *patch);
 
 /* Opens a store on disk. E_STORE_LOCKED when another writer has it open, in this process or
- * another: writers hold an advisory lock on a file beside the data, and a process lists its open
- * stores by device and inode. E_STORE_CORRUPT when the files are not a store of this library. */
+ * another: writers hold an advisory lock on a file beside the data. Stores for reading can be open
+ * beside it, and beside each other. E_STORE_CORRUPT when the files are not a store of this
+ * library. */
 meshsync_status msy_store_open_lmdb(const struct msy_store_options *options,
                                     struct msy_store **store, meshsync_error *error);
 /* Opens a store in memory, for the simulator. The store survives a simulated crash, which aborts an
@@ -106,10 +112,28 @@ void msy_store_abort(struct msy_store_txn *txn);
 /* Lets later puts of a write transaction also use the last 5 % of the limit. For changes that
  * remove more than they add, so that a full store can be emptied. */
 void msy_store_use_reserve(struct msy_store_txn *txn);
+/* Tells that a write transaction will change many rows that lie close together. They then go to
+ * their place at once, which costs less for each, and leaves no work for the commits of others. */
+void msy_store_expect_many(struct msy_store_txn *txn);
 
 /* Gets a value. E_NOT_FOUND when the key does not exist. Damage never gives E_NOT_FOUND. */
 meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes *value);
+
+/* The rows beside a key that does not exist; key.data NULL: there is none. */
+struct msy_store_row {
+    meshsync_bytes key, value;
+};
+struct msy_store_beside {
+    struct msy_store_row before, behind; /* On disk, where keys can be damaged. */
+    /* The first row from the key on that was written or deleted in memory only. */
+    struct msy_store_row newer;
+};
+/* Like msy_store_get(), but E_NOT_FOUND comes with the rows beside the key, at hardly any cost. For
+ * the tables log and state, else E_INVALID. */
+meshsync_status msy_store_look(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
+                               meshsync_bytes *value, struct msy_store_beside *beside);
+
 /* Puts a row. Keys have 1 to 511 bytes, in small tables at most 500, in BY_ACTOR at most 490.
  * Values have up to 16 MiB, and must not point into data of this transaction. E_STORE_FULL leaves
  * the transaction unchanged: it may still delete and commit. After a failure that breaks the
@@ -144,6 +168,29 @@ meshsync_status msy_store_next(struct msy_store_iter *iter, meshsync_bytes *key,
 meshsync_status msy_store_prev(struct msy_store_iter *iter, meshsync_bytes *key,
                                meshsync_bytes *value);
 
+/* A scan of the rows whose keys begin with a prefix. Set the first members, zero the others. */
+struct msy_store_each {
+    struct msy_store_txn *txn;
+    enum msy_table table;
+    meshsync_bytes prefix;     /* Borrowed until the scan ends. */
+    meshsync_bytes from;       /* The first key that counts, borrowed too; empty: the prefix. */
+    meshsync_bytes key, value; /* The row. */
+    meshsync_status status;    /* Set by the loop: another status than OK ends the scan. */
+    struct msy_store_iter *iter;
+};
+/*
+ * Goes to the next row:
+ *
+ *     while (msy_store_each(&row)) {
+ *         row.status = use(row.key, row.value);
+ *     }
+ *     return row.status;
+ *
+ * The loop must run until this is false, which closes the cursor: no break, no return. E_END in
+ * status ends the scan as the last row does, which leaves OK.
+ */
+bool msy_store_each(struct msy_store_each *row);
+
 meshsync_status msy_store_get_stats(struct msy_store *store, struct msy_store_stats *stats);
 /* Writes a consistent and compact copy of the whole store to an open file, while writers continue.
  * E_UNSUPPORTED for a store in memory, E_READ_ONLY for one opened for reading. E_STORE_CORRUPT: a
@@ -151,6 +198,17 @@ meshsync_status msy_store_get_stats(struct msy_store *store, struct msy_store_st
 meshsync_status msy_store_copy(struct msy_store *store, int fd, meshsync_error *error);
 /* Frees the reader slots of dead processes. *freed is their number. */
 meshsync_status msy_store_sweep_readers(struct msy_store *store, uint32_t *freed);
+
+/* Gets the part of a read transaction that reads the disk, where data can be damaged. It ends with
+ * txn. */
+struct msy_store_txn *msy_store_on_disk(struct msy_store_txn *txn);
+
+/* Begins another read transaction that sees exactly what txn sees, for another thread. No other
+ * thread may use txn meanwhile. It may end before or after txn. E_UNSUPPORTED: a store in memory,
+ * and one whose pages are larger than those of this machine. */
+meshsync_status msy_store_share(struct msy_store_txn *txn, struct msy_store_txn **out);
+/* True if a read transaction sees all commits. False also where that is not known. */
+bool msy_store_is_newest(struct msy_store_txn *txn);
 
 /* Writes data that is only in memory to its place in the store, so that reads become faster. Call
  * this when no writes have come for a while. */
@@ -160,8 +218,17 @@ meshsync_status msy_store_rest(struct msy_store *store);
  * Any thread. If the list is full, the next reader of the record notes it. */
 meshsync_status msy_store_suspect(struct msy_store_txn *txn, uint64_t lsn, meshsync_status status);
 /* Gets the damaged records and returns their number. Any thread. */
-uint32_t msy_store_spoilt(struct msy_store *store, uint64_t lsns[MSY_STORE_SPOILT_MAX]);
-bool msy_store_is_spoilt(struct msy_store *store, uint64_t lsn);
+uint32_t msy_store_damaged(struct msy_store *store, uint64_t lsns[MSY_STORE_DAMAGED_MAX]);
+bool msy_store_is_damaged(struct msy_store *store, uint64_t lsn);
+/* Bytes of the log's record at lsn, with the CRC32C that they must have. */
+struct msy_store_part {
+    uint64_t lsn;
+    meshsync_bytes bytes;
+    uint32_t crc;
+};
+/* True if the checksum is right. That of a large part on disk is computed when the part is first
+ * read since the store was opened, and then at one read in 64. */
+bool msy_store_is_sound(struct msy_store_txn *txn, const struct msy_store_part *part);
 /* Removes a record from the list, because it was repaired or is not damaged. */
 void msy_store_mended(struct msy_store *store, uint64_t lsn);
 
@@ -169,6 +236,16 @@ void msy_store_mended(struct msy_store *store, uint64_t lsn);
 bool msy_store_forked(struct msy_store_txn *txn);
 /* Call this when a write transaction is about to write the first fork. */
 void msy_store_set_forked(struct msy_store_txn *txn);
+
+/* The same for changes that do not count (log/holes.h). */
+bool msy_store_holed(struct msy_store_txn *txn);
+void msy_store_set_holed(struct msy_store_txn *txn);
+
+/* The same for changes of which only the name is left (log/floor.h). */
+bool msy_store_forgot(struct msy_store_txn *txn);
+void msy_store_set_forgot(struct msy_store_txn *txn);
+/* Grows with each write transaction that forgets something; also when that is aborted. */
+uint64_t msy_store_forgets(const struct msy_store *store);
 
 /* Notes that the state of a space may differ from its log. The writer then compares them. Any
  * thread. Only one space is noted at a time; others are noted when the doubt comes up again. */
@@ -179,6 +256,8 @@ meshsync_status msy_store_doubt_leaf(struct msy_store_txn *txn, meshsync_bytes k
 /* Gets the noted space; 0: none. */
 uint32_t msy_store_doubted(struct msy_store *store);
 void msy_store_doubt_ends(struct msy_store *store, uint32_t space);
+/* Is the space the noted one? */
+bool msy_store_doubts(const struct msy_store_txn *txn, uint32_t space);
 
 /* Faults that a memory store can simulate. */
 enum msy_store_fault {

@@ -9,7 +9,7 @@
 #include "base/buf.h"
 #include "base/error.h"
 #include "store/lmdb_store.h"
-#include "store/pour.h"
+#include "store/write_back.h"
 
 /* Most memory for changes that the tree does not have yet. */
 enum { JOURNALED_BYTES_MAX = 16 << 20 };
@@ -25,6 +25,9 @@ enum { JOURNALED_LARGE_BYTES = MSY_JOURNAL_RECORD_BYTES_MAX / 2 };
 enum { JOURNALED_FILE_BYTES = 16 << 10 };
 /* With less room than this each change goes to the tree, which can report that it is full. */
 enum { JOURNALED_ROOM_BYTES_MIN = 128 << 10 };
+/* Room on disk is reserved for what is in memory, in steps of so many bytes, and so many times as
+ * much as it takes there: else the tree could not take it when others fill the disk. */
+enum { JOURNALED_ASIDE_BYTES = 512 << 10, JOURNALED_ASIDE_SHARE = 3 };
 
 static struct journaled_store *journaled_store(struct msy_store *store)
 {
@@ -40,7 +43,7 @@ static struct journaled_txn *journaled_txn(struct msy_store_txn *txn)
 
 /* Begins a write transaction of the tree, and writes all rows of the memory into it, committed or
  * not. */
-static meshsync_status pour_begin(struct journaled_store *store, struct msy_store_txn **out)
+static meshsync_status write_back_begin(struct journaled_store *store, struct msy_store_txn **out)
 {
     struct msy_store_txn *tree = NULL;
     /* Allocate the new table first, so that replacing the old one cannot fail. */
@@ -54,7 +57,7 @@ static meshsync_status pour_begin(struct journaled_store *store, struct msy_stor
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_pour(store->memtable, tree);
+    status = msy_write_back(store->memtable, tree);
     if (status != MESHSYNC_OK) {
         msy_store_abort(tree);
         return status;
@@ -65,7 +68,7 @@ static meshsync_status pour_begin(struct journaled_store *store, struct msy_stor
 
 /* Replaces the memory after the tree has all of it, and `bytes` bytes besides. New readers then
  * need only the tree. E_IO: the disk failed afterwards. */
-static meshsync_status pour_end(struct journaled_store *store, uint64_t bytes)
+static meshsync_status write_back_end(struct journaled_store *store, uint64_t bytes)
 {
     bytes += msy_memtable_bytes(store->memtable);
     (void)pthread_mutex_lock(&store->lock);
@@ -73,12 +76,13 @@ static meshsync_status pour_end(struct journaled_store *store, uint64_t bytes)
     store->memtable = store->spare;
     (void)pthread_mutex_unlock(&store->lock);
     __atomic_store_n(&store->gone_count, 0, __ATOMIC_RELAXED);
+    store->aside_bytes = 0;
     store->spare = old;
     if (!msy_memtable_reset(old, store->memtable)) {
         msy_memtable_give(old); /* The last reader frees it. */
         store->spare = NULL;
     }
-    return bytes >= JOURNALED_LARGE_BYTES ? msy_pour_settle(store->tree) : MESHSYNC_OK;
+    return bytes >= JOURNALED_LARGE_BYTES ? msy_write_back_settle(store->tree) : MESHSYNC_OK;
 }
 
 static meshsync_status journaled_pour(struct journaled_store *store)
@@ -87,12 +91,12 @@ static meshsync_status journaled_pour(struct journaled_store *store)
     if (msy_memtable_committed(store->memtable) == 0) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = pour_begin(store, &tree);
+    meshsync_status status = write_back_begin(store, &tree);
     if (status == MESHSYNC_OK) {
         status = msy_store_commit(tree);
     }
     if (status == MESHSYNC_OK) {
-        status = pour_end(store, 0);
+        status = write_back_end(store, 0);
     }
     /* The next opening may find this commit in the tree, and would then ignore a journal that
      * continues from the commit before. So nothing more is written to the journal. */
@@ -180,7 +184,7 @@ static void journaled_end_read(struct journaled_txn *txn)
 static meshsync_status writer_go_on(struct journaled_txn *txn)
 {
     struct msy_store_txn *tree = NULL;
-    meshsync_status status = pour_begin(txn->store, &tree);
+    meshsync_status status = write_back_begin(txn->store, &tree);
     if (status != MESHSYNC_OK) {
         txn->head.failed = status;
         return status;
@@ -331,10 +335,28 @@ static void writer_keep(struct journaled_store *store)
     }
 }
 
+/* Does the disk have room for all that is in memory? */
+static bool writer_has_disk(struct journaled_txn *txn)
+{
+    struct journaled_store *store = txn->store;
+    uint64_t bytes = msy_memtable_bytes(store->memtable);
+    if (bytes <= store->aside_bytes) {
+        return true;
+    }
+    bytes += JOURNALED_ASIDE_BYTES;
+    bool fits = msy_lmdb_has_disk(txn->tree, JOURNALED_ASIDE_SHARE * bytes);
+    store->aside_bytes = fits ? bytes : store->aside_bytes;
+    return fits;
+}
+
 static meshsync_status writer_commit(struct journaled_txn *txn)
 {
     struct journaled_store *store = txn->store;
     bool in_tree = txn->memtable == NULL;
+    if (!in_tree && !txn->head.uses_reserve && !writer_has_disk(txn)) {
+        writer_forget(store);
+        return MESHSYNC_E_DISK_FULL;
+    }
     meshsync_status status = in_tree ? MESHSYNC_E_RESOURCE : writer_journal(txn);
     if (status == MESHSYNC_OK) {
         writer_keep(store);
@@ -352,7 +374,7 @@ static meshsync_status writer_commit(struct journaled_txn *txn)
         txn->tree = NULL;
     }
     if (status == MESHSYNC_OK) {
-        if (pour_end(store, txn->bytes) == MESHSYNC_E_IO) {
+        if (write_back_end(store, txn->bytes) == MESHSYNC_E_IO) {
             store->distrusted = true;
         }
     } else {
@@ -404,6 +426,11 @@ static meshsync_status journaled_get(struct msy_store_txn *base, enum msy_table 
     return txn->tree->ops->get(txn->tree, table, key, value);
 }
 
+static struct msy_store_txn *journaled_on_disk(struct msy_store_txn *base)
+{
+    return journaled_txn(base)->tree;
+}
+
 /* Checks that the key is greater than all keys of the table. */
 static meshsync_status writer_check_append(struct journaled_txn *txn, enum msy_table table,
                                            meshsync_bytes key)
@@ -426,7 +453,7 @@ static meshsync_status writer_check_append(struct journaled_txn *txn, enum msy_t
 /* True if the transaction still fits into memory. */
 static bool writer_fits(const struct journaled_txn *txn)
 {
-    return txn->bytes < JOURNALED_LARGE_BYTES &&
+    return !txn->head.large && txn->bytes < JOURNALED_LARGE_BYTES &&
            msy_memtable_bytes(txn->memtable) <= txn->store->room_bytes;
 }
 
@@ -643,6 +670,11 @@ static const struct msy_store_ops journaled_ops = {
     .copy = journaled_copy,
     .sweep_readers = journaled_sweep_readers,
     .rest = journaled_rest,
+    .on_disk = journaled_on_disk,
+    .look = msy_journaled_look,
+    .is_sound = msy_journaled_is_sound,
+    .share = msy_journaled_share,
+    .is_newest = msy_journaled_is_newest,
 };
 
 /* ---- Opening ---- */

@@ -9,6 +9,7 @@
 
 #include "base/buf.h"
 #include "base/error.h"
+#include "base/inherit.h"
 #include "store/lmdb_check.h"
 #include "store/lmdb_page.h"
 #include "store/lmdb_rows.h"
@@ -284,6 +285,7 @@ static meshsync_status lmdb_begin_read(struct msy_lmdb_store *store, struct msy_
         txn->store = store;
     }
     txn->next = NULL;
+    txn->users = 1;
     int result = lmdb_start_reader(txn);
     if (result != MDB_SUCCESS) {
         lmdb_release_reader(txn, false);
@@ -350,6 +352,16 @@ static meshsync_status lmdb_begin(struct msy_store *store, enum msy_txn_mode mod
 
 static void lmdb_end_read(struct msy_lmdb_txn *txn)
 {
+    struct msy_lmdb_txn *pin = txn->pin;
+    if (pin != NULL) {
+        MSY_ASSERT(txn->iters_open == 0);
+        txn->txn = NULL;
+        lmdb_free_reader(txn);
+        txn = pin;
+    }
+    if (__atomic_sub_fetch(&txn->users, 1, __ATOMIC_ACQ_REL) > 0) {
+        return; /* The last one ends it. */
+    }
     if (txn->store->shows) {
         msy_lmdb_hide(txn);
     }
@@ -413,7 +425,10 @@ static meshsync_status lmdb_commit(struct msy_store_txn *base)
         msy_lmdb_root_put_back(&kept);
         result = msy_lmdb_root_why(&kept, result);
         if (result != MSY_LMDB_ASSERTED && msy_lmdb_root_failed(txn->store)) {
+            /* LMDB takes no more commits now, whatever the reason was, so the journal may not go on
+             * either. */
             __atomic_store_n(&txn->store->unsure, true, __ATOMIC_RELEASE);
+            result = EIO;
         } else if (result != MSY_LMDB_ASSERTED) {
             result = msy_lmdb_disk_why(txn->store, result);
         }
@@ -676,24 +691,6 @@ static meshsync_status lmdb_get_stats(struct msy_store *base, struct msy_store_s
     return status;
 }
 
-uint64_t msy_lmdb_txn_id(const struct msy_store_txn *txn)
-{
-    return mdb_txn_id(((const struct msy_lmdb_txn *)txn)->txn);
-}
-
-uint64_t msy_lmdb_mark(struct msy_store *base, uint64_t commit)
-{
-    struct msy_lmdb_store *store = lmdb_store(base);
-    uint8_t root[MSY_PAGE_ROOT_BYTES];
-    int fd = -1;
-    off_t at = (off_t)((commit & 1) * store->page_bytes);
-    if (mdb_env_get_fd(store->env, &fd) != MDB_SUCCESS ||
-        pread(fd, root, sizeof root, at) != (ssize_t)sizeof root) {
-        return 0;
-    }
-    return commit << 32 | msy_crc32c(0, root, sizeof root);
-}
-
 static meshsync_status lmdb_sweep_readers(struct msy_store *base, uint32_t *freed)
 {
     int dead = 0;
@@ -734,8 +731,8 @@ void msy_lmdb_close(struct msy_store *base)
     msy_lmdb_keep_none(store);
     MSY_ASSERT(store->active_count == 0 && !store->writing);
     if (store->active_count != 0 || store->writing || lmdb_broken(store)) {
-        /* Somebody may still use it, or it was left in the middle of a write. It stays registered:
-         * this process never opens the folder again. */
+        /* Somebody may still use it, or it was left in the middle of a write. A writer keeps its
+         * lock: this process never opens the folder for writing again. */
         return;
     }
     while (store->idle != NULL) {
@@ -751,10 +748,10 @@ void msy_lmdb_close(struct msy_store *base)
         lmdb_mark(store, fd);
     }
     msy_free(store->alloc, store->covered, (size_t)store->page_bytes / 2);
-    if (store->readers_fd >= 0) {
-        (void)close(store->readers_fd); /* Nothing was written through it. */
-    }
-    msy_lmdb_unlock(store);
+    msy_lmdb_sound_free(store);
+    msy_inherit_close(store->readers_fd);
+    msy_inherit_close(store->shows ? store->data_fd : -1);
+    msy_inherit_close(store->lock_fd); /* Last: now another writer may come. */
     (void)pthread_mutex_destroy(&store->lock);
     msy_free(store->alloc, store, sizeof *store);
 }
@@ -773,6 +770,9 @@ const struct msy_store_ops msy_lmdb_ops = {
     .get_stats = lmdb_get_stats,
     .copy = msy_lmdb_copy,
     .sweep_readers = lmdb_sweep_readers,
+    .share = msy_lmdb_share,
+    .look = msy_lmdb_look,
+    .is_sound = msy_lmdb_is_sound,
 };
 
 void msy_store_library(int *major, int *minor, int *patch)

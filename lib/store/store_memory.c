@@ -446,7 +446,8 @@ void msy_store_memory_land(struct msy_store *base)
 void msy_store_memory_lose(struct msy_store *base)
 {
     memory_ends(base, true);
-    atomic_store(&base->forked, MSY_FORKS_UNKNOWN);
+    atomic_store(&base->forked, MSY_HAS_UNKNOWN);
+    atomic_store(&base->holed, MSY_HAS_UNKNOWN);
 }
 
 meshsync_status msy_store_memory_clone(struct msy_store *base, struct msy_store **clone)

@@ -41,8 +41,9 @@ enum msy_store_place {
     MSY_PLACE_END = 2,   /* A seek or step found nothing. */
 };
 
-/* Whether the store has forked actors. This never changes back. */
-enum msy_store_forks { MSY_FORKS_UNKNOWN = 0, MSY_FORKS_NONE = 1, MSY_FORKS_SOME = 2 };
+/* Whether the store has forked actors, changes that do not count, or forgotten ones. This never
+ * changes back. */
+enum msy_store_has { MSY_HAS_UNKNOWN = 0, MSY_HAS_NONE = 1, MSY_HAS_SOME = 2 };
 
 struct msy_store_ops {
     void (*close)(struct msy_store *store);
@@ -64,7 +65,17 @@ struct msy_store_ops {
     meshsync_status (*get_stats)(struct msy_store *store, struct msy_store_stats *stats);
     meshsync_status (*copy)(struct msy_store *store, int fd, meshsync_error *error);
     meshsync_status (*sweep_readers)(struct msy_store *store, uint32_t *freed);
-    meshsync_status (*rest)(struct msy_store *store); /* May be NULL. */
+    meshsync_status (*rest)(struct msy_store *store);            /* May be NULL. */
+    struct msy_store_txn *(*on_disk)(struct msy_store_txn *txn); /* NULL: all of it is. */
+    /* Another reader of the same commit. NULL: it cannot do this. */
+    meshsync_status (*share)(struct msy_store_txn *txn, struct msy_store_txn **out);
+    /* NULL: lookup.c does it with the others. */
+    meshsync_status (*look)(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
+                            meshsync_bytes *value, struct msy_store_beside *beside);
+    /* NULL: the checksum is computed at each read. */
+    bool (*is_sound)(struct msy_store_txn *txn, const struct msy_store_part *part);
+    /* Of the store that began txn. NULL: it cannot tell. */
+    bool (*is_newest)(struct msy_store_txn *txn);
 };
 
 /* These are the first members of each implementation's own structs. Only store.c changes them. The
@@ -74,10 +85,13 @@ struct msy_store {
     bool read_only;
     bool suspect;             /* The file may be damaged. */
     bool sealed;              /* Values of the small tables end with a checksum; see store.c. */
-    _Atomic uint32_t forked;  /* enum msy_store_forks, as far as known. */
+    _Atomic uint32_t forked;  /* enum msy_store_has, as far as known; */
+    _Atomic uint32_t holed;   /* the same of changes that do not count, */
+    _Atomic uint32_t forgot;  /* and of forgotten ones. */
+    uint64_t forgets;         /* Of the writer's thread: msy_store_forgets(). */
     _Atomic uint32_t doubted; /* Space; 0: none. damage.c. */
-    _Atomic uint32_t spoilt_count;
-    _Atomic uint64_t spoilt[MSY_STORE_SPOILT_MAX]; /* LSNs; 0: none. damage.c. */
+    _Atomic uint32_t damaged_count;
+    _Atomic uint64_t damaged[MSY_STORE_DAMAGED_MAX]; /* LSNs; 0: none. damage.c. */
 };
 
 struct msy_store_txn {
@@ -85,8 +99,11 @@ struct msy_store_txn {
     struct msy_store *store;
     enum msy_txn_mode mode;
     bool sealed;            /* Of the store. */
-    uint32_t forked;        /* enum msy_store_forks, of this snapshot. */
+    uint32_t forked;        /* enum msy_store_has, of this snapshot; */
+    uint32_t holed;         /* the same of changes that do not count, */
+    uint32_t forgot;        /* and of forgotten ones. */
     bool uses_reserve;      /* msy_store_use_reserve. */
+    bool large;             /* msy_store_expect_many. */
     uint64_t changes_count; /* Puts and dels so far. They make a cursor's place invalid. */
     meshsync_status failed; /* Set by an implementation when the transaction can only abort. */
 };
@@ -98,5 +115,10 @@ struct msy_store_iter {
     enum msy_store_place place;
     uint64_t changes_count; /* The transaction's changes_count when the place was found. */
 };
+
+/* lookup.c: look, for an implementation that has no faster way. */
+meshsync_status msy_store_look_slowly(struct msy_store_txn *txn, enum msy_table table,
+                                      meshsync_bytes key, meshsync_bytes *value,
+                                      struct msy_store_beside *beside);
 
 #endif

@@ -1,40 +1,40 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sync/compare_early.h"
-#include "peer/channel.h"
-#include "peer/metered.h"
+#include "peer/peer.h"
+#include "sync/compare.h"
 
 uint64_t msy_early_knows(const struct msy_channel *channel, const struct msy_actor *actor)
 {
-    const struct msy_tip *early = msy_vector_get(&channel->early, actor);
+    const struct msy_tip *early = msy_vector_get(&channel->compare->early, actor);
     uint64_t seq = msy_channel_knows(channel, actor);
     return early != NULL && early->seq > seq ? early->seq : seq;
 }
 
-/* Forgets what the peer has said since to hold, or was sent as held by us. */
+/* Forgets changes that the peer has since said to hold, or that we have since sent as durable. */
 static void early_sweep(struct msy_channel *channel)
 {
-    for (uint32_t i = channel->early.count; i > 0; i--) {
-        const struct msy_tip tip = channel->early.tips[i - 1];
+    for (uint32_t i = channel->compare->early.count; i > 0; i--) {
+        const struct msy_tip tip = channel->compare->early.tips[i - 1];
         if (msy_channel_knows(channel, &tip.actor) >= tip.seq) {
-            msy_vector_drop(&channel->early, &tip.actor);
+            msy_vector_drop(&channel->compare->early, &tip.actor);
         }
     }
 }
 
 bool msy_early_room(struct msy_channel *channel, const struct msy_actor *actor)
 {
-    if (channel->early.count < MSY_EARLY_TIPS_MAX ||
-        msy_vector_get(&channel->early, actor) != NULL) {
+    if (channel->compare->early.count < MSY_EARLY_TIPS_MAX ||
+        msy_vector_get(&channel->compare->early, actor) != NULL) {
         return true;
     }
     early_sweep(channel);
-    return channel->early.count < MSY_EARLY_TIPS_MAX;
+    return channel->compare->early.count < MSY_EARLY_TIPS_MAX;
 }
 
 void msy_early_add(struct msy_channel *channel, const struct msy_tip *tip)
 {
     if (msy_early_room(channel, &tip->actor)) {
-        (void)msy_vector_raise(&channel->early, tip); /* Without memory a copy may come twice. */
+        (void)msy_vector_raise(&channel->compare->early, tip); /* A failure costs a second copy. */
     }
 }
 
@@ -42,7 +42,8 @@ bool msy_early_covers(const struct msy_channel *channel, const struct msy_vector
 {
     bool all = true;
     for (uint32_t i = 0; i < tips->count && all; i++) {
-        const struct msy_tip *early = msy_vector_get(&channel->early, &tips->tips[i].actor);
+        const struct msy_tip *early =
+            msy_vector_get(&channel->compare->early, &tips->tips[i].actor);
         all = early != NULL && early->seq >= tips->tips[i].seq;
     }
     return all;

@@ -1,50 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Peers and forks (docs/protocol.md, section 6). Vectors name chains, and where a fork is found
- * chains get other names: what was remembered of peers is then named anew. And a peer may hold a
- * branch under a name that seemed to say what is here already: that is looked for at leisure.
+ * Peers and forks (docs/protocol.md, section 6). Vectors name chains. A fork gives chains other
+ * names, so we rename what we remember of peers. A peer may also hold a fork line under a name that
+ * seems to mean a change we have. We look for such fork lines from time to time.
  */
 #include "sync/compare_forks.h"
-#include "peer/channel.h"
-#include "peer/space.h"
-#include "peer/wake.h"
+#include "peer/peer.h"
+#include "sync/compare.h"
 #include "sync/compare_holds.h"
+#include "sync/compare_show.h"
 #include "sync/fetch_want.h"
+#include "sync/serve_stream.h"
 
 #include <string.h>
 
 enum {
-    FORK_DEPTH_MAX = 64,  /* Forks within forks that are looked through for one change. */
-    FORK_NOTED_MAX = 256, /* Tips of branches that are noted to who sent them, too. */
-    FORK_LOOKS_MAX = 200, /* Entries of a peer that are looked up at one time. */
+    FORK_DEPTH_MAX = 64,  /* Forks within forks to follow for one change. */
+    FORK_NOTED_MAX = 256, /* Recent tips of fork lines, of which every peer gets a note. */
+    FORK_LOOKS_MAX = 200, /* Entries of a peer to look up at one time. */
 };
 
-meshsync_status msy_fork_expect(struct msy_store_txn *txn, uint32_t space,
-                                const struct msy_change_header *header, struct msy_tip *tip)
-{
-    struct msy_tip before = {.actor = header->actor, .seq = header->seq - 1};
-    struct msy_actor path;
-    uint64_t lsn = 0;
-    if (!msy_store_forked(txn)) {
-        return MESHSYNC_OK;
-    }
-    meshsync_status status = msy_history_name(txn, space, tip);
-    if (status != MESHSYNC_OK || header->seq == 1 ||
-        !msy_actor_equal(&tip->actor, &header->actor)) {
-        return status;
-    }
-    memcpy(before.hash, header->prev, sizeof before.hash);
-    status = msy_history_path(txn, space, &before, &path);
-    if (status == MESHSYNC_OK) {
-        status = msy_history_indexed(txn, space, &path, tip->seq, NULL, &lsn);
-        if (status == MESHSYNC_E_NOT_FOUND) { /* It goes on where that one is. */
-            return msy_history_chain(txn, space, &path, tip->seq, &tip->actor);
-        }
-    }
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
-/* An entry of this name may have another now. */
+/* Renames the entry `id` of a vector, if its chain has another name now. */
 static meshsync_status fork_rename(struct msy_store_txn *txn, uint32_t space,
                                    struct msy_vector *vector, const struct msy_actor *id)
 {
@@ -59,7 +35,7 @@ static meshsync_status fork_rename(struct msy_store_txn *txn, uint32_t space,
         msy_vector_drop(vector, id);
         status = msy_history_covers(txn, space, vector, &tip.actor, tip.seq, &implied);
         if (status == MESHSYNC_OK && !implied) {
-            status = msy_ack_raise(txn, space, vector, &tip);
+            status = msy_holds_raise(txn, space, vector, &tip);
         }
     }
     return status;
@@ -81,13 +57,13 @@ static meshsync_status fork_rename_all(struct msy_mesh *mesh, struct msy_store_t
         }
         vectors[0] = &channel->durable;
         vectors[1] = &channel->sent;
-        vectors[2] = &channel->served;
+        vectors[2] = msy_serve_served(channel);
         for (uint32_t k = 0; k < 3 && status == MESHSYNC_OK; k++) {
             status = fork_rename(txn, space, vectors[k], id);
         }
     }
-    for (uint32_t i = 0; i < mesh->known_count && status == MESHSYNC_OK; i++) {
-        struct msy_known *known = mesh->known[i];
+    for (uint32_t i = 0; i < mesh->compare->known_count && status == MESHSYNC_OK; i++) {
+        struct msy_known *known = mesh->compare->known[i];
         for (uint32_t k = 0; k < known->spaces_count && status == MESHSYNC_OK; k++) {
             if (known->spaces[k].space == space) {
                 status = fork_rename(txn, space, &known->spaces[k].durable, id);
@@ -97,52 +73,39 @@ static meshsync_status fork_rename_all(struct msy_mesh *mesh, struct msy_store_t
     return status;
 }
 
-meshsync_status msy_fork_twin(struct msy_store_txn *txn, uint32_t space,
-                              const struct msy_fork_line *branch, struct msy_actor *twin)
-{
-    struct msy_tip before = {.actor = branch->actor, .seq = branch->seq - 1};
-    struct msy_actor path = branch->actor;
-    meshsync_status status = MESHSYNC_OK;
-    memcpy(before.hash, branch->before, sizeof before.hash);
-    if (branch->seq > 1) {
-        status = msy_history_path(txn, space, &before, &path);
-    }
-    return status == MESHSYNC_OK ? msy_history_chain(txn, space, &path, branch->seq, twin) : status;
-}
-
 meshsync_status msy_fork_came(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
-                              const struct msy_tip *tip, const struct msy_fork_line *branch)
+                              const struct msy_tip *tip, const struct msy_fork_line *fork_line)
 {
     struct msy_actor id = tip->actor;
     struct msy_epoch epoch;
     meshsync_status status = MESHSYNC_OK;
-    if (branch->seq == tip->seq) {
-        status = msy_fork_twin(txn, space, branch, &id);
+    if (fork_line->seq == tip->seq) {
+        status = msy_history_twin(txn, space, fork_line, &id);
         if (status == MESHSYNC_OK) {
             status = fork_rename_all(mesh, txn, space, &id);
         }
         id = tip->actor;
     }
-    /* Who knew fewer forks called it by the name of a chain before. */
+    /* A peer that knew fewer forks used the name of an earlier chain. */
     for (uint32_t i = 0; i < FORK_DEPTH_MAX && status == MESHSYNC_OK; i++) {
         status = msy_history_epoch(txn, space, &id, &epoch);
-        if (status != MESHSYNC_OK || !epoch.branch || epoch.first_seq == 1) {
+        if (status != MESHSYNC_OK || !epoch.fork_line || epoch.first_seq == 1) {
             break;
         }
         id = epoch.predecessor.actor;
         status = fork_rename_all(mesh, txn, space, &id);
     }
-    return status == MESHSYNC_OK ? fork_rename_all(mesh, txn, space, &branch->actor) : status;
+    return status == MESHSYNC_OK ? fork_rename_all(mesh, txn, space, &fork_line->actor) : status;
 }
 
 static void fork_note(struct msy_mesh *mesh, struct msy_mesh_space *space,
                       const struct msy_tip *tip)
 {
-    if (space->branched.count >= FORK_NOTED_MAX) {
-        msy_vector_reset(&space->branched);
+    if (space->compare->fork_tips.count >= FORK_NOTED_MAX) {
+        msy_vector_reset(&space->compare->fork_tips);
     }
-    msy_mesh_fail(mesh, msy_vector_raise(&space->branched, tip));
-    msy_ack_fresh(mesh, space, tip);
+    msy_mesh_fail(mesh, msy_vector_raise(&space->compare->fork_tips, tip));
+    msy_show_fresh(mesh, space, tip);
 }
 
 void msy_fork_fresh(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_space *space,
@@ -159,8 +122,8 @@ void msy_fork_fresh(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy
     }
 }
 
-/* Wants what a peer named and is not here, though its name says less than what is. Goes on where it
- * ended last time. */
+/* Wants tips that a peer named and that are not here, though we hold a later tip of that name. Goes
+ * on where the last look ended. */
 static meshsync_status fork_look(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_mesh_space *space, const struct msy_channel *channel)
 {
@@ -168,7 +131,7 @@ static meshsync_status fork_look(struct msy_mesh *mesh, struct msy_store_txn *tx
     const struct msy_vector *told = &channel->durable;
     uint32_t at = 0;
     uint32_t looks = 0;
-    uint32_t i = space->look_next < told->count ? space->look_next : 0;
+    uint32_t i = space->compare->look_next < told->count ? space->compare->look_next : 0;
     meshsync_status status = MESHSYNC_OK;
     for (; i < told->count && status == MESHSYNC_OK && looks < FORK_LOOKS_MAX; i++) {
         const struct msy_tip *tip = &told->tips[i];
@@ -187,7 +150,7 @@ static meshsync_status fork_look(struct msy_mesh *mesh, struct msy_store_txn *tx
         looks += 1;
         status = msy_want_also(mesh, txn, space, tip, mesh->now_ms, false);
     }
-    space->looked_to = i < told->count ? i : space->looked_to;
+    space->compare->looked_to = i < told->count ? i : space->compare->looked_to;
     return status;
 }
 
@@ -197,11 +160,12 @@ void msy_fork_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
     struct msy_store_txn *txn = NULL;
-    if (space->looked_ms != 0 && mesh->now_ms - space->looked_ms < MSY_DIGEST_MS) {
+    if (space->compare->looked_ms != 0 &&
+        mesh->now_ms - space->compare->looked_ms < MSY_DIGEST_MS) {
         return;
     }
-    space->looked_ms = mesh->now_ms;
-    space->looked_to = 0;
+    space->compare->looked_ms = mesh->now_ms;
+    space->compare->looked_to = 0;
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK) {
         status = msy_space_vector(mesh, txn, space);
@@ -212,7 +176,7 @@ void msy_fork_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
             status = fork_look(mesh, txn, space, channel);
         }
     }
-    space->look_next = space->looked_to;
+    space->compare->look_next = space->compare->looked_to;
     msy_store_abort(txn);
     msy_mesh_fail(mesh, status);
 }

@@ -1,23 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What peers hold of the branches of actors that forked (docs/protocol.md, sections 6 and 7). */
+/* What peers hold of the fork lines of actors (docs/protocol.md, sections 6 and 7). */
 #ifndef MSY_SYNC_COMPARE_FORKS_H
 #define MSY_SYNC_COMPARE_FORKS_H
 
-#include "peer/machine.h"
+#include "peer/peer.h"
 
-/* Names the chain of a change of a peer, which need not be here yet. */
-meshsync_status msy_fork_expect(struct msy_store_txn *txn, uint32_t space,
-                                const struct msy_change_header *header, struct msy_tip *tip);
-/* The branch of the sibling that came first: what was there has this name from there on. */
-meshsync_status msy_fork_twin(struct msy_store_txn *txn, uint32_t space,
-                              const struct msy_fork_line *branch, struct msy_actor *twin);
-/* A change of a branch is here: names anew what peers hold. tip has the name of its chain. */
+/* Renames entries of what peers hold, after a fork line's change has come. Its chain names tip. */
 meshsync_status msy_fork_came(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
-                              const struct msy_tip *tip, const struct msy_fork_line *branch);
-/* A change of a branch is to be noted, and with the first of one what its siblings lead to. */
+                              const struct msy_tip *tip, const struct msy_fork_line *fork_line);
+/* Queues a note of a fork line's change. With the first change of a fork line, also notes the tip
+ * of twin, its sibling. */
 void msy_fork_fresh(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_space *space,
                     const struct msy_tip *tip, const struct msy_actor *twin);
-/* Looks for branches that only peers have. */
+/* Looks for fork lines that only peers have. */
 void msy_fork_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
 
 #endif

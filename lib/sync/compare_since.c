@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What changed since both sides had one vector (docs/protocol.md, section 6). That vector is
- * called a base. Of each peer the last ones are remembered, by their hash and by the place in the
- * log where this node had them: what came after that is taken back to have the vector again, and
- * where the hash says that this did not give it, there is no such base. So a base costs no memory
- * that grows with its tips, and a store that was restored or lost its end cannot name a wrong one.
+ * What changed since both sides had the same vector (docs/protocol.md, section 6). Such a vector is
+ * called a base. We remember the last bases of each peer by their hash, and by the place in the log
+ * where this node had them. To rebuild a base, we take the records after that place back out of our
+ * vector. If the hash then differs, there is no such base. So a base costs no memory that grows
+ * with its tips, and a store that was restored or lost its end cannot name a wrong one.
  */
 #include "sync/compare_since.h"
-#include "peer/effect.h"
-#include "sync/compare_digest.h"
+#include "peer/peer.h"
+#include "sync/compare.h"
+#include "sync/compare_hash.h"
 #include "sync/compare_holds.h"
-#include "sync/compare_state.h"
+#include "sync/compare_learn.h"
 #include "sync/fetch_want.h"
-#include "sync/serve_push.h"
 
 #include <string.h>
 
@@ -20,7 +20,7 @@ static const char since_label[] = "meshsync base 1";
 
 /* --- bases ----------------------------------------------------------------------------------- */
 
-/* Has the replica write down the bases of a peer. */
+/* Makes the replica store the bases of a peer. */
 static void since_keep(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                        const struct msy_known_space *known)
 {
@@ -42,19 +42,19 @@ static void since_keep(struct msy_mesh *mesh, const struct msy_mesh_link *link,
     }
 }
 
-/* After a restart: what the store remembers of the peer. */
+/* Reads after a restart what the store remembers of the peer. */
 static void since_recall(struct msy_mesh *mesh, struct msy_store_txn *txn,
                          const struct msy_mesh_link *link, uint32_t space)
 {
-    struct msy_known_space *known = msy_ack_known(mesh, link, space, false);
+    struct msy_known_space *known = msy_holds_known(mesh, link, space, false);
     uint8_t key[MSY_PEER_KEY_BYTES];
     meshsync_bytes value;
     if ((link->features & MSY_FEATURE_SINCE) == 0 || (known != NULL && known->bases[0].lsn != 0) ||
         msy_store_get(txn, MSY_TABLE_PEERS, msy_key_peer(key, space, link->device), &value) !=
             MESHSYNC_OK) {
-        return; /* A damaged row is none. */
+        return; /* A damaged row tells nothing. */
     }
-    known = msy_ack_known(mesh, link, space, true);
+    known = msy_holds_known(mesh, link, space, true);
     for (uint32_t i = 0;
          known != NULL && i < MSY_BASES_MAX && (i + 1) * MSY_PEER_BASE_BYTES <= value.len; i++) {
         const uint8_t *at = value.data + i * MSY_PEER_BASE_BYTES;
@@ -67,9 +67,9 @@ void msy_since_note(struct msy_mesh *mesh, const struct msy_mesh_link *link, uin
                     const struct msy_base *base)
 {
     struct msy_known_space *known =
-        (link->features & MSY_FEATURE_SINCE) != 0 ? msy_ack_known(mesh, link, space, true) : NULL;
+        (link->features & MSY_FEATURE_SINCE) != 0 ? msy_holds_known(mesh, link, space, true) : NULL;
     if (known == NULL) {
-        return; /* Without memory the next rung does it. */
+        return; /* Without memory a later step learns the peer's vector. */
     }
     struct msy_base *first = &known->bases[0];
     bool again = first->lsn != 0 && memcmp(first->hash, base->hash, sizeof base->hash) == 0;
@@ -85,43 +85,69 @@ void msy_since_note(struct msy_mesh *mesh, const struct msy_mesh_link *link, uin
     }
 }
 
-/* Takes a record back out of a vector. seen: the actors of which an earlier one was. */
+/* Reads what a record added to the vector, and what stood there before: a change of the same chain,
+ * or the end of the epoch before (seq 0: neither). A forgotten change is never the first of its
+ * chain, and the change before it says its hash. */
+static meshsync_status since_read(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                  const struct msy_record *record, struct msy_tip *tip,
+                                  struct msy_tip *before)
+{
+    struct msy_change_header *header = &mesh->header;
+    struct msy_record last;
+    uint64_t lsn = 0;
+    meshsync_bytes header_bytes;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    if (msy_record_forgotten(record)) {
+        msy_record_name(record, tip);
+        *before = (struct msy_tip){.actor = tip->actor, .seq = tip->seq - 1};
+        status = msy_history_find(txn, record->space, &before->actor, before->seq, NULL, &lsn);
+        status = status == MESHSYNC_OK ? msy_history_record_raw(txn, lsn, &last) : status;
+        if (status == MESHSYNC_OK) {
+            memcpy(before->hash, last.hash, sizeof before->hash);
+        }
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    status = msy_change_parse_header(record->change, header, &header_bytes, &signature, &body);
+    if (status != MESHSYNC_OK) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    *tip = (struct msy_tip){.actor = header->actor, .seq = header->seq};
+    *before = header->has_predecessor ? header->predecessor : (struct msy_tip){.seq = 0};
+    if (header->seq > 1) {
+        before->actor = header->actor;
+        before->seq = header->seq - 1;
+        memcpy(before->hash, header->prev, sizeof before->hash);
+    }
+    return MESHSYNC_OK;
+}
+
+/* Takes a record back out of a vector. seen: the actors that had an earlier record taken back. */
 static meshsync_status since_take_back(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                        uint32_t space, uint64_t lsn, struct msy_vector *seen,
                                        struct msy_vector *vector)
 {
-    struct msy_change_header *header = &mesh->header;
     struct msy_record record;
-    meshsync_bytes header_bytes;
-    meshsync_bytes body;
-    const uint8_t *signature = NULL;
+    struct msy_tip tip;
+    struct msy_tip before;
     meshsync_status status = msy_history_record_raw(txn, lsn, &record);
     if (status != MESHSYNC_OK || record.space != space) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Of an erased space. */
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* The space is gone. */
     }
-    status = msy_change_parse_header(record.change, header, &header_bytes, &signature, &body);
-    if (status != MESHSYNC_OK) {
-        return MESHSYNC_E_STORE_CORRUPT;
+    status = since_read(mesh, txn, &record, &tip, &before);
+    if (status != MESHSYNC_OK || msy_vector_get(seen, &tip.actor) != NULL) {
+        return status;
     }
-    if (msy_vector_get(seen, &header->actor) != NULL) {
-        return MESHSYNC_OK;
-    }
-    struct msy_tip before = header->predecessor;
-    msy_vector_drop(vector, &header->actor);
-    if (header->seq > 1) {
-        before.actor = header->actor;
-        before.seq = header->seq - 1;
-        memcpy(before.hash, header->prev, sizeof before.hash);
-    }
-    bool had = header->seq > 1 ||
-               (header->has_predecessor && msy_vector_get(seen, &before.actor) == NULL &&
-                msy_vector_get(vector, &before.actor) == NULL);
-    const struct msy_tip mark = {.actor = header->actor, .seq = 1};
+    msy_vector_drop(vector, &tip.actor);
+    bool had = tip.seq > 1 || (before.seq > 0 && msy_vector_get(seen, &before.actor) == NULL &&
+                               msy_vector_get(vector, &before.actor) == NULL);
+    const struct msy_tip mark = {.actor = tip.actor, .seq = 1};
     status = msy_vector_raise(seen, &mark);
     return status == MESHSYNC_OK && had ? msy_vector_raise(vector, &before) : status;
 }
 
-/* The vector of a base again. *known: it is. */
+/* Rebuilds the vector of a base. *known: this worked. */
 static meshsync_status since_rebuild(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      const struct msy_mesh_space *space,
                                      const struct msy_base *base, struct msy_vector *vector,
@@ -159,8 +185,9 @@ static void since_name(const struct msy_mesh_link *link, const uint8_t hash[32],
 
 bool msy_since_may(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space)
 {
-    const struct msy_known_space *known =
-        (link->features & MSY_FEATURE_SINCE) != 0 ? msy_ack_known(mesh, link, space, false) : NULL;
+    const struct msy_known_space *known = (link->features & MSY_FEATURE_SINCE) != 0
+                                              ? msy_holds_known(mesh, link, space, false)
+                                              : NULL;
     return known != NULL && known->bases[0].lsn != 0;
 }
 
@@ -173,13 +200,13 @@ bool msy_since_met(struct msy_mesh *mesh, struct msy_store_txn *txn,
 
 /* --- telling --------------------------------------------------------------------------------- */
 
-/* Entries of the base that are others now. *good: it can be said so. */
+/* Writes which entries of the base have grown or gone. *good: nothing else happened to them. */
 static meshsync_status since_put_grown(const struct msy_vector *base, const struct msy_vector *own,
                                        size_t bytes_max, struct msy_buf *out, bool *good)
 {
     meshsync_status status = MESHSYNC_OK;
     uint32_t k = 0;
-    uint32_t last = 0; /* One behind the last entry that was told. */
+    uint32_t last = 0; /* The index after the last entry that was written. */
     for (uint32_t i = 0; i < base->count && status == MESHSYNC_OK && *good; i++) {
         const struct msy_tip *was = &base->tips[i];
         while (k < own->count && msy_actor_compare(&own->tips[k].actor, &was->actor) < 0) {
@@ -198,7 +225,7 @@ static meshsync_status since_put_grown(const struct msy_vector *base, const stru
     return status;
 }
 
-/* Entries that the base did not have. */
+/* Writes the entries that the base did not have. */
 static meshsync_status since_put_tips(const struct msy_vector *base, const struct msy_vector *own,
                                       size_t bytes_max, struct msy_buf *out, bool *good)
 {
@@ -223,7 +250,7 @@ static meshsync_status since_put_tips(const struct msy_vector *base, const struc
     return status;
 }
 
-/* The newest base that the peer is sure to remember, too. */
+/* The newest base that the peer surely remembers too. */
 static const struct msy_base *since_heard(const struct msy_known_space *known)
 {
     for (uint32_t i = 0; i < MSY_BASES_MAX; i++) {
@@ -238,13 +265,13 @@ meshsync_status msy_since_make(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                const struct msy_mesh_link *link, const struct msy_mesh_space *space,
                                size_t bytes_max, bool *made)
 {
-    struct msy_buf *out = &mesh->since;
+    struct msy_buf *out = &mesh->compare->since;
     uint8_t name[MSY_BASE_NAME_BYTES];
     struct msy_vector base;
     since_recall(mesh, txn, link, space->number);
     const struct msy_base *heard =
         msy_since_may(mesh, link, space->number)
-            ? since_heard(msy_ack_known(mesh, link, space->number, false))
+            ? since_heard(msy_holds_known(mesh, link, space->number, false))
             : NULL;
     *made = false;
     if (heard == NULL) {
@@ -270,8 +297,8 @@ meshsync_status msy_since_make(struct msy_mesh *mesh, struct msy_store_txn *txn,
 
 /* --- being told ------------------------------------------------------------------------------ */
 
-/* One entry of the peer's vector, of which the hash was not told: where we have a change of that
- * number it is taken for the same. */
+/* Adds an entry of the peer's vector whose hash was not told. If we have a change of that number,
+ * we take it for the same. */
 static meshsync_status since_add(const struct msy_since_at *at, struct msy_tip *tip, bool *whole)
 {
     struct msy_record record;
@@ -293,14 +320,15 @@ static meshsync_status since_add(const struct msy_since_at *at, struct msy_tip *
 void msy_since_came(struct msy_channel *channel, const struct msy_tip *tip)
 {
     const struct msy_tip *told =
-        channel->assumed ? msy_vector_get(&channel->durable, &tip->actor) : NULL;
+        channel->compare->learn.assumed ? msy_vector_get(&channel->durable, &tip->actor) : NULL;
     if (told != NULL && told->seq == tip->seq && msy_tip_nameless(told)) {
         memcpy(channel->durable.tips[told - channel->durable.tips].hash, tip->hash,
                sizeof tip->hash);
     }
 }
 
-/* The peer's vector out of the base into mesh->tips. *good: it is; *whole: with all hashes. */
+/* Makes the peer's vector from a base, in mesh->tips. *good: this worked; *whole: with all
+ * hashes. */
 static meshsync_status since_apply(const struct msy_since_at *at, const struct msy_vector *base,
                                    const struct msy_since *since, bool *good, bool *whole)
 {
@@ -346,8 +374,8 @@ static meshsync_status since_apply(const struct msy_since_at *at, const struct m
     return status;
 }
 
-/* Is this vector the base that the peer speaks of, or when it only showed a digest, its vector?
- * Then the peer's is in mesh->tips. */
+/* Is this vector the base that the peer names, or if the peer only showed a digest, its vector?
+ * Then mesh->tips has the peer's vector. */
 static meshsync_status since_try(const struct msy_since_at *at, const struct msy_vector *base,
                                  const struct msy_since *since, bool *good)
 {
@@ -357,19 +385,20 @@ static meshsync_status since_try(const struct msy_since_at *at, const struct msy
     meshsync_status status = since->base == NULL ? msy_vector_copy(&mesh->tips, base)
                                                  : since_apply(at, base, since, good, &whole);
     if (status == MESHSYNC_OK && *good && whole) {
-        /* Where a hash is missing, comparing at rest will find what is wrong (section 9). */
+        /* If a hash is missing, comparing at rest finds what is wrong (section 9). */
         status = msy_clock_digest(mesh, at->link, &mesh->tips, digest);
         *good = memcmp(digest, since->digest, sizeof digest) == 0;
     }
-    at->channel->assumed = *good && !whole;
+    at->channel->compare->learn.assumed = *good && !whole;
     return status;
 }
 
-/* The peer has spoken of this base: it is the one to speak of to it. */
+/* The peer has named this base: from now on we name it to the peer. */
 static void since_prefer(struct msy_known_space *known, uint32_t index, struct msy_channel *channel)
 {
     struct msy_base base = known->bases[index];
-    channel->since_none = channel->since_none || since_heard(known) != &known->bases[index];
+    channel->compare->show.since_none =
+        channel->compare->show.since_none || since_heard(known) != &known->bases[index];
     memmove(&known->bases[1], &known->bases[0], index * sizeof base);
     base.heard = true;
     known->bases[0] = base;
@@ -381,10 +410,10 @@ static meshsync_status since_search(const struct msy_since_at *at, const struct 
     struct msy_mesh *mesh = at->mesh;
     uint8_t hash[32];
     uint8_t name[MSY_BASE_NAME_BYTES];
-    struct msy_known_space *known = msy_ack_known(mesh, at->link, at->space->number, false);
+    struct msy_known_space *known = msy_holds_known(mesh, at->link, at->space->number, false);
     meshsync_status status = MESHSYNC_OK;
     *good = false;
-    if (since->base != NULL) { /* What the peer had may be what we have now. */
+    if (since->base != NULL) { /* The peer's base may be our present vector. */
         status = msy_digest_vector(mesh, &at->space->vector, hash);
         since_name(at->link, hash, name);
         if (status == MESHSYNC_OK && memcmp(name, since->base, sizeof name) == 0) {
@@ -426,8 +455,8 @@ meshsync_status msy_since_learn(const struct msy_since_at *at, const struct msy_
     for (uint32_t i = 0; i < at->channel->durable.count && status == MESHSYNC_OK; i++) {
         const struct msy_tip *tip = &at->channel->durable.tips[i];
         if (msy_tip_nameless(tip)) {
-            /* What comes is proved by how its chain began: where that is damaged it is asked for
-             * now, and not when the replica stumbles over it. */
+            /* The start of a chain proves its changes. Reading the start now finds damage before
+             * the replica needs it. */
             struct msy_epoch epoch;
             (void)msy_history_epoch(at->txn, at->space->number, &tip->actor, &epoch);
             status = msy_want_add(mesh, at->txn, at->space, tip, mesh->now_ms, false);
@@ -435,11 +464,13 @@ meshsync_status msy_since_learn(const struct msy_since_at *at, const struct msy_
     }
     if (status == MESHSYNC_OK) {
         mesh->stats.clocks_since += 1;
-        status = msy_ack_told(mesh, at->txn, at->link, at->channel, at->space);
-    }
-    const struct msy_known_space *known = msy_ack_known(mesh, at->link, at->space->number, false);
-    if (status == MESHSYNC_OK && known != NULL) {
-        msy_push_lacks(at, known->bases[0].lsn);
+        status = msy_learn_told(mesh, at->txn, at->link, at->channel, at->space);
     }
     return status;
+}
+
+uint64_t msy_since_lsn(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space)
+{
+    const struct msy_known_space *known = msy_holds_known(mesh, link, space, false);
+    return known != NULL ? known->bases[0].lsn : 0;
 }

@@ -1,69 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Comparing at rest (docs/protocol.md, section 9): equal vectors must mean equal content. Two nodes
- * that differ then are an alarm, never a silent wrong.
+ * Compares at rest (docs/protocol.md, section 9): equal vectors must mean equal content. If two
+ * nodes differ then, they raise an alarm, and are never wrong in silence.
  */
 #include "sync/compare_state.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "peer/channel.h"
-#include "peer/effect.h"
-#include "peer/machine.h"
-#include "peer/metered.h"
-#include "peer/space.h"
-#include "peer/wake.h"
-#include "peer/write.h"
-#include "sync/compare_digest.h"
+#include "peer/peer.h"
+#include "sync/compare.h"
 #include "sync/compare_forks.h"
+#include "sync/compare_hash.h"
+#include "sync/compare_holds.h"
+#include "sync/compare_learn.h"
 #include "sync/compare_since.h"
+#include "sync/fetch_want.h"
 
-/* A peer's comparisons are looked at no more often, ms. */
+/* The least time between two DIGESTs of a peer that we compare, ms. */
 enum { DIGEST_LOOK_MS = 500 };
-/* After digests that differed they are told again, at first and at most, ms. */
+/* When to send digests again after they differed, at first and at most, ms. */
 enum { DIGEST_AGAIN_MS_MIN = 5000, DIGEST_AGAIN_MS_MAX = 3600000 };
 
-static const char digest_label[] = "meshsync vector 1";
-
-meshsync_status msy_digest_tips(struct msy_mesh *mesh, const struct msy_vector *vector,
-                                meshsync_bytes label, size_t hash_bytes, uint8_t hash[32])
-{
-    meshsync_status status = MESHSYNC_OK;
-    msy_buf_reset(&mesh->scratch);
-    for (uint32_t i = 0; i < vector->count && status == MESHSYNC_OK; i++) {
-        const struct msy_tip *tip = &vector->tips[i];
-        status = msy_buf_append(&mesh->scratch, tip->actor.id, sizeof tip->actor.id);
-        if (status == MESHSYNC_OK) {
-            status = msy_buf_append_be64(&mesh->scratch, tip->seq);
-        }
-        if (status == MESHSYNC_OK) {
-            status = msy_buf_append(&mesh->scratch, tip->hash, hash_bytes);
-        }
-    }
-    const meshsync_bytes parts[2] = {label, msy_buf_bytes(&mesh->scratch)};
-    msy_hash(hash, 32, parts, 2);
-    return status;
-}
-
-meshsync_status msy_digest_vector(struct msy_mesh *mesh, const struct msy_vector *vector,
-                                  uint8_t hash[32])
-{
-    return msy_digest_tips(mesh, vector, msy_bytes(digest_label, sizeof digest_label - 1),
-                           MSY_CHANGE_HASH_BYTES, hash);
-}
-
-meshsync_status msy_digest_base(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
-                                struct msy_base *base)
-{
-    meshsync_status status = msy_history_vector(txn, space, &mesh->tips);
-    if (status == MESHSYNC_OK) {
-        status = msy_digest_vector(mesh, &mesh->tips, base->hash);
-    }
-    return status == MESHSYNC_OK ? msy_history_last_lsn(txn, &base->lsn) : status;
-}
-
-/* Hash of the vector and the digest of one moment. */
+/* The hash of the vector and the digest of the content, both of one moment. */
 static meshsync_status digest_own(struct msy_mesh *mesh, uint32_t space, uint8_t hashes[2][32],
                                   struct msy_base *base)
 {
@@ -96,7 +55,7 @@ static bool digest_equal(const struct msy_vector *a, const struct msy_vector *b)
     return true;
 }
 
-/* Where our own digest is damaged, it can be had from the log. */
+/* If our own digest is damaged, it can be computed from the log again. */
 static void digest_unread(struct msy_mesh *mesh, uint32_t space, meshsync_status status)
 {
     if (status == MESHSYNC_E_STORE_CORRUPT) {
@@ -107,8 +66,9 @@ static void digest_unread(struct msy_mesh *mesh, uint32_t space, meshsync_status
 
 void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
-    uint64_t changed_ms =
-        space->changed_ms > space->compared_ms ? space->changed_ms : space->compared_ms;
+    uint64_t changed_ms = space->compare->changed_ms > space->compare->compared_ms
+                              ? space->compare->changed_ms
+                              : space->compare->compared_ms;
     uint8_t hashes[2][32];
     struct msy_base base = {0};
     bool have = false;
@@ -120,15 +80,16 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
         msy_space_wake(mesh, &space->digest_at_ms, changed_ms + MSY_DIGEST_MS);
         return;
     }
-    if (space->wants_count > 0 || space->flying_count > 0 || space->stale) {
-        return; /* What comes will wake us. */
+    if (!msy_want_is_idle(space) || space->stale || msy_want_owes(space)) {
+        return; /* The changes that come will wake us, or the end of a roll call. */
     }
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_BOTH, &at, &link)) != NULL) {
-        bool rare = msy_pace_metered_cost(mesh, link) && channel->digest_out_ms != 0 &&
-                    mesh->now_ms - channel->digest_out_ms < MSY_METERED_DIGEST_MS;
-        bool again = channel->digest_differs > 0 && channel->digest_again_ms <= mesh->now_ms;
-        if (channel->digest_differs > 0 && !again) {
-            msy_space_wake(mesh, &space->digest_at_ms, channel->digest_again_ms);
+        bool rare = msy_pace_metered_cost(mesh, link) && channel->compare->digest_out_ms != 0 &&
+                    mesh->now_ms - channel->compare->digest_out_ms < MSY_METERED_DIGEST_MS;
+        bool again = channel->compare->digest_differs > 0 &&
+                     channel->compare->digest_again_ms <= mesh->now_ms;
+        if (channel->compare->digest_differs > 0 && !again) {
+            msy_space_wake(mesh, &space->digest_at_ms, channel->compare->digest_again_ms);
         }
         if (!channel->told || rare || !digest_equal(&channel->durable, &space->vector)) {
             continue;
@@ -140,12 +101,13 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
                 return;
             }
             have = true;
-            space->compared_ms = mesh->now_ms;
+            space->compare->compared_ms = mesh->now_ms;
         }
-        if (again || memcmp(channel->digest_sent, hashes[0], sizeof channel->digest_sent) != 0) {
-            channel->digest_again_ms = MSY_NEVER;
-            memcpy(channel->digest_sent, hashes[0], sizeof channel->digest_sent);
-            channel->digest_out_ms = mesh->now_ms;
+        if (again || memcmp(channel->compare->digest_sent, hashes[0],
+                            sizeof channel->compare->digest_sent) != 0) {
+            channel->compare->digest_again_ms = MSY_NEVER;
+            memcpy(channel->compare->digest_sent, hashes[0], sizeof channel->compare->digest_sent);
+            channel->compare->digest_out_ms = mesh->now_ms;
             msy_since_note(mesh, link, space->number, &base);
             msy_session_wrote(mesh, link,
                               msy_message_put_hashes(&link->plain, MSY_MESSAGE_DIGEST,
@@ -162,37 +124,37 @@ void msy_digest_part(struct msy_mesh *mesh, const struct msy_mesh_link *link)
         const struct msy_channel *channel = link->channels[i];
         const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
         if (space == NULL || !msy_channel_is(channel, MSY_WAY_BOTH) || !channel->told ||
-            channel->digest_out_ms > space->changed_ms || /* It was noted then. */
+            channel->compare->digest_out_ms > space->compare->changed_ms || /* Noted already. */
             !digest_equal(&channel->durable, &space->vector)) {
             continue;
         }
-        /* Who was told last is sure that the other knows, too; and who stops said it before. */
-        struct msy_base base = {.heard = mesh->stopping || channel->told_ms >= space->changed_ms};
+        /* If the peer told us last, it surely knows too. If we stop, we told the peer before. */
+        struct msy_base base = {.heard = mesh->stopping ||
+                                         channel->compare->told_ms >= space->compare->changed_ms};
         if ((txn != NULL || msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK) &&
             msy_digest_base(mesh, txn, space->number, &base) == MESHSYNC_OK &&
             digest_equal(&channel->durable, &mesh->tips)) {
             msy_since_note(mesh, link, space->number, &base);
-        } /* It is a saving: what fails here fails elsewhere, too, and is told there. */
+        } /* This only saves work: what fails here also fails elsewhere, and is reported there. */
     }
     msy_store_abort(txn);
 }
 
-/* We take the peer's vector for our own, and it has another: where the hash of a tip was not told,
- * it is that of another change. Its whole vector says which. */
+/* We take the peer's vector for our own, but the peer has another one: a tip whose hash it left out
+ * is another change. Its whole vector says which. */
 static meshsync_status digest_doubt(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                     struct msy_channel *channel)
 {
     struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-    if (!channel->assumed || !channel->told || space == NULL || space->stale ||
+    if (!channel->compare->learn.assumed || !channel->told || space == NULL || space->stale ||
         !digest_equal(&channel->durable, &space->vector)) {
         return MESHSYNC_OK;
     }
-    channel->told = false;
-    channel->assumed = false;
-    return msy_clock_ask(mesh, link, channel);
+    channel->compare->learn.assumed = false;
+    return msy_learn_ask(mesh, link, channel);
 }
 
-/* Either side may be wrong: each compares its state with its log, and both tell their digests again
+/* Either side may be wrong. Each compares its state with its log, and both send their digests again
  * after a while, ever more seldom. */
 static void digest_differs(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                            struct msy_channel *channel)
@@ -200,18 +162,19 @@ static void digest_differs(struct msy_mesh *mesh, const struct msy_mesh_link *li
     struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     uint64_t wait_ms = DIGEST_AGAIN_MS_MIN;
     char words[96];
-    for (uint32_t i = 0; i < channel->digest_differs && wait_ms < DIGEST_AGAIN_MS_MAX; i++) {
+    for (uint32_t i = 0; i < channel->compare->digest_differs && wait_ms < DIGEST_AGAIN_MS_MAX;
+         i++) {
         wait_ms *= 2;
     }
-    channel->digest_differs += 1;
-    channel->digest_again_ms = mesh->now_ms + msy_min_u64(wait_ms, DIGEST_AGAIN_MS_MAX);
+    channel->compare->digest_differs += 1;
+    channel->compare->digest_again_ms = mesh->now_ms + msy_min_u64(wait_ms, DIGEST_AGAIN_MS_MAX);
     msy_store_doubt(mesh->store, channel->space);
     (void)snprintf(words, sizeof words,
                    "peer %02x%02x%02x%02x holds the same changes and has another content",
                    link->device[0], link->device[1], link->device[2], link->device[3]);
     msy_effect_alarm(mesh, channel->space, words);
     if (space != NULL) {
-        msy_space_wake(mesh, &space->digest_at_ms, channel->digest_again_ms);
+        msy_space_wake(mesh, &space->digest_at_ms, channel->compare->digest_again_ms);
     }
 }
 
@@ -230,10 +193,15 @@ meshsync_status msy_digest_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
     if (status != MESHSYNC_OK || channel == NULL) {
         return status;
     }
-    if (channel->digest_ms != 0 && mesh->now_ms - channel->digest_ms < DIGEST_LOOK_MS) {
+    if (channel->compare->digest_ms != 0 &&
+        mesh->now_ms - channel->compare->digest_ms < DIGEST_LOOK_MS) {
         return MESHSYNC_OK;
     }
-    channel->digest_ms = mesh->now_ms;
+    const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    if (space == NULL || msy_want_owes(space)) {
+        return MESHSYNC_OK; /* Some of our values may be dead. */
+    }
+    channel->compare->digest_ms = mesh->now_ms;
     status = digest_own(mesh, channel->space, ours, &base);
     if (status != MESHSYNC_OK) {
         return status;
@@ -245,7 +213,12 @@ meshsync_status msy_digest_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
     if (memcmp(ours[1], theirs[1], sizeof ours[1]) != 0) {
         digest_differs(mesh, link, channel);
     } else {
-        channel->digest_differs = 0;
+        channel->compare->digest_differs = 0;
     }
     return MESHSYNC_OK;
+}
+
+void msy_digest_changed(struct msy_mesh *mesh, struct msy_mesh_space *space)
+{
+    space->compare->changed_ms = mesh->now_ms;
 }

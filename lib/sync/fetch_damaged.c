@@ -1,68 +1,68 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Damaged records of the log (docs/protocol.md, section 13). Whoever reads one writes its number
- * down in the store; here the index says whose change it is, a peer that has that is asked for it,
- * and the replica writes it into the old place. A few at a time, one question per link.
+ * Repairs damaged records of the log (docs/protocol.md, section 13). Whoever reads one writes its
+ * number down in the store. The index tells which change it is, we ask a peer for the change, and
+ * the replica writes it into the old place. We repair a few records at a time, and ask each link
+ * for one.
  */
 #include "sync/fetch_damaged.h"
 
 #include <string.h>
 
-#include "peer/channel.h"
-#include "peer/machine.h"
-#include "peer/space.h"
-#include "peer/wake.h"
-#include "peer/write.h"
-#include "sync/fetch_intake.h"
+#include "peer/peer.h"
+#include "secure/crypto.h"
+#include "sync/fetch.h"
+#include "sync/fetch_submit.h"
 #include "sync/serve_stream.h"
 
 /* --- which ------------------------------------------------------------------------------------ */
 
 static struct msy_mend *mend_find(struct msy_mesh *mesh, uint64_t lsn)
 {
-    for (uint32_t i = 0; i < mesh->mends_count; i++) {
-        if (mesh->mends[i].lsn == lsn) {
-            return &mesh->mends[i];
+    for (uint32_t i = 0; i < mesh->fetch->mends_count; i++) {
+        if (mesh->fetch->mends[i].lsn == lsn) {
+            return &mesh->fetch->mends[i];
         }
     }
     return NULL;
 }
 
-/* Something new is looked at at once, however long the others still wait. */
+/* Looks at new damage at once, however long the other records still wait. */
 void msy_mend_look(struct msy_mesh *mesh)
 {
-    uint64_t lsns[MSY_STORE_SPOILT_MAX];
-    uint32_t count = msy_store_spoilt(mesh->store, lsns);
+    uint64_t lsns[MSY_STORE_DAMAGED_MAX];
+    uint32_t count = msy_store_damaged(mesh->store, lsns);
     for (uint32_t i = 0; i < count; i++) {
         if (mend_find(mesh, lsns[i]) == NULL) {
-            mesh->mend_at_ms = mesh->now_ms;
+            mesh->fetch->mend_at_ms = mesh->now_ms;
         }
     }
 }
 
-/* The list follows that of the store. */
+/* Makes our list follow that of the store. */
 static void mend_follow(struct msy_mesh *mesh)
 {
-    uint64_t lsns[MSY_STORE_SPOILT_MAX];
-    uint32_t count = msy_store_spoilt(mesh->store, lsns);
+    uint64_t lsns[MSY_STORE_DAMAGED_MAX];
+    uint32_t count = msy_store_damaged(mesh->store, lsns);
     uint32_t kept = 0;
-    for (uint32_t i = 0; i < mesh->mends_count; i++) {
+    for (uint32_t i = 0; i < mesh->fetch->mends_count; i++) {
         bool still = false;
         for (uint32_t k = 0; k < count && !still; k++) {
-            still = lsns[k] == mesh->mends[i].lsn;
+            still = lsns[k] == mesh->fetch->mends[i].lsn;
         }
         if (still) {
-            mesh->mends[kept] = mesh->mends[i];
+            mesh->fetch->mends[kept] = mesh->fetch->mends[i];
             kept += 1;
         }
     }
-    mesh->mends_count = kept;
+    mesh->fetch->mends_count = kept;
     for (uint32_t k = 0; k < count; k++) {
-        if (mend_find(mesh, lsns[k]) == NULL && mesh->mends_count < MSY_STORE_SPOILT_MAX) {
-            mesh->mends[mesh->mends_count] =
+        if (mend_find(mesh, lsns[k]) == NULL && mesh->fetch->mends_count < MSY_STORE_DAMAGED_MAX) {
+            mesh->fetch->mends[mesh->fetch->mends_count] =
                 (struct msy_mend){.lsn = lsns[k], .at_ms = mesh->now_ms};
-            mesh->mends_count += 1;
-            memset(mesh->mend_key, 0, sizeof mesh->mend_key); /* Search from the start. */
+            mesh->fetch->mends_count += 1;
+            memset(mesh->fetch->mend_key, 0,
+                   sizeof mesh->fetch->mend_key); /* Search from the start. */
         }
     }
 }
@@ -96,8 +96,8 @@ static void mend_name(struct msy_mesh *mesh, struct msy_store_txn *txn, meshsync
     }
 }
 
-/* Looks through a part of the index for the records without a name. *more: it has not ended. A row
- * that is damaged itself names nothing. */
+/* Searches a part of the index for the records without a name. *more: the index has not ended. A
+ * damaged row of the index names nothing. */
 static meshsync_status mend_search(struct msy_mesh *mesh, struct msy_store_txn *txn, bool *more)
 {
     meshsync_bytes key;
@@ -108,7 +108,8 @@ static meshsync_status mend_search(struct msy_mesh *mesh, struct msy_store_txn *
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_store_seek(iter, msy_bytes(mesh->mend_key, sizeof mesh->mend_key), &key, &value);
+    status = msy_store_seek(iter, msy_bytes(mesh->fetch->mend_key, sizeof mesh->fetch->mend_key),
+                            &key, &value);
     for (uint32_t i = 0; i < MSY_MEND_ROWS_MAX; i++) {
         if (status == MESHSYNC_OK) {
             mend_name(mesh, txn, key, value);
@@ -118,7 +119,7 @@ static meshsync_status mend_search(struct msy_mesh *mesh, struct msy_store_txn *
         status = msy_store_next(iter, &key, &value);
     }
     if (key.len == MSY_BY_ACTOR_KEY_BYTES) {
-        memcpy(mesh->mend_key, key.data, sizeof mesh->mend_key);
+        memcpy(mesh->fetch->mend_key, key.data, sizeof mesh->fetch->mend_key);
     }
     msy_store_iter_close(iter);
     *more = status != MESHSYNC_E_END;
@@ -129,23 +130,24 @@ static meshsync_status mend_name_all(struct msy_mesh *mesh, struct msy_store_txn
 {
     bool more = false;
     bool nameless = false;
-    for (uint32_t i = 0; i < mesh->mends_count; i++) {
-        nameless = nameless || (!mesh->mends[i].named && mesh->mends[i].at_ms <= mesh->now_ms);
+    for (uint32_t i = 0; i < mesh->fetch->mends_count; i++) {
+        nameless = nameless ||
+                   (!mesh->fetch->mends[i].named && mesh->fetch->mends[i].at_ms <= mesh->now_ms);
     }
     if (!nameless) {
         return MESHSYNC_OK;
     }
     meshsync_status status = mend_search(mesh, txn, &more);
-    for (uint32_t i = 0; i < mesh->mends_count; i++) {
-        struct msy_mend *mend = &mesh->mends[i];
+    for (uint32_t i = 0; i < mesh->fetch->mends_count; i++) {
+        struct msy_mend *mend = &mesh->fetch->mends[i];
         if (mend->named || mend->at_ms > mesh->now_ms) {
             continue;
         }
         if (more && status == MESHSYNC_OK) {
             mend->at_ms = mesh->now_ms + MSY_MEND_TURN_MS;
-        } else { /* No row names it: of a space that was erased, or the index is damaged, too. */
+        } else { /* No row names the record: its space was erased, or the index is damaged too. */
             mend_later(mesh, mend);
-            memset(mesh->mend_key, 0, sizeof mesh->mend_key);
+            memset(mesh->fetch->mend_key, 0, sizeof mesh->fetch->mend_key);
         }
     }
     return status;
@@ -153,7 +155,7 @@ static meshsync_status mend_name_all(struct msy_mesh *mesh, struct msy_store_txn
 
 /* --- asking ----------------------------------------------------------------------------------- */
 
-/* Is the record whole? It was mended, or the fault was passing. */
+/* Is the record whole? Then it was mended, or the fault has passed. */
 static meshsync_status mend_is_whole(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      const struct msy_mend *mend, bool *whole)
 {
@@ -177,10 +179,11 @@ static struct msy_channel *mend_choose(struct msy_mesh *mesh, const struct msy_m
     bool best_knows = false;
     while ((channel = msy_channel_next(mesh, mend->space, MSY_WAY_IN, &at, &link)) != NULL) {
         bool knows = msy_channel_knows(channel, &mend->tip.actor) >= mend->tip.seq;
-        if ((link->features & MSY_FEATURE_MEND) == 0 || link->mending) {
+        if ((link->features & MSY_FEATURE_MEND) == 0 || link->fetch->mending) {
             continue;
         }
-        /* Who does not say that it has it may: its vector has the ends of the epochs only. */
+        /* A peer that does not say it has the change may have it: vectors have the ends of epochs
+         * only. */
         if (best == NULL || (*chosen)->number == mend->avoid ||
             (knows && !best_knows && link->number != mend->avoid)) {
             best = channel;
@@ -195,7 +198,7 @@ static void mend_ask(struct msy_mesh *mesh, struct msy_mend *mend)
 {
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = mend_choose(mesh, mend, &link);
-    if (channel == NULL) { /* Nobody was asked: this does not count as a failure. */
+    if (channel == NULL) { /* We asked nobody: this does not count as a failure. */
         mend->at_ms = mesh->now_ms + MSY_MEND_ALONE_MS;
         mend->waits = true;
         return;
@@ -206,14 +209,14 @@ static void mend_ask(struct msy_mesh *mesh, struct msy_mend *mend)
     mend->avoid = link->number;
     mend->waits = false;
     mend->at_ms = mesh->now_ms + MSY_MEND_ANSWER_MS;
-    link->mending = status == MESHSYNC_OK;
+    link->fetch->mending = status == MESHSYNC_OK;
     mesh->stats.mends_asked += 1;
     msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "link %u: asked for damaged record %llu",
                   link->number, (unsigned long long)mend->lsn);
     msy_session_wrote(mesh, link, status);
 }
 
-/* The record may have said who is a member. */
+/* The record may have said who is a member: looks again at whom to admit. */
 static void mend_members(struct msy_mesh *mesh, uint32_t number)
 {
     struct msy_mesh_space *space = msy_space_find(mesh, number);
@@ -227,13 +230,14 @@ void msy_mend_due(struct msy_mesh *mesh)
     struct msy_store_txn *txn = NULL;
     uint64_t next_ms = MSY_NEVER;
     mend_follow(mesh);
-    meshsync_status status =
-        mesh->mends_count > 0 ? msy_store_begin(mesh->store, MSY_TXN_READ, &txn) : MESHSYNC_OK;
+    meshsync_status status = mesh->fetch->mends_count > 0
+                                 ? msy_store_begin(mesh->store, MSY_TXN_READ, &txn)
+                                 : MESHSYNC_OK;
     if (txn != NULL) {
         status = mend_name_all(mesh, txn);
     }
-    for (uint32_t i = 0; i < mesh->mends_count; i++) {
-        struct msy_mend *mend = &mesh->mends[i];
+    for (uint32_t i = 0; i < mesh->fetch->mends_count; i++) {
+        struct msy_mend *mend = &mesh->fetch->mends[i];
         bool whole = false;
         if (mend->at_ms <= mesh->now_ms && mend->named && status == MESHSYNC_OK) {
             status = mend_is_whole(mesh, txn, mend, &whole);
@@ -254,15 +258,15 @@ void msy_mend_due(struct msy_mesh *mesh)
     }
     msy_store_abort(txn);
     msy_mesh_fail(mesh, status);
-    /* An entry that is whole has gone by the next look. */
-    mesh->mend_at_ms = next_ms == MSY_NEVER || next_ms > mesh->now_ms + MSY_MEND_TURN_MS
-                           ? next_ms
-                           : mesh->now_ms + MSY_MEND_TURN_MS;
+    /* Entries that are whole are gone by the next look. */
+    mesh->fetch->mend_at_ms = next_ms == MSY_NEVER || next_ms > mesh->now_ms + MSY_MEND_TURN_MS
+                                  ? next_ms
+                                  : mesh->now_ms + MSY_MEND_TURN_MS;
 }
 
 /* --- the other side --------------------------------------------------------------------------- */
 
-/* Lends the record of a change, when it is here and whole. */
+/* Lends the record of a change, if it is here and whole. */
 static meshsync_status mend_read(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_tip *tip, struct msy_record *record)
 {
@@ -270,6 +274,9 @@ static meshsync_status mend_read(struct msy_mesh *mesh, struct msy_store_txn *tx
     meshsync_status status = msy_history_find(txn, space, &tip->actor, tip->seq, tip->hash, &lsn);
     if (status == MESHSYNC_OK) {
         status = msy_history_record(txn, lsn, record);
+    }
+    if (status == MESHSYNC_OK && msy_record_forgotten(record)) {
+        return MESHSYNC_E_NOT_FOUND; /* Only the name is here. */
     }
     if (status == MESHSYNC_OK) {
         status = msy_store_suspect(txn, lsn, msy_serve_check(mesh, record, tip));
@@ -315,11 +322,9 @@ meshsync_status msy_mend_on_ask(struct msy_mesh *mesh, struct msy_mesh_link *lin
 
 /* --- answers ---------------------------------------------------------------------------------- */
 
-/* Is it the change that was asked for, as far as its name says? The replica looks closer. */
+/* Is this the change that we asked for, as far as its name says? The replica looks closer. */
 static bool mend_is_it(struct msy_mesh *mesh, const struct msy_mend *mend, meshsync_bytes change)
 {
-    static const struct msy_hasher hasher = {
-        .hash = msy_hash, .stream = msy_stream, .hash_four = msy_hash_four};
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
     meshsync_bytes header_bytes;
     meshsync_bytes body;
@@ -328,19 +333,19 @@ static bool mend_is_it(struct msy_mesh *mesh, const struct msy_mend *mend, meshs
         MESHSYNC_OK) {
         return false;
     }
-    msy_change_hash(&hasher, header_bytes, signature, hash);
+    msy_change_hash(&msy_hasher_default, header_bytes, signature, hash);
     return mesh->header.seq == mend->tip.seq &&
            msy_actor_equal(&mesh->header.actor, &mend->tip.actor) &&
            memcmp(hash, mend->tip.hash, MSY_TIP_PREFIX_BYTES) == 0;
 }
 
-/* A link is free: it is another record's turn. */
+/* A link is free: another record may use it. */
 static void mend_next(struct msy_mesh *mesh)
 {
-    for (uint32_t i = 0; i < mesh->mends_count; i++) {
-        if (mesh->mends[i].waits) {
-            mesh->mends[i].at_ms = mesh->now_ms;
-            mesh->mend_at_ms = mesh->now_ms;
+    for (uint32_t i = 0; i < mesh->fetch->mends_count; i++) {
+        if (mesh->fetch->mends[i].waits) {
+            mesh->fetch->mends[i].at_ms = mesh->now_ms;
+            mesh->fetch->mend_at_ms = mesh->now_ms;
         }
     }
 }
@@ -352,32 +357,35 @@ meshsync_status msy_mend_on_answer(struct msy_mesh *mesh, struct msy_mesh_link *
     meshsync_bytes change;
     struct msy_channel *channel = NULL;
     struct msy_mend *mend = NULL;
-    if (!link->mending || !msy_message_get_mended(content, &number, &change)) {
+    if (!link->fetch->mending || !msy_message_get_mended(content, &number, &change)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    link->mending = false;
+    link->fetch->mending = false;
     mend_next(mesh);
     meshsync_status status = msy_channel_slot(link, number, MSY_WAY_IN, &channel);
     struct msy_mesh_space *space = channel != NULL ? msy_space_find(mesh, channel->space) : NULL;
-    for (uint32_t i = 0; i < mesh->mends_count && space != NULL; i++) {
-        if (mesh->mends[i].link == link->number && mesh->mends[i].space == space->number) {
-            mend = &mesh->mends[i];
+    for (uint32_t i = 0; i < mesh->fetch->mends_count && space != NULL; i++) {
+        if (mesh->fetch->mends[i].link == link->number &&
+            mesh->fetch->mends[i].space == space->number) {
+            mend = &mesh->fetch->mends[i];
         }
     }
     if (status != MESHSYNC_OK || mend == NULL) {
-        return status; /* It came too late, or is not wanted any more. */
+        return status; /* The answer came too late, or we no longer want it. */
     }
     if (change.len == 0) {
         mend_later(mesh, mend);
-        mesh->mend_at_ms = msy_min_u64(mesh->mend_at_ms, mend->at_ms);
+        mesh->fetch->mend_at_ms = msy_min_u64(mesh->fetch->mend_at_ms, mend->at_ms);
         return MESHSYNC_OK;
     }
     if (!mend_is_it(mesh, mend, change)) {
         return MESHSYNC_E_PROTOCOL;
     }
     mend->at_ms = mesh->now_ms + MSY_MEND_LANDS_MS;
-    mesh->mend_at_ms = msy_min_u64(mesh->mend_at_ms, mend->at_ms);
-    return msy_intake_mend(mesh, link, channel, space,
-                           (meshsync_bytes){content.data + MSY_CHANGES_HEAD_BYTES,
-                                            content.len - MSY_CHANGES_HEAD_BYTES});
+    mesh->fetch->mend_at_ms = msy_min_u64(mesh->fetch->mend_at_ms, mend->at_ms);
+    const struct msy_submit one = {.count = 1};
+    const meshsync_bytes list = {content.data + MSY_CHANGES_HEAD_BYTES,
+                                 content.len - MSY_CHANGES_HEAD_BYTES};
+    return msy_submit_is_full(mesh) ? MESHSYNC_E_LIMIT
+                                    : msy_submit_put(mesh, link, channel, space, &one, list);
 }

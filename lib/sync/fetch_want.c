@@ -1,73 +1,68 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is not here and who is asked for it (docs/protocol.md, section 7). A wanted tip is asked of
- * one peer at a time; what does not come, or whose peer goes, is asked for elsewhere.
+ * Which changes are missing here, and which peer we ask for them (docs/protocol.md, section 7). We
+ * ask one peer at a time for a wanted tip. If the tip does not come, or the peer goes, we ask
+ * another one.
  */
 #include "sync/fetch_want.h"
 
 #include <string.h>
 
-#include "peer/array.h"
-#include "peer/channel.h"
-#include "peer/effect.h"
-#include "peer/link.h"
-#include "peer/machine.h"
-#include "peer/metered.h"
-#include "peer/space.h"
-#include "peer/wake.h"
-#include "peer/write.h"
+#include "base/array.h"
+#include "peer/peer.h"
 #include "sync/compare_holds.h"
-#include "sync/compare_since.h"
-#include "sync/fetch_intake.h"
-#include "sync/fetch_parts.h"
+#include "sync/compare_show.h"
+#include "sync/fetch.h"
+#include "sync/fetch_prune.h"
 #include "sync/pace_link.h"
 #include "sync/pace_metered.h"
 
 /* --- the table ------------------------------------------------------------------------------- */
 
+static int want_order(const void *item, const void *key)
+{
+    const struct msy_want *want = item;
+    return msy_actor_compare(&want->tip.actor, key);
+}
+
 static uint32_t want_lower(const struct msy_mesh_space *space, const struct msy_actor *actor)
 {
-    uint32_t low = 0;
-    uint32_t high = space->wants_count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (msy_actor_compare(&space->wants[middle].tip.actor, actor) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    uint32_t at = 0;
+    (void)msy_array_find(space->fetch->wants, space->fetch->wants_count,
+                         sizeof *space->fetch->wants, actor, want_order, &at);
+    return at;
 }
 
 static bool want_is_of(const struct msy_mesh_space *space, uint32_t at,
                        const struct msy_actor *actor)
 {
-    return at < space->wants_count && msy_actor_equal(&space->wants[at].tip.actor, actor);
+    return at < space->fetch->wants_count &&
+           msy_actor_equal(&space->fetch->wants[at].tip.actor, actor);
 }
 
-/* The first of an actor, unless there are only others. */
+/* The first want of an actor; NULL if there are only additional ones. */
 static struct msy_want *want_find(struct msy_mesh_space *space, const struct msy_actor *actor)
 {
     uint32_t at = want_lower(space, actor);
-    return want_is_of(space, at, actor) && !space->wants[at].also ? &space->wants[at] : NULL;
+    return want_is_of(space, at, actor) && !space->fetch->wants[at].also ? &space->fetch->wants[at]
+                                                                         : NULL;
 }
 
-/* Is it the very change that is wanted? */
+/* Is this the change that is wanted? */
 static bool want_same(const struct msy_tip *wanted, const struct msy_tip *tip)
 {
     return wanted->seq == tip->seq &&
            (msy_tip_nameless(wanted) || memcmp(wanted->hash, tip->hash, MSY_TIP_PREFIX_BYTES) == 0);
 }
 
-/* It is no longer asked of anybody. */
+/* Gives up waiting for the link that we asked. */
 static void want_recall(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                         struct msy_want *want)
 {
     struct msy_mesh_link *link = want->link != 0 ? msy_mesh_link_find(mesh, want->link) : NULL;
     struct msy_channel *channel = link != NULL ? msy_channel_find(link, space->number) : NULL;
-    if (channel != NULL && channel->wants_count > 0) {
-        channel->wants_count -= 1;
+    if (channel != NULL && channel->fetch->wants_count > 0) {
+        channel->fetch->wants_count -= 1;
     }
     if (want->link != 0) {
         want->avoid = want->link;
@@ -77,10 +72,22 @@ static void want_recall(struct msy_mesh *mesh, const struct msy_mesh_space *spac
 
 static void want_remove(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t at)
 {
-    want_recall(mesh, space, &space->wants[at]);
-    space->wants_count -= 1;
-    memmove(&space->wants[at], &space->wants[at + 1],
-            (space->wants_count - at) * sizeof *space->wants);
+    want_recall(mesh, space, &space->fetch->wants[at]);
+    msy_array_close(space->fetch->wants, space->fetch->wants_count, at,
+                    sizeof *space->fetch->wants);
+    space->fetch->wants_count -= 1;
+}
+
+/* The peer that we asked did not deliver. */
+static void want_fail(struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                      struct msy_want *want)
+{
+    struct msy_mesh_link *link = want->link != 0 ? msy_mesh_link_find(mesh, want->link) : NULL;
+    struct msy_channel *channel = link != NULL ? msy_channel_find(link, space->number) : NULL;
+    if (channel != NULL) {
+        channel->fetch->failed_ms = mesh->now_ms;
+    }
+    want_recall(mesh, space, want);
 }
 
 static meshsync_status want_is_here(struct msy_store_txn *txn, const struct msy_mesh_space *space,
@@ -101,19 +108,17 @@ static meshsync_status want_is_here(struct msy_store_txn *txn, const struct msy_
 static meshsync_status want_insert(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t at,
                                    const struct msy_want *want)
 {
-    void *wants = space->wants;
-    if (space->wants_count >= MSY_WANTS_MAX) {
-        return MESHSYNC_OK; /* It will be named again. */
+    struct msy_fetch_space *fetch = space->fetch;
+    if (fetch->wants_count >= MSY_WANTS_MAX) {
+        return MESHSYNC_OK; /* A peer will name the tip again. */
     }
-    if (!msy_array_room(mesh->alloc, &wants, &space->wants_cap, space->wants_count,
-                        sizeof *space->wants)) {
+    if (!msy_array_grow(mesh->alloc, &fetch->wants, &fetch->wants_cap, fetch->wants_count + 1,
+                        sizeof *fetch->wants)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    space->wants = wants;
-    memmove(&space->wants[at + 1], &space->wants[at],
-            (space->wants_count - at) * sizeof *space->wants);
-    space->wants[at] = *want;
-    space->wants_count += 1;
+    msy_array_open(fetch->wants, fetch->wants_count, at, sizeof *fetch->wants);
+    fetch->wants[at] = *want;
+    fetch->wants_count += 1;
     msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
     return MESHSYNC_OK;
 }
@@ -132,8 +137,8 @@ meshsync_status msy_want_also(struct msy_mesh *mesh, struct msy_store_txn *txn,
     const uint32_t first = at;
     bool here = false;
     while (want_is_of(space, at, &tip->actor)) {
-        if (want_same(&space->wants[at].tip, tip)) {
-            space->wants[at].cause = space->wants[at].cause && cause;
+        if (want_same(&space->fetch->wants[at].tip, tip)) {
+            space->fetch->wants[at].cause = space->fetch->wants[at].cause && cause;
             return MESHSYNC_OK;
         }
         at += 1;
@@ -161,7 +166,7 @@ meshsync_status msy_want_add(struct msy_mesh *mesh, struct msy_store_txn *txn,
         return want_insert(mesh, space, want_lower(space, &tip->actor), &first);
     }
     if (cause && tip->seq <= want->tip.seq && !want_same(&want->tip, tip)) {
-        /* As a rule it comes with what is wanted; but that may be of another branch, or a lie. */
+        /* It usually comes with the wanted tip; but that may be of another fork line, or a lie. */
         return msy_want_also(mesh, txn, space, tip, mesh->now_ms + MSY_WANT_ALSO_MS, true);
     }
     if (tip->seq > want->tip.seq) {
@@ -184,18 +189,18 @@ meshsync_status msy_want_came(struct msy_mesh *mesh, struct msy_store_txn *txn,
     uint32_t at = want_lower(space, &tip->actor);
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && want_is_of(space, at, &tip->actor)) {
-        const struct msy_tip *wanted = &space->wants[at].tip;
+        const struct msy_tip *wanted = &space->fetch->wants[at].tip;
         bool here = want_same(wanted, tip);
-        if (wanted->seq < tip->seq) { /* As a rule it came before; not so from another branch. */
+        if (wanted->seq < tip->seq) { /* It usually came before, but not from another fork line. */
             status = want_is_here(txn, space, wanted, &here);
         }
-        struct msy_want *want = &space->wants[at];
+        struct msy_want *want = &space->fetch->wants[at];
         if (here) {
             want_remove(mesh, space, at);
             continue;
         }
         if (want->waits > 0 && want->link == 0 && want->tries == 0) {
-            want->at_ms = mesh->now_ms; /* It waited for this. */
+            want->at_ms = mesh->now_ms; /* The want waited for this change. */
             msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
         }
         at += 1;
@@ -216,10 +221,10 @@ void msy_want_missing(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     }
     for (uint32_t at = want_lower(space, &event->tip.actor);
          want_is_of(space, at, &event->tip.actor); at++) {
-        space->wants[at].later_ms = 0; /* Now it is taken. */
+        space->fetch->wants[at].later_ms = 0; /* Now the replica takes the change. */
     }
     if (status == MESHSYNC_OK) {
-        /* It may be on its way: pushes of one moment come over several links. */
+        /* The change may be on its way: pushes of one moment come over several links. */
         status =
             msy_want_add(mesh, txn, space, &event->tip, mesh->now_ms + MSY_PUSH_WAIT_MS_MIN, true);
     }
@@ -236,12 +241,12 @@ void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event)
         return;
     }
     uint32_t at = want_lower(space, &event->tip.actor);
-    if (!want_is_of(space, at, &event->tip.actor)) { /* So that who notes it is not asked. */
+    if (!want_is_of(space, at, &event->tip.actor)) { /* So that we ask no peer that notes it. */
         const struct msy_want want = {.tip = event->tip, .at_ms = later_ms};
         status = want_insert(mesh, space, at, &want);
     }
     for (; want_is_of(space, at, &event->tip.actor); at++) {
-        struct msy_want *want = &space->wants[at];
+        struct msy_want *want = &space->fetch->wants[at];
         want_recall(mesh, space, want);
         want->later_ms = later_ms;
         want->at_ms = later_ms;
@@ -260,7 +265,8 @@ static bool want_told(const struct msy_channel *channel, const struct msy_tip *t
     return entry != NULL && entry->seq >= tip->seq;
 }
 
-/* The less the better: who has it, who did not fail, who is asked for little, who is near. */
+/* Is link better to ask than best_link? It is if it has the change; else if it did not fail; else
+ * if it does not stream to us yet; else if it is nearer. */
 static bool want_prefers(const struct msy_want *want, const struct msy_mesh_link *link,
                          const struct msy_channel *channel, const struct msy_mesh_link *best_link,
                          const struct msy_channel *best)
@@ -272,6 +278,9 @@ static bool want_prefers(const struct msy_want *want, const struct msy_mesh_link
     }
     if ((link->number == want->avoid) != (best_link->number == want->avoid)) {
         return best_link->number == want->avoid;
+    }
+    if (channel->fetch->failed_ms != best->fetch->failed_ms) { /* Each has its turn. */
+        return channel->fetch->failed_ms < best->fetch->failed_ms;
     }
     if (channel->fetching != best->fetching) {
         return best->fetching;
@@ -303,8 +312,8 @@ static struct msy_channel *want_choose(struct msy_mesh *mesh, const struct msy_m
     return best;
 }
 
-/* Nobody says that it has the change: a cause that was lost, maybe for ever. What came before it in
- * its chain and somebody does have is wanted in its place. */
+/* No peer says that it has the change: a cause that was lost, maybe for ever. Wants in its place
+ * the last change before it in its chain that a peer has. */
 static meshsync_status want_less(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  const struct msy_mesh_space *space, struct msy_want *want,
                                  bool *here)
@@ -339,8 +348,8 @@ static uint64_t want_backoff(const struct msy_want *want)
     return msy_min_u64(wait_ms, MSY_WANT_BACKOFF_MS_MAX);
 }
 
-/* A want that was asked has lost time: more patience while its stream moves, else it is recalled.
- * True: leave it. */
+/* The time for a want is over. While its stream moves we wait longer, else we recall the want.
+ * True: leave the want alone. */
 static bool want_is_moving(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                            struct msy_want *want)
 {
@@ -348,26 +357,27 @@ static bool want_is_moving(struct msy_mesh *mesh, const struct msy_mesh_space *s
     struct msy_channel *channel = link != NULL ? msy_channel_find(link, space->number) : NULL;
     if (channel != NULL && msy_channel_is(channel, MSY_WAY_IN) && channel->fetching) {
         /* While the replica syncs what came, the peer may have to wait for credit. */
-        uint64_t moved_ms = channel->flying > 0 ? mesh->now_ms : channel->progress_ms;
+        uint64_t moved_ms = channel->fetch->flying > 0 ? mesh->now_ms : channel->fetch->progress_ms;
         if (moved_ms + MSY_WANT_PROGRESS_MS > mesh->now_ms) {
             want->at_ms = moved_ms + MSY_WANT_PROGRESS_MS;
             return true;
         }
     }
     want->tries += 1;
-    want_recall(mesh, space, want);
+    want_fail(mesh, space, want);
     return false;
 }
 
-/* Does the replica have it in hand, or what was pushed of its chain before it? Asked now, a peer
- * that streams nothing to us yet would begin with what it was told last, and send that again. */
+/* Does the replica have the change in hand, or pushed changes before it in its chain? If we asked
+ * now, a peer that streams nothing to us yet would begin where we last told it, and send those
+ * changes again. */
 static bool want_lands(const struct msy_mesh_space *space, const struct msy_want *want,
                        const struct msy_channel *channel)
 {
     const struct msy_actor *actor = &want->tip.actor;
     const struct msy_tip *own = msy_vector_get(&space->vector, actor);
     const struct msy_tip *flying =
-        space->flying_count > 0 ? msy_vector_get(&space->flying, actor) : NULL;
+        space->fetch->flying_count > 0 ? msy_vector_get(&space->fetch->flying, actor) : NULL;
     if (flying == NULL) {
         return false;
     }
@@ -375,7 +385,7 @@ static bool want_lands(const struct msy_mesh_space *space, const struct msy_want
            (channel != NULL && !channel->fetching && (own == NULL || own->seq < flying->seq));
 }
 
-/* Decides on one want that is due. *remove: it is not wanted any more. */
+/* Decides on one want that is due. *remove: the change is no longer wanted. */
 static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    const struct msy_mesh_space *space, struct msy_want *want,
                                    bool *remove)
@@ -389,8 +399,8 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
         want->at_ms = want->later_ms;
         return MESHSYNC_OK;
     }
-    if (space->share != NULL) {
-        want->at_ms = mesh->now_ms + MSY_WANT_PROGRESS_MS; /* As a rule it comes with a part. */
+    if (space->fetch->parts != NULL) {
+        want->at_ms = mesh->now_ms + MSY_WANT_PROGRESS_MS; /* It usually comes with a part. */
         return MESHSYNC_OK;
     }
     if (want->cause && want->tries > MSY_WANT_TRIES_MAX) {
@@ -411,25 +421,25 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
         return want->cause ? MESHSYNC_OK : want_less(mesh, txn, space, want, remove);
     }
     if (!msy_pace_metered_ask(mesh, link)) {
-        want->at_ms = mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX; /* Somebody else may come. */
+        want->at_ms = mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX; /* Another peer may come. */
         return MESHSYNC_OK;
     }
     want->link = link->number;
     want->fresh = true;
     want->at_ms = mesh->now_ms + MSY_WANT_PROGRESS_MS;
-    channel->wants_count += 1;
-    msy_intake_again(txn, channel, &want->tip);
+    channel->fetch->wants_count += 1;
+    msy_prune_end(txn, channel, &want->tip);
     return MESHSYNC_OK;
 }
 
 /* --- asking ---------------------------------------------------------------------------------- */
 
-/* Gives the credit that is due. */
+/* Gives the peer the credit that is due. */
 static meshsync_status want_put_credit(struct msy_mesh_link *link, struct msy_channel *channel)
 {
-    const uint64_t numbers[2] = {channel->ours, channel->credit_due};
-    channel->fetch_credit += (int64_t)channel->credit_due;
-    channel->credit_due = 0;
+    const uint64_t numbers[2] = {channel->ours, channel->fetch->credit_due};
+    channel->fetch->fetch_credit += (int64_t)channel->fetch->credit_due;
+    channel->fetch->credit_due = 0;
     return msy_message_put_numbers(&link->plain, MSY_MESSAGE_CREDIT, numbers, 2);
 }
 
@@ -438,36 +448,36 @@ meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                              const struct msy_tip *tips, uint32_t count)
 {
     meshsync_status status = MESHSYNC_OK;
-    if (channel->window == 0) {
-        channel->window = MSY_STREAM_CREDIT_BYTES;
-        channel->credit_due = MSY_STREAM_CREDIT_BYTES;
+    if (channel->fetch->window == 0) {
+        channel->fetch->window = MSY_STREAM_CREDIT_BYTES;
+        channel->fetch->credit_due = MSY_STREAM_CREDIT_BYTES;
         status = want_put_credit(link, channel);
     }
     if (!channel->fetching) {
         channel->fetching = true;
-        channel->progress_ms = mesh->now_ms;
-        channel->pull.began_ms = mesh->now_ms;
+        channel->fetch->progress_ms = mesh->now_ms;
+        channel->fetch->pull.began_ms = mesh->now_ms;
         msy_flow_begin(&link->flow_in, mesh->now_ms);
     }
-    channel->asked += 1;
+    channel->fetch->asked += 1;
     msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: want %u tips of space %u",
                   link->number, count, channel->space);
     return status == MESHSYNC_OK ? msy_message_put_tips(&link->plain, type, channel->ours,
-                                                        channel->asked, tips, count)
+                                                        channel->fetch->asked, tips, count)
                                  : status;
 }
 
-/* One WANT with what was decided for a peer; a second one of an actor waits for the next, for a
- * message names each once. */
+/* Sends one WANT with what was decided for a peer. A message names each actor once, so a second
+ * want of an actor waits for the next message. */
 static meshsync_status want_ask_some(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                                      struct msy_mesh_link *link, struct msy_channel *channel)
 {
     meshsync_status status = MESHSYNC_OK;
     msy_vector_reset(&mesh->tips);
-    for (uint32_t i = 0;
-         i < space->wants_count && status == MESHSYNC_OK && mesh->tips.count < MSY_MESSAGE_TIPS_MAX;
+    for (uint32_t i = 0; i < space->fetch->wants_count && status == MESHSYNC_OK &&
+                         mesh->tips.count < MSY_MESSAGE_TIPS_MAX;
          i++) {
-        struct msy_want *want = &space->wants[i];
+        struct msy_want *want = &space->fetch->wants[i];
         const struct msy_tip *last =
             mesh->tips.count > 0 ? &mesh->tips.tips[mesh->tips.count - 1] : NULL;
         if (want->fresh && want->link == link->number &&
@@ -482,6 +492,11 @@ static meshsync_status want_ask_some(struct msy_mesh *mesh, const struct msy_mes
                : status;
 }
 
+uint64_t msy_want_alone_ms(const struct msy_mesh *mesh, uint64_t rtt_us)
+{
+    return mesh->offer.part_bytes > 0 ? 0 : MSY_FETCH_PARTS_AFTER_MS + 2 * rtt_us / 1000;
+}
+
 /* Asks each peer at once for all that was decided for it. */
 static void want_ask(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
@@ -490,9 +505,12 @@ static void want_ask(struct msy_mesh *mesh, struct msy_mesh_space *space)
     struct msy_channel *channel = NULL;
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
         meshsync_status status = MESHSYNC_OK;
-        if (channel->wants_count > 0) {
-            msy_ack_owed(mesh, link); /* What it knows to be here it does not send again. */
-            msy_fetch_parts_wake(mesh, space);
+        if (channel->fetch->wants_count > 0) {
+            msy_show_owed(mesh, link); /* The peer does not send again what it knows to be here. */
+            if (space->parts_at_ms == MSY_NEVER) { /* By then other peers may help. */
+                msy_space_wake(mesh, &space->parts_at_ms,
+                               mesh->now_ms + msy_want_alone_ms(mesh, 0));
+            }
         }
         do {
             status = want_ask_some(mesh, space, link, channel);
@@ -509,15 +527,15 @@ void msy_want_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
         status = msy_space_vector(mesh, txn, space);
     }
     uint32_t i = 0;
-    while (status == MESHSYNC_OK && i < space->wants_count) {
+    while (status == MESHSYNC_OK && i < space->fetch->wants_count) {
         bool removed = false;
-        if (space->wants[i].at_ms <= mesh->now_ms) {
-            status = want_decide(mesh, txn, space, &space->wants[i], &removed);
+        if (space->fetch->wants[i].at_ms <= mesh->now_ms) {
+            status = want_decide(mesh, txn, space, &space->fetch->wants[i], &removed);
         }
         if (removed) {
             want_remove(mesh, space, i);
         } else {
-            msy_space_wake(mesh, &space->wants_at_ms, space->wants[i].at_ms);
+            msy_space_wake(mesh, &space->wants_at_ms, space->fetch->wants[i].at_ms);
             i += 1;
         }
     }
@@ -539,8 +557,8 @@ void msy_want_again(struct msy_mesh *mesh, struct msy_mesh_link *link)
         if (space == NULL || !msy_channel_is(channel, MSY_WAY_IN)) {
             continue;
         }
-        for (uint32_t k = 0; k < space->wants_count; k++) {
-            struct msy_want *want = &space->wants[k];
+        for (uint32_t k = 0; k < space->fetch->wants_count; k++) {
+            struct msy_want *want = &space->fetch->wants[k];
             if (want->link == 0 && want_told(channel, &want->tip)) {
                 want->at_ms = mesh->now_ms;
                 want->tries = 0;
@@ -555,27 +573,38 @@ void msy_want_again(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 void msy_want_now(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t avoid)
 {
-    for (uint32_t i = 0; i < space->wants_count; i++) {
-        struct msy_want *want = &space->wants[i];
+    for (uint32_t i = 0; i < space->fetch->wants_count; i++) {
+        struct msy_want *want = &space->fetch->wants[i];
         if (want->link == 0) {
             want->avoid = avoid != 0 ? avoid : want->avoid;
             want->tries = 0;
         }
-        want->at_ms = mesh->now_ms; /* Who was asked for it may be silent. */
+        want->at_ms = mesh->now_ms; /* The peer that we asked may be silent. */
     }
     msy_space_wake(mesh, &space->wants_at_ms, mesh->now_ms);
+}
+
+/* A peer sends no more of what we asked it for: its parts are asked of others. */
+static void want_left(struct msy_mesh *mesh, struct msy_mesh_space *space)
+{
+    if (space->fetch->parts != NULL) {
+        msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
+    }
 }
 
 void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       struct msy_channel *channel, uint64_t at_ms)
 {
     struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-    channel->wants_count = 0;
+    channel->fetch->wants_count = 0;
     if (space != NULL) {
-        msy_fetch_parts_left(mesh, space, link->number, true);
+        want_left(mesh, space);
     }
-    for (uint32_t i = 0; space != NULL && i < space->wants_count; i++) {
-        struct msy_want *want = &space->wants[i];
+    if (space != NULL && space->fetch->owes) {
+        msy_space_wake(mesh, &space->roll_at_ms, at_ms); /* Another peer may say what lives. */
+    }
+    for (uint32_t i = 0; space != NULL && i < space->fetch->wants_count; i++) {
+        struct msy_want *want = &space->fetch->wants[i];
         if (want->link != link->number) {
             continue;
         }
@@ -601,10 +630,10 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
     if (status != MESHSYNC_OK || channel == NULL) {
         return status;
     }
-    if (!channel->fetching || numbers[1] > channel->asked) {
+    if (!channel->fetching || numbers[1] > channel->fetch->asked) {
         return MESHSYNC_E_PROTOCOL;
     }
-    if (numbers[1] < channel->asked) {
+    if (numbers[1] < channel->fetch->asked) {
         return MESHSYNC_OK; /* We have asked for more since; another END will come. */
     }
     channel->fetching = false;
@@ -612,48 +641,49 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
     msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: end of stream in space %u",
                   link->number, channel->space);
     struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-    for (uint32_t i = 0; space != NULL && i < space->wants_count; i++) {
-        struct msy_want *want = &space->wants[i];
+    for (uint32_t i = 0; space != NULL && i < space->fetch->wants_count; i++) {
+        struct msy_want *want = &space->fetch->wants[i];
         if (want->link == link->number) {
-            /* The replica may still be busy with it; else it is asked for again, ever later. */
+            /* The replica may still be busy with the change. If not, we ask again, ever later. */
             want->tries += 1;
-            want_recall(mesh, space, want);
+            want_fail(mesh, space, want);
             want->at_ms = mesh->now_ms + want_backoff(want);
             msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
-            link->terms.dry_ms = msy_pace_metered_cost(mesh, link) ? mesh->now_ms : 0;
+            msy_pace_metered_dry(mesh, link);
         }
     }
     if (space != NULL) {
-        msy_fetch_parts_left(mesh, space, link->number, false);
+        want_left(mesh, space);
         msy_want_settle(mesh, space);
     }
     return MESHSYNC_OK;
 }
 
-/* Who has much to catch up with gets it in larger pieces: a commit writes each page of the tables
- * that it touches, and in a large store few changes touch almost as many as many do. A long way
- * there and back costs less, too. */
+/* A node that has much to catch up with gets it in larger pieces. A commit writes each page that it
+ * touches, and in a large store few changes touch almost as many pages as many changes do. A long
+ * round trip costs less, too. */
 static void want_widen(struct msy_channel *channel, uint64_t bytes)
 {
-    channel->dealt += bytes;
-    if (channel->dealt >= channel->window && channel->window < MSY_STREAM_CREDIT_BYTES_MAX) {
-        channel->credit_due += channel->window;
-        channel->window *= 2;
-        channel->dealt = 0;
+    channel->fetch->dealt += bytes;
+    if (channel->fetch->dealt >= channel->fetch->window &&
+        channel->fetch->window < MSY_STREAM_CREDIT_BYTES_MAX) {
+        channel->fetch->credit_due += channel->fetch->window;
+        channel->fetch->window *= 2;
+        channel->fetch->dealt = 0;
     }
 }
 
 void msy_want_dealt(struct msy_mesh *mesh, struct msy_mesh_link *link, struct msy_channel *channel,
                     uint64_t bytes)
 {
-    if (!msy_channel_is(channel, MSY_WAY_IN) || channel->flying == 0) {
+    if (!msy_channel_is(channel, MSY_WAY_IN) || channel->fetch->flying == 0) {
         return;
     }
-    channel->flying -= 1;
-    channel->credit_due += bytes;
-    channel->progress_ms = mesh->now_ms;
+    channel->fetch->flying -= 1;
+    channel->fetch->credit_due += bytes;
+    channel->fetch->progress_ms = mesh->now_ms;
     want_widen(channel, bytes);
-    if (channel->credit_due >= channel->window / 4 || channel->flying == 0) {
+    if (channel->fetch->credit_due >= channel->fetch->window / 4 || channel->fetch->flying == 0) {
         msy_session_wrote(mesh, link, want_put_credit(link, channel));
     }
 }
@@ -665,11 +695,18 @@ void msy_want_settle(struct msy_mesh *mesh, struct msy_mesh_space *space)
     struct msy_channel *channel = NULL;
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
         bool synced = channel->told;
-        for (uint32_t i = 0; i < space->wants_count && synced; i++) {
-            synced = space->wants[i].later_ms > mesh->now_ms ||
-                     !want_told(channel, &space->wants[i].tip);
+        for (uint32_t i = 0; i < space->fetch->wants_count && synced; i++) {
+            synced = space->fetch->wants[i].later_ms > mesh->now_ms ||
+                     !want_told(channel, &space->fetch->wants[i].tip);
         }
-        if (synced && !channel->synced) {
+        channel->fetch->through = synced;
+        if (synced && space->fetch->owes) { /* The peer may be the one that can say more. */
+            synced = false;
+            if (space->fetch->roll == NULL) {
+                msy_space_wake(mesh, &space->roll_at_ms, mesh->now_ms);
+            }
+        }
+        if (synced && !channel->fetch->synced) {
             struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_SYNCED);
             if (effect != NULL) {
                 effect->link = link->number;
@@ -677,6 +714,21 @@ void msy_want_settle(struct msy_mesh *mesh, struct msy_mesh_space *space)
                 memcpy(effect->device, link->device, sizeof effect->device);
             }
         }
-        channel->synced = synced;
+        channel->fetch->synced = synced;
     }
+}
+
+bool msy_want_is_through(const struct msy_channel *channel)
+{
+    return channel->fetch->synced;
+}
+
+bool msy_want_owes(const struct msy_mesh_space *space)
+{
+    return space->fetch->owes;
+}
+
+bool msy_want_is_idle(const struct msy_mesh_space *space)
+{
+    return space->fetch->wants_count == 0 && space->fetch->flying_count == 0;
 }

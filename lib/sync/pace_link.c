@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a link carries, and how often notes are worth their bytes there. */
 #include "sync/pace_link.h"
 
-#include "peer/machine.h"
-#include "peer/metered.h"
+#include "peer/peer.h"
+#include "sync/pace.h"
 
 enum { PACE_MS_PER_S = 1000, PACE_US_PER_MS = 1000 };
 
@@ -25,20 +24,29 @@ void msy_flow_count(struct msy_flow *flow, uint64_t bytes, uint64_t now_ms)
     msy_flow_begin(flow, now_ms);
 }
 
-void msy_pace_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
+void msy_pace_noted(struct msy_mesh_space *space, uint64_t passed_ms)
 {
-    uint64_t passed_ms = mesh->now_ms - space->noted_ms;
-    uint64_t per_s = space->fresh_changes * PACE_MS_PER_S / (passed_ms > 0 ? passed_ms : 1);
-    space->changes_per_s = (3 * space->changes_per_s + per_s) / 4;
-    space->fresh_changes = 0;
-    space->pace_ms = msy_min_u64(space->changes_per_s / MSY_NOTE_CHANGES_PER_MS,
-                                 MSY_NOTE_BUSY_MS_MAX - MSY_NOTE_MS);
+    uint64_t per_s = space->pace->fresh_changes * PACE_MS_PER_S / (passed_ms > 0 ? passed_ms : 1);
+    space->pace->changes_per_s = (3 * space->pace->changes_per_s + per_s) / 4;
+    space->pace->fresh_changes = 0;
+    space->pace->pace_ms = msy_min_u64(space->pace->changes_per_s / MSY_NOTE_CHANGES_PER_MS,
+                                       MSY_NOTE_BUSY_MS_MAX - MSY_NOTE_MS);
+}
+
+void msy_pace_changed(struct msy_mesh_space *space)
+{
+    space->pace->fresh_changes += 1;
+}
+
+uint64_t msy_pace_gather_ms(const struct msy_mesh_space *space)
+{
+    return space->pace->pace_ms;
 }
 
 uint64_t msy_pace_note_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           uint32_t tips)
 {
-    /* Waiting costs an eighth of a round trip, or a note's time a fiftieth of the link. */
+    /* Notes wait for an eighth of a round trip, or until they take a fiftieth of the link. */
     uint64_t ms = link->rtt_us / PACE_US_PER_MS / 8;
     uint64_t bytes = MSY_NOTE_BYTES + (uint64_t)tips * MSY_NOTE_TIP_BYTES;
     if (msy_pace_metered_cost(mesh, link)) {

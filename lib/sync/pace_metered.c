@@ -1,13 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sync/pace_metered.h"
 
-#include "peer/machine.h"
-#include "peer/wake.h"
-#include "peer/write.h"
-#include "sync/compare_holds.h"
-#include "sync/fetch_want.h"
+#include "peer/peer.h"
+#include "sync/pace.h"
 
-/* Changes of so many ranks go by themselves, in both directions. */
+/* The number of ranks whose changes go by themselves, in both directions. */
 static uint32_t terms_ranks(const struct msy_mesh *mesh)
 {
     if (mesh->metered == MESHSYNC_METERED_NOT) {
@@ -27,75 +24,30 @@ void msy_pace_metered_tell(struct msy_mesh *mesh, struct msy_mesh_link *link, ui
     uint64_t beat_ms = mesh->metered == MESHSYNC_METERED_NOT ? 0 : MSY_METERED_BEAT_MS;
     const uint64_t numbers[4] = {terms_ranks(mesh), bytes, beat_ms, again ? 1 : 0};
     if (terms_known(link) && link->state == MSY_LINK_LIVE) {
-        link->terms.asked_ms = again ? mesh->now_ms : link->terms.asked_ms;
-        link->terms.told = mesh->metered != MESHSYNC_METERED_NOT;
+        link->pace->terms.asked_ms = again ? mesh->now_ms : link->pace->terms.asked_ms;
+        link->beat_told = mesh->metered != MESHSYNC_METERED_NOT;
         msy_session_numbers(mesh, link, MSY_MESSAGE_TERMS, numbers, 4);
     }
 }
 
 void msy_pace_metered_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    link->terms = (struct msy_pace_metered){.ranks = MSY_RANK_COUNT};
+    link->pace->terms = (struct msy_pace_metered){.ranks = MSY_RANK_COUNT};
     if (mesh->metered != MESHSYNC_METERED_NOT) {
         msy_pace_metered_tell(mesh, link, 0, false);
     }
 }
 
-void msy_pace_metered_meter(struct msy_mesh *mesh, uint64_t metered)
-{
-    if (metered > MESHSYNC_METERED_NOTES || mesh->metered == metered) {
-        return;
-    }
-    mesh->metered = metered;
-    for (uint32_t i = 0; i < mesh->links_count; i++) {
-        struct msy_mesh_link *link = mesh->links[i];
-        if (link->state != MSY_LINK_LIVE) {
-            continue;
-        }
-        link->heard_ms = mesh->now_ms; /* It may have been silent for long, and rightly so. */
-        link->terms.dry_ms = 0;
-        msy_pace_metered_tell(mesh, link, 0, true);
-        msy_want_again(mesh, link);
-        msy_mesh_link_wake(mesh, &link->beat_at_ms, mesh->now_ms);
-        msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
-    }
-}
-
-meshsync_status msy_pace_metered_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                    meshsync_bytes content)
-{
-    uint64_t numbers[4];
-    if (!terms_known(link) || !msy_message_get_numbers(content, numbers, 4) ||
-        numbers[0] > MSY_RANK_COUNT || numbers[1] > MSY_RATE_BYTES_MAX ||
-        numbers[2] > MSY_BEAT_MS_MAX || numbers[3] > 1) {
-        return MESHSYNC_E_PROTOCOL;
-    }
-    link->terms.ranks = (uint32_t)numbers[0];
-    link->terms.in_bytes = (int64_t)numbers[1];
-    link->terms.beat_ms = numbers[2];
-    msy_mesh_link_wake(mesh, &link->beat_at_ms, mesh->now_ms);
-    msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
-    if (numbers[3] == 0 || (link->terms.again_ms != 0 &&
-                            mesh->now_ms - link->terms.again_ms < MSY_PACE_METERED_AGAIN_MS)) {
-        return MESHSYNC_OK;
-    }
-    link->terms.again_ms = mesh->now_ms;
-    link->terms.dry_ms = 0;
-    msy_ack_owed(mesh, link); /* Then the peer knows what to ask for, */
-    msy_want_again(mesh, link);
-    return MESHSYNC_OK;
-}
-
 bool msy_pace_metered_may(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           enum msy_rank rank)
 {
-    return ((uint32_t)rank < link->terms.ranks || link->terms.in_bytes > 0) &&
-           ((uint32_t)rank < terms_ranks(mesh) || link->terms.out_bytes > 0);
+    return ((uint32_t)rank < link->pace->terms.ranks || link->pace->terms.in_bytes > 0) &&
+           ((uint32_t)rank < terms_ranks(mesh) || link->pace->terms.out_bytes > 0);
 }
 
 void msy_pace_metered_spend(struct msy_mesh_link *link, uint64_t bytes)
 {
-    struct msy_pace_metered *terms = &link->terms;
+    struct msy_pace_metered *terms = &link->pace->terms;
     terms->sent_bytes += bytes;
     terms->in_bytes -= (int64_t)bytes;
     terms->out_bytes -= (int64_t)bytes;
@@ -103,18 +55,49 @@ void msy_pace_metered_spend(struct msy_mesh_link *link, uint64_t bytes)
 
 void msy_pace_metered_give_back(struct msy_mesh_link *link, uint64_t bytes)
 {
-    struct msy_pace_metered *terms = &link->terms;
+    struct msy_pace_metered *terms = &link->pace->terms;
     terms->sent_bytes -= msy_min_u64(bytes, terms->sent_bytes);
     terms->in_bytes += (int64_t)bytes;
     terms->out_bytes += (int64_t)bytes;
 }
 
+void msy_pace_metered_answered(struct msy_mesh_link *link)
+{
+    link->pace->terms.answered = true;
+}
+
+void msy_pace_metered_got(struct msy_mesh_link *link, uint64_t bytes)
+{
+    link->pace->terms.got_bytes += bytes;
+}
+
+void msy_pace_metered_told(struct msy_mesh_link *link)
+{
+    link->pace->terms.dry_ms = 0;
+}
+
+void msy_pace_metered_dry(const struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    link->pace->terms.dry_ms = msy_pace_metered_cost(mesh, link) ? mesh->now_ms : 0;
+}
+
+void msy_pace_metered_cut(struct msy_mesh_link *link)
+{
+    link->pace->terms.cut = true;
+}
+
+bool msy_pace_metered_is_round(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    return link->number == mesh->pace->round.link;
+}
+
 bool msy_pace_metered_ask(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    if (link->terms.dry_ms != 0 && mesh->now_ms - link->terms.dry_ms < MSY_METERED_ASK_MS) {
+    if (link->pace->terms.dry_ms != 0 &&
+        mesh->now_ms - link->pace->terms.dry_ms < MSY_METERED_ASK_MS) {
         return false;
     }
-    if (mesh->metered == MESHSYNC_METERED_NOT || link->number == mesh->round.link) {
+    if (mesh->metered == MESHSYNC_METERED_NOT || msy_pace_metered_is_round(mesh, link)) {
         return true;
     }
     /* A peer that does not know terms would send everything. */

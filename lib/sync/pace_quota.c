@@ -3,7 +3,7 @@
 
 #include <stdbool.h>
 
-#include "peer/bounds.h"
+#include "peer/peer.h"
 
 enum { QUOTA_HOUR_MS = 3600 * 1000, QUOTA_DAY_HOURS = 24, QUOTA_HOURS_ALL = 0xffffff };
 
@@ -56,6 +56,6 @@ uint64_t msy_quota_wait_ms(const struct msy_quota *quota, uint64_t unix_ms)
         return 0;
     }
     uint64_t left_ms =
-        QUOTA_HOUR_MS - unix_ms % QUOTA_HOUR_MS; /* It opens on an hour, if at all. */
+        QUOTA_HOUR_MS - unix_ms % QUOTA_HOUR_MS; /* Sending can only begin on the hour. */
     return left_ms < MSY_QUOTA_LOOK_MS ? left_ms : MSY_QUOTA_LOOK_MS;
 }

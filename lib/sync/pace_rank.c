@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sync/pace_rank.h"
 
-#include "peer/array.h"
-#include "peer/machine.h"
+#include "base/array.h"
+#include "peer/peer.h"
 #include "wire/msgpack_check.h"
 
-/* Schemas that are read in a millisecond of the time until they are read again: so making many
- * collections does not read all of them for each. */
+/* Schemas read per millisecond of the time until we read them again. So making many collections
+ * does not read all schemas for each. */
 enum { RANKS_PER_MS = 16 };
 
 void msy_ranks_fini(struct msy_ranks *ranks, struct msy_alloc *alloc)
@@ -23,28 +23,27 @@ static enum msy_rank rank_from(int32_t priority)
     return priority == MESHSYNC_PRIORITY_BULK ? MSY_RANK_BULK : MSY_RANK_NORMAL;
 }
 
-/* Takes in one schema; false: no memory. */
+/* Adds one schema. False: no memory. */
 static bool rank_add(struct msy_mesh *mesh, struct msy_ranks *ranks,
                      const struct msy_mesh_collection *collection)
 {
     enum msy_rank rank = rank_from(collection->priority);
-    void *items = ranks->items;
     if (rank == MSY_RANK_NORMAL || ranks->count >= MSY_RANKED_MAX) {
         return true;
     }
-    if (!msy_array_room(mesh->alloc, &items, &ranks->cap, ranks->count, sizeof *ranks->items)) {
+    if (!msy_array_grow(mesh->alloc, &ranks->items, &ranks->cap, ranks->count + 1,
+                        sizeof *ranks->items)) {
         return false;
     }
-    ranks->items = (struct msy_ranked *)items;
     ranks->items[ranks->count].rank = rank;
     memcpy(ranks->items[ranks->count].name, collection->name, sizeof collection->name);
     ranks->count += 1;
     return true;
 }
 
-void msy_ranks_load(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_space *space)
+void msy_ranks_load(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
+                    struct msy_ranks *ranks)
 {
-    struct msy_ranks *ranks = &space->ranks;
     struct msy_mesh_collection collection = {.priority = MESHSYNC_PRIORITY_NORMAL};
     uint32_t seen = 0;
     bool room = true;
@@ -52,12 +51,11 @@ void msy_ranks_load(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy
         return;
     }
     ranks->count = 0;
-    meshsync_status status =
-        mesh->ports.collection(mesh->ports.user, txn, space->number, &collection);
+    meshsync_status status = mesh->ports.collection(mesh->ports.user, txn, space, &collection);
     while (status == MESHSYNC_OK && room) {
         seen += 1;
         room = rank_add(mesh, ranks, &collection);
-        status = mesh->ports.collection(mesh->ports.user, txn, space->number, &collection);
+        status = mesh->ports.collection(mesh->ports.user, txn, space, &collection);
     }
     ranks->stale = status != MESHSYNC_E_END && room;
     ranks->again_ms = mesh->now_ms + seen / RANKS_PER_MS;
@@ -66,26 +64,24 @@ void msy_ranks_load(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy
     for (uint32_t i = 1; i < ranks->count; i++) {
         ranks->mixed = ranks->mixed || ranks->items[i].rank != ranks->items[0].rank;
     }
-    mesh->ranked = mesh->ranked || ranks->count > 0;
     if (ranks->count > 0 && !ranks->mixed) {
         ranks->whole = ranks->items[0].rank;
     }
 }
 
+static int rank_order(const void *item, const void *key)
+{
+    const struct msy_ranked *ranked = item;
+    const meshsync_bytes *name = key;
+    return msy_bytes_compare(msy_key_name(ranked->name), *name);
+}
+
 static enum msy_rank rank_named(const struct msy_ranks *ranks, meshsync_bytes name)
 {
-    uint32_t low = 0;
-    uint32_t high = ranks->count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        int order = msy_bytes_compare(msy_key_name(ranks->items[middle].name), name);
-        if (order == 0) {
-            return ranks->items[middle].rank;
-        }
-        low = order < 0 ? middle + 1 : low;
-        high = order < 0 ? high : middle;
-    }
-    return ranks->whole;
+    uint32_t at = 0;
+    bool found =
+        msy_array_find(ranks->items, ranks->count, sizeof *ranks->items, &name, rank_order, &at);
+    return found ? ranks->items[at].rank : ranks->whole;
 }
 
 enum msy_rank msy_rank_of(const struct msy_ranks *ranks, meshsync_bytes body, bool *control)

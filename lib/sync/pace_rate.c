@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sync/pace_rate.h"
 
-#include "peer/bounds.h"
+#include "peer/peer.h"
 
 enum { RATE_MBYTES = 1000 };
 
@@ -68,6 +68,6 @@ uint64_t msy_rate_at_ms(const struct msy_rate *rate, uint64_t now_ms)
     if (rate->bytes_per_s == 0 || rate->level_mbytes > 0) {
         return now_ms;
     }
-    /* Some more than one byte, so that changes still share messages. */
+    /* Wait for more than one byte, so that changes still share messages. */
     return now_ms + (uint64_t)-rate->level_mbytes / rate->bytes_per_s + MSY_RATE_REST_MS;
 }

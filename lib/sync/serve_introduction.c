@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Introductions (docs/protocol.md, section 5). Two members who each joined while the other was away
- * do not know each other. A member that is not let in therefore shows the change by which it
- * joined: it names no causes and proves itself, so that the other's replica can take it in.
+ * Introductions (docs/protocol.md, section 5). Two members that each joined while the other was
+ * away do not know each other. So a member that is not admitted shows the change by which it
+ * joined. That change names no causes and proves itself, so that the other's replica can take it
+ * in.
+ *
+ * In a space of version 2 a member shows a device that was removed the change that says so, if the
+ * device has not got it: it is told nothing else.
  */
 #include "sync/serve_introduction.h"
 
 #include <string.h>
 
-#include "peer/machine.h"
-#include "peer/space.h"
-#include "sync/serve_push.h"
+#include "peer/peer.h"
+#include "sync/serve.h"
 #include "sync/serve_stream.h"
 
-/* Epochs that are walked back to the change by which this device joined. */
+/* Epochs to walk back to the change by which this device joined. */
 enum { INTRODUCE_EPOCHS_MAX = 1 << 16, INTRODUCE_BYTES_MAX = 64 << 10 };
 
-/* The actor of the first epoch of this device that is here. E_NOT_FOUND. */
+/* Finds the actor of the first epoch of this device that is here. E_NOT_FOUND: there is none. */
 static meshsync_status introduce_root(const struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       const struct msy_mesh_space *space, struct msy_actor *root)
 {
@@ -27,7 +30,7 @@ static meshsync_status introduce_root(const struct msy_mesh *mesh, struct msy_st
             struct msy_epoch epoch;
             meshsync_status status = msy_history_epoch(txn, space->number, &at.actor, &epoch);
             if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT) {
-                break; /* It tells nothing, until it is mended. */
+                break; /* The epoch tells nothing until it is mended. */
             }
             if (status != MESHSYNC_OK) {
                 return status;
@@ -35,7 +38,7 @@ static meshsync_status introduce_root(const struct msy_mesh *mesh, struct msy_st
             if (memcmp(epoch.device, mesh->device, sizeof epoch.device) != 0) {
                 break;
             }
-            if (!epoch.has_predecessor) { /* There may be later ones, too. */
+            if (!epoch.has_predecessor) { /* Later epochs may have no predecessor either. */
                 *root = epoch.ordinal < ordinal ? at.actor : *root;
                 ordinal = epoch.ordinal < ordinal ? epoch.ordinal : ordinal;
                 break;
@@ -46,40 +49,85 @@ static meshsync_status introduce_root(const struct msy_mesh *mesh, struct msy_st
     return ordinal != UINT64_MAX ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }
 
+/* The first change of this device in the space, checked. */
+static meshsync_status introduce_first(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                       struct msy_mesh_space *space, struct msy_record *record)
+{
+    struct msy_actor root;
+    struct msy_tip first = {.seq = 1};
+    uint64_t lsn = 0;
+    meshsync_status status = msy_space_vector(mesh, txn, space);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = introduce_root(mesh, txn, space, &root);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_history_find(txn, space->number, &root, 1, NULL, &lsn);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_history_record(txn, lsn, record);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_history_actor(txn, space->number, &root, &first.actor);
+    return status == MESHSYNC_OK ? msy_serve_check(mesh, record, &first) : status;
+}
+
 meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_link *link, struct msy_channel *channel,
                                    struct msy_mesh_space *space)
 {
-    struct msy_actor root;
     struct msy_record record;
-    uint64_t lsn = 0;
-    if (channel->introduced || !channel->has_ours) {
+    if (channel->serve->introduced || !channel->has_ours) {
         return MESHSYNC_OK;
     }
-    channel->introduced = true;
-    meshsync_status status = msy_space_vector(mesh, txn, space);
-    if (status == MESHSYNC_OK) {
-        status = introduce_root(mesh, txn, space, &root);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_history_find(txn, space->number, &root, 1, NULL, &lsn);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_history_record(txn, lsn, &record);
-    }
-    if (status == MESHSYNC_OK) {
-        struct msy_tip first = {.seq = 1};
-        status = msy_history_actor(txn, space->number, &root, &first.actor);
-        if (status == MESHSYNC_OK) {
-            status = msy_serve_check(mesh, &record, &first);
-        }
-    }
+    channel->serve->introduced = true;
+    meshsync_status status = introduce_first(mesh, txn, space, &record);
     if (status == MESHSYNC_OK && record.change.len <= INTRODUCE_BYTES_MAX) {
-        status = msy_push_put(link, channel, MSY_CHANGES_INTRODUCTION, record.change);
+        status = msy_session_change(link, channel, MSY_CHANGES_INTRODUCTION, record.change);
     }
-    /* Without it, and with what is damaged, the session goes on: it may be what mends it. */
+    /* The session goes on without the change, or if it is damaged: the session may be what mends
+     * it. */
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
                                                                                 : status;
+}
+
+meshsync_status msy_introduce_removal(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                      struct msy_mesh_link *link, struct msy_channel *channel,
+                                      uint64_t lsn)
+{
+    struct msy_record record;
+    if (channel->serve->told_removal || !channel->has_ours) {
+        return MESHSYNC_OK;
+    }
+    channel->serve->told_removal = true;
+    meshsync_status status = msy_history_record(txn, lsn, &record);
+    if (status == MESHSYNC_OK && record.change.len <= INTRODUCE_BYTES_MAX) {
+        status = msy_session_change(link, channel, MSY_CHANGES_INTRODUCTION, record.change);
+        msy_session_wrote(mesh, link, status);
+    }
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
+                                                                                : status;
+}
+
+/* Is the change of an introduction not here yet? */
+static meshsync_status introduce_is_news(const struct msy_mesh *mesh,
+                                         const struct msy_mesh_space *space, const uint8_t *hash,
+                                         bool *news)
+{
+    const struct msy_change_header *header = &mesh->header;
+    struct msy_store_txn *txn = NULL;
+    uint64_t lsn = 0;
+    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_find(txn, space->number, &header->actor, header->seq, hash, &lsn);
+    }
+    msy_store_abort(txn);
+    *news = status == MESHSYNC_E_NOT_FOUND;
+    return *news ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_link *link,
@@ -92,27 +140,29 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
     meshsync_bytes header_bytes;
     meshsync_bytes body;
     const uint8_t *signature = NULL;
-    struct msy_store_txn *txn = NULL;
-    uint64_t lsn = 0;
     *news = false;
     msy_cursor_init(&cursor, list);
     if (!msy_changes_next(&cursor, &change) || msy_cursor_left(&cursor) != 0 ||
         change.len > INTRODUCE_BYTES_MAX ||
         msy_change_parse_header(change, header, &header_bytes, &signature, &body) != MESHSYNC_OK ||
-        header->seq != 1 || header->has_predecessor || header->heads_count != 0 ||
-        memcmp(header->space, space->id, sizeof space->id) != 0 ||
+        memcmp(header->space, space->id, sizeof space->id) != 0) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    if (space->version == 2 && header->version == 2) { /* It says why we are let in no more. */
+        uint8_t hash[MSY_CHANGE_HASH_BYTES];
+        bool heard = channel->serve->heard_removal || channel->grants;
+        channel->serve->heard_removal = true;
+        msy_change_hash(&msy_hasher_default, header_bytes, signature, hash);
+        return heard ? MESHSYNC_OK : introduce_is_news(mesh, space, hash, news);
+    }
+    if (header->seq != 1 || header->has_predecessor || header->heads_count != 0 ||
         memcmp(header->device, link->device, sizeof link->device) != 0) {
         return MESHSYNC_E_PROTOCOL;
     }
-    if (channel->heard_introduction || channel->unheard || msy_channel_is(channel, MSY_WAY_OUT)) {
-        return MESHSYNC_OK; /* Once is enough, and for who is let in it is too much. */
+    if (channel->serve->heard_introduction || channel->unheard ||
+        msy_channel_is(channel, MSY_WAY_OUT)) {
+        return MESHSYNC_OK; /* Once is enough, and an admitted peer needs no introduction. */
     }
-    channel->heard_introduction = true;
-    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
-    if (status == MESHSYNC_OK) {
-        status = msy_history_find(txn, space->number, &header->actor, 1, NULL, &lsn);
-    }
-    msy_store_abort(txn);
-    *news = status == MESHSYNC_E_NOT_FOUND;
-    return *news ? MESHSYNC_OK : status;
+    channel->serve->heard_introduction = true;
+    return introduce_is_news(mesh, space, NULL, news);
 }

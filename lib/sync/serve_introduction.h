@@ -3,15 +3,19 @@
 #ifndef MSY_SYNC_SERVE_INTRODUCTION_H
 #define MSY_SYNC_SERVE_INTRODUCTION_H
 
-#include "peer/machine.h"
+#include "peer/peer.h"
 
 struct msy_store_txn;
 
-/* Shows a peer that does not let us in, once, the change by which we joined. */
+/* Shows a peer that does not admit us the change by which we joined. Does so once. */
 meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_link *link, struct msy_channel *channel,
                                    struct msy_mesh_space *space);
-/* A peer shows its own; *news: the replica is to see it. */
+/* Shows a peer that was removed from the space the change that says so. Does so once. */
+meshsync_status msy_introduce_removal(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                      struct msy_mesh_link *link, struct msy_channel *channel,
+                                      uint64_t lsn);
+/* Receives the introduction of a peer. *news: the replica must see it. */
 meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                  struct msy_channel *channel, const struct msy_mesh_space *space,
                                  meshsync_bytes list, bool *news);

@@ -1,141 +1,172 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a stream begins with, in a space whose collections differ in rank. The log is read from its
- * end down to where the stream stands: a change comes after its causes there, so that one pass
+ * Decides what a stream begins with, in a space whose collections differ in rank. We read the log
+ * from its end down to where the stream stands. Changes come after their causes there, so one pass
  * finds all that urgent changes follow from. It costs a look at each header, once for a stream and
- * again when something urgent was added; spaces without priorities never come here.
+ * again when something urgent was added. Spaces without priorities never come here.
  */
 #include "sync/serve_order.h"
 
-#include "peer/machine.h"
+#include "peer/peer.h"
 #include "sync/pace_rank.h"
+#include "sync/serve.h"
 
 struct msy_serve_order {
     bool running;
-    uint64_t lsn;      /* The next to look at, */
-    uint64_t low;      /* down to this one. */
-    uint64_t looked;   /* Records, in this pass. */
-    uint64_t again_ms; /* No new pass before. */
+    uint64_t lsn;      /* The next record to look at. */
+    uint64_t low;      /* The last record to look at. */
+    uint64_t looked;   /* Records that this pass looked at. */
+    uint64_t again_ms; /* No new pass begins before then. */
     struct msy_vector needs[MSY_RANK_BULK];
+    bool all[MSY_RANK_BULK]; /* The rank needs every change from here down. */
 };
 
 void msy_serve_order_free(struct msy_mesh *mesh, struct msy_channel *channel)
 {
-    struct msy_serve_order *lift = channel->lift;
-    channel->lift_due = false;
-    channel->unordered = false;
-    if (lift == NULL) {
+    struct msy_serve_order *order = channel->serve->order;
+    channel->serve->order_due = false;
+    channel->serve->unordered = false;
+    if (order == NULL) {
         return;
     }
     for (int rank = 0; rank < MSY_RANK_BULK; rank++) {
-        msy_vector_fini(&lift->needs[rank]);
+        msy_vector_fini(&order->needs[rank]);
     }
-    msy_free(mesh->alloc, lift, sizeof *lift);
-    channel->lift = NULL;
+    msy_free(mesh->alloc, order, sizeof *order);
+    channel->serve->order = NULL;
 }
 
-static struct msy_serve_order *lift_new(struct msy_mesh *mesh)
+static struct msy_serve_order *order_new(struct msy_mesh *mesh)
 {
-    struct msy_serve_order *lift = msy_new(mesh->alloc, sizeof *lift);
-    for (int rank = 0; lift != NULL && rank < MSY_RANK_BULK; rank++) {
-        msy_vector_init(&lift->needs[rank], mesh->alloc);
+    struct msy_serve_order *order = msy_new(mesh->alloc, sizeof *order);
+    for (int rank = 0; order != NULL && rank < MSY_RANK_BULK; rank++) {
+        msy_vector_init(&order->needs[rank], mesh->alloc);
     }
-    return lift;
+    return order;
 }
 
-static meshsync_status lift_start(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                  const struct msy_channel *channel)
+static meshsync_status order_start(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                   const struct msy_channel *channel)
 {
-    struct msy_serve_order *lift = channel->lift;
-    lift->running = true;
-    lift->looked = 0;
-    lift->low = MSY_NEVER;
-    for (uint32_t i = 0; i < channel->stream.count; i++) {
-        lift->low = msy_min_u64(lift->low, channel->stream.segments[i].next_lsn);
+    struct msy_serve_order *order = channel->serve->order;
+    order->running = true;
+    order->looked = 0;
+    order->low = MSY_NEVER;
+    for (uint32_t i = 0; i < channel->serve->stream.count; i++) {
+        order->low = msy_min_u64(order->low, channel->serve->stream.segments[i].next_lsn);
     }
     for (int rank = 0; rank < MSY_RANK_BULK; rank++) {
-        msy_vector_reset(&lift->needs[rank]);
+        msy_vector_reset(&order->needs[rank]);
+        order->all[rank] = false;
     }
     mesh->stats.lifts += 1;
-    return msy_history_last_lsn(txn, &lift->lsn);
+    return msy_history_last_lsn(txn, &order->lsn);
 }
 
-/* Streams know changes by their chains. */
-static meshsync_status lift_raise(struct msy_store_txn *txn, uint32_t space,
-                                  struct msy_vector *needs, const struct msy_tip *tip)
+/* Raises needs by a tip, named by its chain, as streams know it. */
+static meshsync_status order_raise(struct msy_store_txn *txn, uint32_t space,
+                                   struct msy_vector *needs, const struct msy_tip *tip)
 {
     struct msy_tip named = *tip;
     meshsync_status status = msy_history_name(txn, space, &named);
     return status == MESHSYNC_OK ? msy_vector_raise(needs, &named) : status;
 }
 
-/* The change and its causes are needed at a rank; what comes before it in its chain is implied. */
-static meshsync_status lift_need(struct msy_store_txn *txn, uint32_t space,
-                                 struct msy_vector *needs, const struct msy_change_header *header,
-                                 const struct msy_tip *own)
+/* The rank needs this change and its causes. They imply what comes before them in their chains. */
+static meshsync_status order_need(struct msy_store_txn *txn, uint32_t space,
+                                  struct msy_vector *needs, const struct msy_change_header *header,
+                                  const struct msy_tip *own)
 {
     meshsync_status status = msy_vector_raise(needs, own);
     if (status == MESHSYNC_OK && header->has_predecessor) {
-        status = lift_raise(txn, space, needs, &header->predecessor);
+        status = order_raise(txn, space, needs, &header->predecessor);
     }
     if (status == MESHSYNC_OK && header->seq > 1 && msy_store_forked(txn)) {
         struct msy_tip before = {.actor = header->actor, .seq = header->seq - 1};
         memcpy(before.hash, header->prev, sizeof before.hash);
-        status = lift_raise(txn, space, needs, &before);
+        status = order_raise(txn, space, needs, &before);
     }
     for (uint32_t i = 0; i < header->heads_count && status == MESHSYNC_OK; i++) {
-        status = lift_raise(txn, space, needs, &header->heads[i]);
+        status = order_raise(txn, space, needs, &header->heads[i]);
     }
     return status == MESHSYNC_OK && needs->count > MSY_PEER_TIPS_MAX ? MESHSYNC_E_LIMIT : status;
 }
 
-static meshsync_status lift_record(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                   const struct msy_mesh_space *space, struct msy_serve_order *lift,
-                                   const struct msy_record *record)
+/* Does the rank need this change? */
+static bool order_needs(const struct msy_serve_order *order, enum msy_rank rank,
+                        const struct msy_tip *tip)
+{
+    const struct msy_tip *need = msy_vector_get(&order->needs[rank], &tip->actor);
+    return order->all[rank] || (need != NULL && need->seq >= tip->seq);
+}
+
+/* A forgotten change no longer says what it followed from. So a rank that needs it needs all that
+ * came before. */
+static meshsync_status order_name(struct msy_store_txn *txn, uint32_t space,
+                                  struct msy_serve_order *order, const struct msy_record *record)
+{
+    struct msy_tip named;
+    msy_record_name(record, &named);
+    meshsync_status status = msy_history_name(txn, space, &named);
+    for (enum msy_rank rank = MSY_RANK_CRITICAL; rank < MSY_RANK_BULK && status == MESHSYNC_OK;
+         rank++) {
+        if (order_needs(order, rank, &named)) {
+            order->all[rank] = true;
+            return msy_vector_raise(&order->needs[rank], &named);
+        }
+    }
+    return status;
+}
+
+static meshsync_status order_record(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                    const struct msy_mesh_space *space,
+                                    struct msy_serve_order *order, const struct msy_record *record)
 {
     struct msy_change_header *header = &mesh->header;
     meshsync_bytes header_bytes;
     meshsync_bytes body;
     const uint8_t *signature = NULL;
     bool control = false;
+    if (record->space == space->number && msy_record_forgotten(record)) {
+        return order_name(txn, space->number, order, record);
+    }
     if (record->space != space->number ||
         msy_change_parse_header(record->change, header, &header_bytes, &signature, &body) !=
             MESHSYNC_OK) {
-        return MESHSYNC_OK; /* A damaged one is found out when it is served. */
+        return MESHSYNC_OK; /* Serving finds damaged records. */
     }
     struct msy_tip named = {.actor = header->actor, .seq = header->seq};
     memcpy(named.hash, record->hash, sizeof named.hash);
     meshsync_status status = msy_history_name(txn, space->number, &named);
-    enum msy_rank own = msy_rank_of(&space->ranks, body, &control);
+    enum msy_rank own = msy_rank_of(&space->serve->ranks, body, &control);
     for (enum msy_rank rank = MSY_RANK_CRITICAL; rank < MSY_RANK_BULK && status == MESHSYNC_OK;
          rank++) {
-        const struct msy_tip *need = msy_vector_get(&lift->needs[rank], &named.actor);
-        if (own <= rank || (need != NULL && need->seq >= named.seq)) {
-            return lift_need(txn, space->number, &lift->needs[rank], header, &named);
+        if (own <= rank || order_needs(order, rank, &named)) {
+            return order_need(txn, space->number, &order->needs[rank], header, &named);
         }
     }
     return status;
 }
 
-/* Some records of the pass; E_END when it is through. */
-static meshsync_status lift_pass(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                 const struct msy_mesh_space *space, struct msy_serve_order *lift)
+/* Looks at some records of the pass. E_END: the pass is complete. */
+static meshsync_status order_pass(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                  const struct msy_mesh_space *space, struct msy_serve_order *order)
 {
     for (uint32_t i = 0; i < MSY_SERVE_ORDER_RECORDS_MAX; i++) {
         struct msy_record record;
-        if (lift->lsn < lift->low || lift->lsn == 0) {
+        if (order->lsn < order->low || order->lsn == 0) {
             return MESHSYNC_E_END;
         }
-        meshsync_status status = msy_history_record_raw(txn, lift->lsn, &record);
+        meshsync_status status = msy_history_record_raw(txn, order->lsn, &record);
         if (status == MESHSYNC_OK) {
-            status = lift_record(mesh, txn, space, lift, &record);
+            status = order_record(mesh, txn, space, order, &record);
         }
         if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND &&
             status != MESHSYNC_E_STORE_CORRUPT) {
             return status;
         }
-        lift->lsn -= 1;
-        lift->looked += 1;
+        order->lsn -= 1;
+        order->looked += 1;
     }
     return MESHSYNC_OK;
 }
@@ -144,34 +175,56 @@ uint64_t msy_serve_order_look(struct msy_mesh *mesh, struct msy_store_txn *txn,
                               struct msy_mesh_space *space, struct msy_channel *channel)
 {
     meshsync_status status = MESHSYNC_OK;
-    msy_ranks_load(mesh, txn, space);
-    if (space->ranks.mixed && channel->stream.count > 0 && channel->lift == NULL) {
-        channel->lift = lift_new(mesh);
+    msy_serve_ranks(mesh, txn, space);
+    if (space->serve->ranks.mixed && channel->serve->stream.count > 0 &&
+        channel->serve->order == NULL) {
+        channel->serve->order = order_new(mesh);
     }
-    struct msy_serve_order *lift = channel->lift;
-    if (!space->ranks.mixed || channel->stream.count == 0 || lift == NULL) {
-        msy_serve_order_free(mesh, channel); /* Without memory it goes in the order of the log. */
+    struct msy_serve_order *order = channel->serve->order;
+    if (!space->serve->ranks.mixed || channel->serve->stream.count == 0 || order == NULL) {
+        msy_serve_order_free(mesh, channel); /* Without memory the log's order stays. */
         return MSY_NEVER;
     }
-    if (!lift->running) {
-        if (!channel->lift_due || mesh->now_ms < lift->again_ms) {
-            return channel->lift_due ? lift->again_ms : MSY_NEVER;
+    if (!order->running) {
+        if (!channel->serve->order_due || mesh->now_ms < order->again_ms) {
+            return channel->serve->order_due ? order->again_ms : MSY_NEVER;
         }
-        channel->lift_due = false;
-        status = lift_start(mesh, txn, channel);
+        channel->serve->order_due = false;
+        status = order_start(mesh, txn, channel);
     }
     if (status == MESHSYNC_OK) {
-        status = lift_pass(mesh, txn, space, lift);
+        status = order_pass(mesh, txn, space, order);
     }
     if (status == MESHSYNC_OK) {
         return mesh->now_ms;
     }
     if (status == MESHSYNC_E_END) {
-        msy_stream_lift(&channel->stream, lift->needs);
+        msy_stream_lift(&channel->serve->stream, order->needs);
     }
-    lift->running = false;
-    lift->again_ms =
-        mesh->now_ms + MSY_SERVE_ORDER_MS_MIN + lift->looked / MSY_SERVE_ORDER_RECORDS_PER_MS;
-    channel->unordered = false;
-    return channel->lift_due ? lift->again_ms : MSY_NEVER;
+    order->running = false;
+    order->again_ms =
+        mesh->now_ms + MSY_SERVE_ORDER_MS_MIN + order->looked / MSY_SERVE_ORDER_RECORDS_PER_MS;
+    channel->serve->unordered = false;
+    return channel->serve->order_due ? order->again_ms : MSY_NEVER;
+}
+
+void msy_serve_ranks(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_space *space)
+{
+    struct msy_ranks *ranks = &space->serve->ranks;
+    msy_ranks_load(mesh, txn, space->number, ranks);
+    mesh->serve->ranked = mesh->serve->ranked || ranks->count > 0;
+}
+
+enum msy_rank msy_serve_rank(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                             struct msy_mesh_space *space, meshsync_bytes body)
+{
+    struct msy_ranks *ranks = &space->serve->ranks;
+    bool control = false;
+    enum msy_rank rank = msy_rank_of(ranks, body, &control);
+    if (!control && !ranks->stale) {
+        return rank;
+    }
+    ranks->stale = true;
+    msy_serve_ranks(mesh, txn, space);
+    return msy_rank_of(ranks, body, &control);
 }

@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Compression (docs/protocol.md, section 12): before what was written in a step is sealed, each
- * CHANGES that is worth it becomes a PACKED. A stream is made for a space when there is much to
- * say, and given back when there has been nothing for a while; so a quiet session holds none.
+ * Compression (docs/protocol.md, section 12). Before the output of a step is sealed, each CHANGES
+ * that is worth it becomes a PACKED. A space gets a packed stream when there is much to say, and
+ * loses it after a quiet while. So a quiet session holds none.
  */
 #include "sync/serve_packed.h"
 
-#include "peer/machine.h"
-#include "peer/write.h"
-#include "sync/fetch_intake.h"
+#include "peer/peer.h"
 #include "sync/pace_metered.h"
 #include "sync/pace_quota.h"
 #include "sync/pace_rate.h"
+#include "sync/serve.h"
 
 enum { PACK_CHANNEL_BYTES = 4 };
 
@@ -27,7 +26,8 @@ static struct msy_channel *pack_channel(const struct msy_mesh_link *link, uint32
     return NULL;
 }
 
-/* The channel of a message that is to be packed, with its stream; NULL: it goes as it is. */
+/* The channel of a message that is to be packed, with its press. NULL: the message goes as it
+ * is. */
 static struct msy_channel *pack_for(struct msy_mesh *mesh, struct msy_mesh_link *link, uint8_t type,
                                     meshsync_bytes content)
 {
@@ -37,16 +37,16 @@ static struct msy_channel *pack_for(struct msy_mesh *mesh, struct msy_mesh_link 
         return NULL;
     }
     struct msy_channel *channel = pack_channel(link, msy_get_be32(content.data + 1));
-    if (channel == NULL || channel->press != NULL || content.len < MSY_PACK_START_BYTES ||
-        link->presses_count >= MSY_PACK_STREAMS_MAX) {
-        return channel != NULL && channel->press != NULL ? channel : NULL;
+    if (channel == NULL || channel->serve->press != NULL || content.len < MSY_PACK_START_BYTES ||
+        link->serve->presses_count >= MSY_PACK_STREAMS_MAX) {
+        return channel != NULL && channel->serve->press != NULL ? channel : NULL;
     }
     int level =
         mesh->compression == MESHSYNC_COMPRESS_AUTO ? MSY_PACK_LEVEL : (int)mesh->compression;
-    if (msy_press_new(mesh->alloc, level, &channel->press) != MESHSYNC_OK) {
-        return NULL; /* Without the memory it goes as it is. */
+    if (msy_press_new(mesh->alloc, level, &channel->serve->press) != MESHSYNC_OK) {
+        return NULL; /* Without memory the message goes as it is. */
     }
-    link->presses_count += 1;
+    link->serve->presses_count += 1;
     return channel;
 }
 
@@ -57,7 +57,7 @@ static meshsync_status pack_message(struct msy_mesh *mesh, struct msy_mesh_link 
     const meshsync_bytes content = {message.data + MSY_MESSAGE_HEAD_BYTES,
                                     message.len - MSY_MESSAGE_HEAD_BYTES};
     struct msy_channel *channel = pack_for(mesh, link, message.data[0], content);
-    struct msy_buf *out = &mesh->packing;
+    struct msy_buf *out = &mesh->serve->packing;
     size_t start = out->len;
     if (channel == NULL) {
         return msy_buf_append(out, message.data, message.len);
@@ -65,16 +65,16 @@ static meshsync_status pack_message(struct msy_mesh *mesh, struct msy_mesh_link 
     meshsync_status status = msy_message_begin_packed(out, channel->ours);
     size_t unit_at = out->len;
     if (status == MESHSYNC_OK) {
-        status = msy_press_put(channel->press, content, out);
+        status = msy_press_put(channel->serve->press, content, out);
     }
     if (status == MESHSYNC_OK && msy_press_is_packed(out->data + unit_at)) {
         msy_message_end(out, start);
-        channel->press_ms = mesh->now_ms;
+        channel->serve->press_ms = mesh->now_ms;
         size_t packed = out->len - start;
         size_t saved = packed < message.len ? message.len - packed : 0;
-        msy_rate_give_back(&link->rate, saved); /* What counts is what goes over the wire. */
-        msy_rate_give_back(&mesh->rate, saved);
-        msy_quota_give_back(&mesh->quota, saved);
+        msy_rate_give_back(&link->serve->rate, saved); /* Only bytes on the wire count. */
+        msy_rate_give_back(&mesh->serve->rate, saved);
+        msy_quota_give_back(&mesh->serve->quota, saved);
         msy_pace_metered_give_back(link, saved);
         mesh->stats.packed_bytes_in += message.len;
         mesh->stats.packed_bytes_out += packed;
@@ -91,7 +91,7 @@ meshsync_status msy_pack_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if ((link->features & MSY_FEATURE_PACKED) == 0 || link->changes_end == 0) {
         return MESHSYNC_OK;
     }
-    msy_buf_reset(&mesh->packing);
+    msy_buf_reset(&mesh->serve->packing);
     while (at < link->plain.len && status == MESHSYNC_OK) {
         uint8_t type = 0;
         uint32_t len = 0;
@@ -101,8 +101,8 @@ meshsync_status msy_pack_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
         at += MSY_MESSAGE_HEAD_BYTES + len;
     }
     if (status == MESHSYNC_OK) {
-        struct msy_buf packed = mesh->packing;
-        mesh->packing = link->plain;
+        struct msy_buf packed = mesh->serve->packing;
+        mesh->serve->packing = link->plain;
         link->plain = packed;
     }
     return status;
@@ -110,18 +110,19 @@ meshsync_status msy_pack_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 static void pack_drop(struct msy_mesh_link *link, struct msy_channel *channel)
 {
-    if (channel->press != NULL) {
-        msy_press_free(channel->press);
-        channel->press = NULL;
-        link->presses_count -= 1;
+    if (channel->serve->press != NULL) {
+        msy_press_free(channel->serve->press);
+        channel->serve->press = NULL;
+        link->serve->presses_count -= 1;
     }
 }
 
 void msy_pack_rest(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    for (uint32_t i = 0; i < link->channels_count && link->presses_count > 0; i++) {
+    for (uint32_t i = 0; i < link->channels_count && link->serve->presses_count > 0; i++) {
         struct msy_channel *channel = link->channels[i];
-        if (channel->press == NULL || mesh->now_ms - channel->press_ms < MSY_PACK_IDLE_MS) {
+        if (channel->serve->press == NULL ||
+            mesh->now_ms - channel->serve->press_ms < MSY_PACK_IDLE_MS) {
             continue;
         }
         pack_drop(link, channel);
@@ -133,43 +134,46 @@ void msy_pack_rest(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 static void pack_drop_in(struct msy_mesh_link *link, struct msy_channel *channel)
 {
-    if (channel->unpress != NULL) {
-        msy_unpress_free(channel->unpress);
-        channel->unpress = NULL;
-        link->unpresses_count -= 1;
+    if (channel->serve->unpress != NULL) {
+        msy_unpress_free(channel->serve->unpress);
+        channel->serve->unpress = NULL;
+        link->serve->unpresses_count -= 1;
     }
 }
 
-/* The CHANGES in a unit, and nothing else: of the same channel, and no introduction. */
-static meshsync_status pack_take(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                 struct msy_channel *channel, uint32_t number, meshsync_bytes unit)
+/* Unpacks the CHANGES of a unit. They must be of the same channel, and no introduction. */
+static meshsync_status pack_unit(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                 struct msy_channel *channel, meshsync_bytes unit,
+                                 meshsync_bytes *changes)
 {
     meshsync_status status = MESHSYNC_OK;
-    if (channel->unpress == NULL) {
-        if (link->unpresses_count >= MSY_PACK_STREAMS_MAX) {
+    if (channel->serve->unpress == NULL) {
+        if (link->serve->unpresses_count >= MSY_PACK_STREAMS_MAX) {
             return MESHSYNC_E_PROTOCOL;
         }
-        status = msy_unpress_new(mesh->alloc, &channel->unpress);
-        link->unpresses_count += status == MESHSYNC_OK ? 1 : 0;
+        status = msy_unpress_new(mesh->alloc, &channel->serve->unpress);
+        link->serve->unpresses_count += status == MESHSYNC_OK ? 1 : 0;
     }
-    msy_buf_reset(&mesh->packing);
+    msy_buf_reset(&mesh->serve->packing);
     if (status == MESHSYNC_OK) {
-        status = msy_unpress_take(channel->unpress, unit, &mesh->packing);
+        status = msy_unpress_take(channel->serve->unpress, unit, &mesh->serve->packing);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    const meshsync_bytes content = msy_buf_bytes(&mesh->packing);
-    if (content.len < MSY_CHANGES_HEAD_BYTES || msy_get_be32(content.data + 1) != number ||
+    const meshsync_bytes content = msy_buf_bytes(&mesh->serve->packing);
+    if (content.len < MSY_CHANGES_HEAD_BYTES || msy_get_be32(content.data + 1) != channel->theirs ||
         (content.data[0] & MSY_CHANGES_INTRODUCTION) != 0) {
         return MESHSYNC_E_PROTOCOL;
     }
-    return msy_intake_on_changes(mesh, link, content);
+    *changes = content;
+    return MESHSYNC_OK;
 }
 
-meshsync_status msy_pack_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                            meshsync_bytes content)
+meshsync_status msy_pack_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                              meshsync_bytes content, meshsync_bytes *changes)
 {
+    *changes = (meshsync_bytes){NULL, 0};
     if ((link->features & MSY_FEATURE_PACKED) == 0 || content.len < PACK_CHANNEL_BYTES) {
         return MESHSYNC_E_PROTOCOL;
     }
@@ -181,13 +185,13 @@ meshsync_status msy_pack_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
     struct msy_channel *channel = link->slots[number];
     if (channel == NULL) {
-        return MESHSYNC_OK; /* Given up here; the number, and so its stream, is never used again. */
+        return MESHSYNC_OK; /* We gave the channel up, and its number is never used again. */
     }
     if (unit.len == 0) {
         pack_drop_in(link, channel);
         return MESHSYNC_OK;
     }
-    return pack_take(mesh, link, channel, number, unit);
+    return pack_unit(mesh, link, channel, unit, changes);
 }
 
 void msy_pack_forget(struct msy_mesh_link *link, struct msy_channel *channel)

@@ -3,15 +3,18 @@
 #ifndef MSY_SYNC_SERVE_PACKED_H
 #define MSY_SYNC_SERVE_PACKED_H
 
-#include "peer/machine.h"
+#include "peer/peer.h"
 
-/* Packs what was written in this step. When it fails the streams have gone on: hang up. */
+/* Packs what was written in this step. After a failure the session must end, because the packed
+ * streams have moved on. */
 meshsync_status msy_pack_link(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Gives back the streams that were not used for a while. */
+/* Frees the packed streams that were not used for a while. */
 void msy_pack_rest(struct msy_mesh *mesh, struct msy_mesh_link *link);
-meshsync_status msy_pack_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                            meshsync_bytes content);
-/* The channel goes. */
+/* Unpacks the content of a PACKED. *changes: that of the CHANGES in it, lent until the next one;
+ * empty if there is none. */
+meshsync_status msy_pack_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                              meshsync_bytes content, meshsync_bytes *changes);
+/* Frees the packed streams of a channel that ends. */
 void msy_pack_forget(struct msy_mesh_link *link, struct msy_channel *channel);
 
 #endif

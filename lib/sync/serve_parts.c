@@ -1,35 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The side that is asked when somebody catches up from several peers at once (docs/protocol.md,
- * section 17): tells in parts what it would stream, and sends parts that were told, by whomever.
+ * Serves a peer that catches up from several peers at once (docs/protocol.md, section 17): tells in
+ * parts what this node would stream, and sends parts, whichever peer told them.
  */
 #include "sync/serve_parts.h"
 
-#include "peer/channel.h"
-#include "peer/link.h"
-#include "peer/machine.h"
-#include "peer/metered.h"
-#include "peer/space.h"
-#include "peer/wake.h"
-#include "peer/write.h"
+#include "peer/peer.h"
+#include "sync/serve.h"
 
-/* Chains, and pieces of them, that wait to be sent on a channel: what a vector may name, what may
- * be asked for in parts at once, and as much again that was asked for meanwhile. */
-enum { GUIDE_SPANS_MAX = MSY_PEER_TIPS_MAX + 2 * MSY_PULL_MAX * MSY_PART_ACTORS_MAX };
+/* Chains and pieces of chains that may wait to be sent on a channel: what a vector may name, what a
+ * peer may ask for in parts at once, and as much again that it asked for meanwhile. */
+enum { PARTS_SPANS_MAX = MSY_PEER_TIPS_MAX + 2 * MSY_PULL_MAX * MSY_PART_ACTORS_MAX };
 
 void msy_serve_parts_free(struct msy_mesh *mesh, struct msy_channel *channel)
 {
-    if (channel->guide != NULL) {
-        msy_stream_fini(&channel->guide->stream);
-        msy_free(mesh->alloc, channel->guide, sizeof *channel->guide);
-        channel->guide = NULL;
+    if (channel->serve->parts != NULL) {
+        msy_stream_fini(&channel->serve->parts->stream);
+        msy_free(mesh->alloc, channel->serve->parts, sizeof *channel->serve->parts);
+        channel->serve->parts = NULL;
     }
 }
 
 /* --- telling --------------------------------------------------------------------------------- */
 
-/* Adds the change that the stream stands at to the part in mesh->tips, and steps on. */
-static meshsync_status guide_step(struct msy_mesh *mesh, struct msy_store_txn *txn,
+/* Adds the change at which the stream stands to the part in mesh->tips, and steps on. */
+static meshsync_status parts_step(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                   struct msy_stream *stream, uint64_t *bytes)
 {
     const struct msy_stream_segment *segment = &stream->segments[0];
@@ -38,6 +33,9 @@ static meshsync_status guide_step(struct msy_mesh *mesh, struct msy_store_txn *t
     struct msy_record record;
     msy_put_be64(tip.hash, before != NULL ? msy_get_be64(before->hash) : tip.seq);
     meshsync_status status = msy_history_record_raw(txn, segment->next_lsn, &record);
+    if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
+        return MESHSYNC_E_NOT_FOUND; /* It was whole when the telling began. */
+    }
     if (status == MESHSYNC_OK) {
         *bytes += record.change.len + 4;
         status = msy_vector_raise(&mesh->tips, &tip);
@@ -45,8 +43,8 @@ static meshsync_status guide_step(struct msy_mesh *mesh, struct msy_store_txn *t
     return status == MESHSYNC_OK ? msy_stream_advance(stream, txn) : status;
 }
 
-/* Takes a part off the stream into mesh->tips; none when it is through. */
-static meshsync_status guide_cut(struct msy_mesh *mesh, struct msy_store_txn *txn,
+/* Takes a part off the stream into mesh->tips. The part is empty if the stream has ended. */
+static meshsync_status parts_cut(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_stream *stream, uint64_t *bytes)
 {
     uint64_t bytes_good = mesh->offer.part_bytes > 0 ? mesh->offer.part_bytes : MSY_PART_BYTES;
@@ -55,12 +53,12 @@ static meshsync_status guide_cut(struct msy_mesh *mesh, struct msy_store_txn *tx
     msy_vector_reset(&mesh->tips);
     while (status == MESHSYNC_OK && stream->count > 0 && *bytes < bytes_good &&
            mesh->tips.count < MSY_PART_ACTORS_MAX) {
-        status = guide_step(mesh, txn, stream, bytes);
+        status = parts_step(mesh, txn, stream, bytes);
     }
     return status;
 }
 
-static void guide_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
+static void parts_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       const struct msy_channel *channel, uint64_t bytes)
 {
     msy_session_wrote(mesh, link,
@@ -68,62 +66,63 @@ static void guide_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                            mesh->tips.tips, mesh->tips.count));
 }
 
-/* Nothing more will be told. */
-static void guide_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
+/* Says that no more parts will be told. */
+static void parts_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       struct msy_channel *channel)
 {
     msy_serve_parts_free(mesh, channel);
     msy_vector_reset(&mesh->tips);
-    guide_put(mesh, link, channel, 0);
+    parts_put(mesh, link, channel, 0);
 }
 
-/* Where something has to go first, a side pays, or names are not the same everywhere, one peer goes
- * on alone. */
-static bool guide_may(struct msy_mesh *mesh, struct msy_store_txn *txn,
+/* May we tell parts? If something must go first, a side pays, names differ between nodes, or some
+ * changes are only names here, one peer goes on alone. */
+static bool parts_may(struct msy_mesh *mesh, struct msy_store_txn *txn,
                       const struct msy_mesh_link *link, const struct msy_channel *channel)
 {
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-    bool mixed = space != NULL && space->ranks.mixed && mesh->offer.part_bytes == 0;
+    bool mixed = space != NULL && space->serve->ranks.mixed && mesh->offer.part_bytes == 0;
     return space != NULL && !mixed && !msy_pace_metered_cost(mesh, link) &&
-           !msy_store_forked(txn) && channel->serving && channel->stream.count > 0;
+           !msy_store_forked(txn) && !msy_store_forgot(txn) && channel->serving &&
+           channel->serve->stream.count > 0;
 }
 
-/* Tells one part of what the channel streams. From the first on nothing of it is streamed any more,
- * unless it was all: that is not worth sharing. */
-static meshsync_status guide_tell(struct msy_mesh *mesh, struct msy_store_txn *txn,
+/* Tells one part of what the channel streams. From the first part on, the channel streams none of
+ * it any more, unless that part was all: then it is not worth sharing. */
+static meshsync_status parts_tell(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                   struct msy_mesh_link *link, struct msy_channel *channel)
 {
-    struct msy_serve_parts *guide = channel->guide;
+    struct msy_serve_parts *parts = channel->serve->parts;
     uint64_t bytes = 0;
-    bool begins = !guide->begun;
+    bool begins = !parts->begun;
     meshsync_status status = MESHSYNC_OK;
-    if (begins && !guide_may(mesh, txn, link, channel)) {
-        guide_end(mesh, link, channel);
+    if (begins && !parts_may(mesh, txn, link, channel)) {
+        parts_end(mesh, link, channel);
         return MESHSYNC_OK;
     }
     if (begins) {
-        guide->begun = true;
-        status = msy_stream_copy(&guide->stream, &channel->stream);
+        parts->begun = true;
+        status = msy_stream_copy(&parts->stream, &channel->serve->stream);
     }
     if (status == MESHSYNC_OK) {
-        status = guide_cut(mesh, txn, &guide->stream, &bytes);
+        status = parts_cut(mesh, txn, &parts->stream, &bytes);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NOT_FOUND ||
         (status == MESHSYNC_OK &&
-         (mesh->tips.count == 0 || (begins && guide->stream.count == 0)))) {
-        guide_end(mesh, link, channel); /* Damage is found out, and told of, by streaming. */
+         (mesh->tips.count == 0 || (begins && parts->stream.count == 0)))) {
+        parts_end(mesh, link, channel); /* Streaming finds the damage, and reports it. */
         return MESHSYNC_OK;
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (begins) {
-        channel->stream.count = 0;
-        channel->stream.changes_left = 0;
-        msy_vector_reset(&channel->served);
+        channel->serve->stream.count = 0;
+        channel->serve->stream.changes_left = 0;
+        msy_vector_reset(&channel->serve->served);
     }
-    guide->owed -= 1;
-    guide_put(mesh, link, channel, bytes);
+    parts->owed -= 1;
+    parts_put(mesh, link, channel, bytes);
     return MESHSYNC_OK;
 }
 
@@ -131,29 +130,30 @@ void msy_serve_parts_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     struct msy_store_txn *txn = NULL;
     bool more = false;
-    if (!link->guides || msy_session_backlog(link) >= MSY_SERVE_OUT_BYTES_LOW) {
+    if (!link->serve->tells_parts || msy_session_backlog(link) >= MSY_SERVE_OUT_BYTES_LOW) {
         return;
     }
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     for (uint32_t i = 0; i < link->channels_count && link->state == MSY_LINK_LIVE; i++) {
         struct msy_channel *channel = link->channels[i];
-        if (channel->guide == NULL || channel->guide->owed == 0) {
+        if (channel->serve->parts == NULL || channel->serve->parts->owed == 0) {
             continue;
         }
-        if (!channel->guide->begun && channel->serving && (!channel->told || channel->unordered)) {
-            more = true; /* It is not sure yet what the peer lacks. */
+        if (!channel->serve->parts->begun && channel->serving &&
+            (!channel->told || channel->serve->unordered)) {
+            more = true; /* We are not sure yet what the peer lacks. */
             continue;
         }
         if (status == MESHSYNC_OK) {
-            status = guide_tell(mesh, txn, link, channel);
+            status = parts_tell(mesh, txn, link, channel);
         }
-        if (channel->guide != NULL && channel->guide->owed > 0) {
+        if (channel->serve->parts != NULL && channel->serve->parts->owed > 0) {
             more = true;
             msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
         }
     }
     msy_store_abort(txn);
-    link->guides = more;
+    link->serve->tells_parts = more;
     if (status != MESHSYNC_OK) {
         msy_mesh_link_close(mesh, link, status, "it could not be told in parts");
     }
@@ -175,28 +175,28 @@ meshsync_status msy_serve_parts_on_share(struct msy_mesh *mesh, struct msy_mesh_
     if (status != MESHSYNC_OK || channel == NULL) {
         return status;
     }
-    if (channel->guide == NULL) {
-        channel->guide = msy_new(mesh->alloc, sizeof *channel->guide);
-        if (channel->guide == NULL) {
+    if (channel->serve->parts == NULL) {
+        channel->serve->parts = msy_new(mesh->alloc, sizeof *channel->serve->parts);
+        if (channel->serve->parts == NULL) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        msy_stream_init(&channel->guide->stream, mesh->alloc);
+        msy_stream_init(&channel->serve->parts->stream, mesh->alloc);
     }
-    uint64_t owed = channel->guide->owed + numbers[1];
-    channel->guide->owed = (uint32_t)msy_min_u64(owed, MSY_PARTS_MAX);
-    link->guides = true;
+    uint64_t owed = channel->serve->parts->owed + numbers[1];
+    channel->serve->parts->owed = (uint32_t)msy_min_u64(owed, MSY_PARTS_MAX);
+    link->serve->tells_parts = true;
     msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
     return MESHSYNC_OK;
 }
 
-/* Is all of it here? Names are the same everywhere only where nobody forked. */
-static meshsync_status guide_has(struct msy_store_txn *txn, uint32_t space, struct msy_tips spans,
+/* Is all of it here, and whole? Names are the same on all nodes only where nobody forked. */
+static meshsync_status parts_has(struct msy_store_txn *txn, uint32_t space, struct msy_tips spans,
                                  bool *has)
 {
     struct msy_tip last;
     uint64_t lsn = 0;
     meshsync_status status = MESHSYNC_OK;
-    *has = !msy_store_forked(txn);
+    *has = !msy_store_forked(txn) && !msy_store_forgot(txn);
     while (*has && status == MESHSYNC_OK && msy_tips_next(&spans, &last)) {
         uint64_t first = msy_get_be64(last.hash);
         if (first == 0 || first > last.seq) {
@@ -223,19 +223,19 @@ meshsync_status msy_serve_parts_on_fetch(struct msy_mesh *mesh, struct msy_mesh_
     if (status != MESHSYNC_OK || channel == NULL) {
         return status;
     }
-    if (channel->stream.count + spans.count > GUIDE_SPANS_MAX) {
+    if (channel->serve->stream.count + spans.count > PARTS_SPANS_MAX) {
         return MESHSYNC_E_LIMIT;
     }
-    channel->heard_want = spans.number;
+    channel->serve->heard_want = spans.number;
     channel->serving = true;
-    link->serves = true;
+    link->serve->serves = true;
     status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK) {
-        status = guide_has(txn, channel->space, spans, &has);
+        status = parts_has(txn, channel->space, spans, &has);
     }
     while (has && status == MESHSYNC_OK && msy_tips_next(&spans, &last)) {
-        status =
-            msy_stream_span(&channel->stream, txn, channel->space, &last, msy_get_be64(last.hash));
+        status = msy_stream_span(&channel->serve->stream, txn, channel->space, &last,
+                                 msy_get_be64(last.hash));
     }
     msy_store_abort(txn);
     msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);

@@ -1,29 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Serving what peers want (docs/protocol.md, section 7): a stream per channel, in causal order,
- * bounded by the peer's credit, by what is unsent, and by what one turn may read. No transaction
- * of the store lives longer than a turn.
+ * Streams the changes that peers want (docs/protocol.md, section 7): one stream per channel, in
+ * causal order. The peer's credit, the unsent output, and what one turn may read limit it. No
+ * transaction of the store lives longer than a turn.
  */
 #include "sync/serve_stream.h"
 
 #include "clock/hlc.h"
-#include "peer/array.h"
-#include "peer/channel.h"
-#include "peer/effect.h"
-#include "peer/link.h"
-#include "peer/machine.h"
-#include "peer/space.h"
-#include "peer/wake.h"
-#include "peer/write.h"
+#include "peer/peer.h"
 #include "secure/crypto.h"
 #include "sync/compare_holds.h"
-#include "sync/compare_since.h"
+#include "sync/compare_show.h"
 #include "sync/pace_metered.h"
 #include "sync/pace_quota.h"
 #include "sync/pace_rate.h"
+#include "sync/serve.h"
+#include "sync/serve_names.h"
 #include "sync/serve_order.h"
 #include "sync/serve_parts.h"
-#include "sync/serve_push.h"
 
 meshsync_status msy_serve_on_credit(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                     meshsync_bytes content)
@@ -38,15 +32,15 @@ meshsync_status msy_serve_on_credit(struct msy_mesh *mesh, struct msy_mesh_link 
         return status;
     }
     if (numbers[1] > MSY_CREDIT_BYTES_HELD_MAX ||
-        channel->credit + (int64_t)numbers[1] > (int64_t)MSY_CREDIT_BYTES_HELD_MAX) {
+        channel->serve->credit + (int64_t)numbers[1] > (int64_t)MSY_CREDIT_BYTES_HELD_MAX) {
         return MESHSYNC_E_PROTOCOL;
     }
-    channel->credit += (int64_t)numbers[1];
+    channel->serve->credit += (int64_t)numbers[1];
     msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
     return MESHSYNC_OK;
 }
 
-/* Finds a wanted tip; one without a hash stands for the change of that number that we have. */
+/* Finds a wanted tip. A tip without a hash stands for the change of that number that we have. */
 static meshsync_status serve_find(struct msy_store_txn *txn, uint32_t space, struct msy_tip *tip)
 {
     struct msy_record record;
@@ -64,8 +58,9 @@ static meshsync_status serve_find(struct msy_store_txn *txn, uint32_t space, str
     return status;
 }
 
-/* Was this tip sent in this session, and is it stamped so far ahead that the peer must hold it? Who
- * does not know that asks again and again, and gets it but once more in a while. */
+/* Did we send this tip in this session, and is it stamped so far ahead that the peer must hold it
+ * back? A peer that does not know this asks again and again, and only gets the change once in a
+ * while. */
 static meshsync_status serve_holds(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    const struct msy_channel *channel, const struct msy_tip *tip,
                                    bool *holds)
@@ -89,17 +84,17 @@ static meshsync_status serve_holds(struct msy_mesh *mesh, struct msy_store_txn *
         status = msy_change_parse_header(record.change, &mesh->header, &header, &signature, &body);
     }
     *holds = status == MESHSYNC_OK &&
-             msy_hlc_ms(mesh->header.hlc) > mesh->unix_ms + mesh->wall.ahead_ms_max;
-    return MESHSYNC_OK; /* What is damaged is told when it is its turn. */
+             msy_hlc_ms(mesh->header.hlc) > mesh->unix_ms + mesh->clock_ahead_ms_max;
+    return MESHSYNC_OK; /* Its turn in the stream reports damage. */
 }
 
-/* Takes the wanted tips that are here into mesh->tips; their devices are pushed again, for a peer
- * that must ask does not get them otherwise. */
+/* Takes the wanted tips that are here into mesh->tips. We push the changes of their devices again,
+ * because a peer that must ask does not get them otherwise. */
 static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      struct msy_channel *channel, struct msy_tips *tips)
 {
     struct msy_tip tip;
-    const bool again = mesh->now_ms >= channel->held_again_ms;
+    const bool again = mesh->now_ms >= channel->serve->held_again_ms;
     meshsync_status status = MESHSYNC_OK;
     msy_vector_reset(&mesh->tips);
     while (status == MESHSYNC_OK && msy_tips_next(tips, &tip)) {
@@ -109,16 +104,17 @@ static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn
         if (status == MESHSYNC_OK) {
             status = serve_holds(mesh, txn, channel, &tip, &holds);
         }
-        channel->held_again_ms =
-            holds && again ? mesh->now_ms + MSY_SERVE_HELD_MS : channel->held_again_ms;
+        holds = holds || (status == MESHSYNC_OK && msy_serve_is_lost(channel, &tip));
+        channel->serve->held_again_ms =
+            holds && again ? mesh->now_ms + MSY_SERVE_HELD_MS : channel->serve->held_again_ms;
         if (status == MESHSYNC_E_NOT_FOUND || (holds && !again)) {
             status = MESHSYNC_OK;
             continue;
         }
-        if (status == MESHSYNC_OK && channel->lazy.count > 0) {
+        if (status == MESHSYNC_OK && channel->serve->lazy.count > 0) {
             status = msy_history_epoch(txn, channel->space, &tip.actor, &epoch);
             if (status == MESHSYNC_OK) {
-                msy_lazy_drop(&channel->lazy, epoch.device);
+                msy_lazy_drop(&channel->serve->lazy, epoch.device);
             }
         }
         if (status == MESHSYNC_OK) {
@@ -128,24 +124,24 @@ static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn
             status = msy_vector_raise(&mesh->tips, &tip);
         }
         if (status == MESHSYNC_OK) {
-            status = msy_vector_raise(&channel->served, &tip);
+            status = msy_vector_raise(&channel->serve->served, &tip);
         }
     }
     return status;
 }
 
-/* What goes first in its stream may not be what it was. */
-static void serve_lift(struct msy_mesh_link *link, struct msy_channel *channel)
+/* Searches the channel's stream again for what goes first. */
+static void serve_reorder(struct msy_mesh_link *link, struct msy_channel *channel)
 {
-    channel->lift_due = true;
-    link->lifts = true;
+    channel->serve->order_due = true;
+    link->serve->orders = true;
 }
 
 void msy_serve_urgent(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       struct msy_channel *channel)
 {
     if (channel->serving) {
-        serve_lift(link, channel);
+        serve_reorder(link, channel);
         msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
     }
 }
@@ -163,27 +159,27 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
     if (status != MESHSYNC_OK || channel == NULL) {
         return status;
     }
-    channel->heard_want = tips.number;
-    msy_serve_parts_free(mesh, channel); /* It gave up what it was told in parts. */
-    channel->unordered = channel->unordered || !channel->serving;
+    channel->serve->heard_want = tips.number;
+    msy_serve_parts_free(mesh, channel); /* The peer gave up fetching in parts. */
+    channel->serve->unordered = channel->serve->unordered || !channel->serving;
     channel->serving = true;
-    link->serves = true;
-    serve_lift(link, channel);
+    link->serve->serves = true;
+    serve_reorder(link, channel);
     status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK) {
         status = serve_collect(mesh, txn, channel, &tips);
     }
     if (status == MESHSYNC_OK && mesh->tips.count > 0) {
-        channel->stream.answers = true;
-        channel->stream.insists = true;
-        status = msy_stream_plan(&channel->stream, txn, channel->space, &channel->durable,
+        channel->serve->stream.answers = true;
+        channel->serve->stream.insists = true;
+        status = msy_stream_plan(&channel->serve->stream, txn, channel->space, &channel->durable,
                                  mesh->tips.tips, mesh->tips.count);
     }
     msy_store_abort(txn);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        /* Its turn tells of it, and ends the stream; the session may be what mends it. */
-        channel->stream.count = 0;
-        channel->stream.changes_left = 0;
+        /* Its turn reports the damage, and ends the stream. The session may be what mends it. */
+        channel->serve->stream.count = 0;
+        channel->serve->stream.changes_left = 0;
         status = MESHSYNC_OK;
     }
     msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
@@ -192,19 +188,19 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
 
 meshsync_status msy_serve_replan(struct msy_store_txn *txn, struct msy_channel *channel)
 {
-    if (channel->served.count == 0) {
-        return MESHSYNC_OK; /* It fetches what others told it of: that is sure. */
+    if (channel->serve->served.count == 0) {
+        return MESHSYNC_OK; /* The peer fetches parts that others told: it surely lacks them. */
     }
-    channel->stream.count = 0;
-    channel->stream.changes_left = 0;
-    channel->lift_due = true;
-    channel->unordered = true;
-    return msy_stream_plan(&channel->stream, txn, channel->space, &channel->durable,
-                           channel->served.tips, channel->served.count);
+    channel->serve->stream.count = 0;
+    channel->serve->stream.changes_left = 0;
+    channel->serve->order_due = true;
+    channel->serve->unordered = true;
+    return msy_stream_plan(&channel->serve->stream, txn, channel->space, &channel->durable,
+                           channel->serve->served.tips, channel->serve->served.count);
 }
 
-/* What was committed to the served chains while they were streamed follows at once: then pushing
- * can go on where the stream ends, and a peer catches up with a busy writer. */
+/* Adds what was committed to the served chains while we streamed them. Then pushing can go on where
+ * the stream ends, and a peer catches up with a busy writer. */
 static meshsync_status serve_extend(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                     struct msy_channel *channel)
 {
@@ -212,8 +208,8 @@ static meshsync_status serve_extend(struct msy_mesh *mesh, struct msy_store_txn 
     bool copied = false;
     meshsync_status status =
         space == NULL ? MESHSYNC_E_NOT_FOUND : msy_space_vector(mesh, txn, space);
-    for (uint32_t i = 0; i < channel->served.count && status == MESHSYNC_OK; i++) {
-        const struct msy_tip *served = &channel->served.tips[i];
+    for (uint32_t i = 0; i < channel->serve->served.count && status == MESHSYNC_OK; i++) {
+        const struct msy_tip *served = &channel->serve->served.tips[i];
         const struct msy_tip *own = msy_vector_get(&space->vector, &served->actor);
         if (own == NULL || own->seq <= served->seq ||
             own->seq <= msy_channel_knows(channel, &served->actor)) {
@@ -224,15 +220,16 @@ static meshsync_status serve_extend(struct msy_mesh *mesh, struct msy_store_txn 
             status = msy_vector_copy(&mesh->tips, &channel->durable);
         }
         const struct msy_tip *sent = msy_vector_get(&channel->sent, &served->actor);
-        if (status == MESHSYNC_OK) { /* The first of these may have been pushed. */
+        if (status == MESHSYNC_OK) { /* The first of these changes may have been pushed. */
             status = msy_vector_raise(&mesh->tips,
                                       sent != NULL && sent->seq > served->seq ? sent : served);
         }
         if (status == MESHSYNC_OK) {
-            status = msy_stream_plan(&channel->stream, txn, channel->space, &mesh->tips, own, 1);
+            status =
+                msy_stream_plan(&channel->serve->stream, txn, channel->space, &mesh->tips, own, 1);
         }
         if (status == MESHSYNC_OK) {
-            status = msy_vector_raise(&channel->served, own); /* Its place stays the same. */
+            status = msy_vector_raise(&channel->serve->served, own); /* The tip keeps its index. */
         }
     }
     return status;
@@ -241,34 +238,35 @@ static meshsync_status serve_extend(struct msy_mesh *mesh, struct msy_store_txn 
 static void serve_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       struct msy_channel *channel)
 {
-    const uint64_t numbers[2] = {channel->ours, channel->heard_want};
+    const uint64_t numbers[2] = {channel->ours, channel->serve->heard_want};
     channel->serving = false;
+    channel->serve->told_tips = false;
     msy_serve_order_free(mesh, channel);
-    msy_vector_reset(&channel->served);
-    msy_stream_fini(&channel->stream);
-    msy_stream_init(&channel->stream, mesh->alloc);
+    msy_vector_reset(&channel->serve->served);
+    msy_stream_fini(&channel->serve->stream);
+    msy_stream_init(&channel->serve->stream, mesh->alloc);
     msy_session_numbers(mesh, link, MSY_MESSAGE_END, numbers, 2);
-    if (channel->guide != NULL) {
+    if (channel->serve->parts != NULL) {
         msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
     }
 }
 
-/* A record leaves only as the change that it is said to be: what a disk spoilt is not passed on.
- * Where reading it has compared a checksum, its hashes need not be computed. */
+/* A record leaves only as the change that it claims to be, so that we pass no damage on. If reading
+ * the record has compared a checksum, we need not compute its hashes. */
 meshsync_status msy_serve_check(struct msy_mesh *mesh, const struct msy_record *record,
                                 const struct msy_tip *tip)
 {
-    static const struct msy_hasher hasher = {
-        .hash = msy_hash, .stream = msy_stream, .hash_four = msy_hash_four};
     if (msy_record_sealed(record)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_change_parse(&mesh->served, record->change, NULL);
+    meshsync_status status = msy_change_parse(&mesh->serve->served, record->change, NULL);
     if (status == MESHSYNC_OK) {
-        status = msy_change_check(&hasher, &mesh->served, record->hash, &mesh->served_hashes);
+        status = msy_change_check(&msy_hasher_default, &mesh->serve->served, record->hash,
+                                  &mesh->serve->served_hashes);
     }
-    if (status == MESHSYNC_OK && (mesh->served.header.seq != tip->seq ||
-                                  !msy_actor_equal(&mesh->served.header.actor, &tip->actor))) {
+    if (status == MESHSYNC_OK &&
+        (mesh->serve->served.header.seq != tip->seq ||
+         !msy_actor_equal(&mesh->serve->served.header.actor, &tip->actor))) {
         status = MESHSYNC_E_STORE_CORRUPT;
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_NO_MEMORY ? status
@@ -278,40 +276,40 @@ meshsync_status msy_serve_check(struct msy_mesh *mesh, const struct msy_record *
 bool msy_serve_may(struct msy_mesh *mesh, struct msy_mesh_link *link,
                    enum msy_rate_class rate_class)
 {
-    return msy_quota_state(&mesh->quota, mesh->unix_ms) == MESHSYNC_PAUSED_NOT &&
-           msy_rate_may(&link->rate, rate_class, mesh->now_ms) &&
-           msy_rate_may(&mesh->rate, rate_class, mesh->now_ms);
+    return msy_quota_state(&mesh->serve->quota, mesh->unix_ms) == MESHSYNC_PAUSED_NOT &&
+           msy_rate_may(&link->serve->rate, rate_class, mesh->now_ms) &&
+           msy_rate_may(&mesh->serve->rate, rate_class, mesh->now_ms);
 }
 
 void msy_serve_spend(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t bytes)
 {
-    msy_rate_spend(&link->rate, bytes);
-    msy_rate_spend(&mesh->rate, bytes);
-    msy_quota_spend(&mesh->quota, bytes, mesh->unix_ms);
+    msy_rate_spend(&link->serve->rate, bytes);
+    msy_rate_spend(&mesh->serve->rate, bytes);
+    msy_quota_spend(&mesh->serve->quota, bytes, mesh->unix_ms);
     msy_pace_metered_spend(link, bytes);
-    mesh->rate_turn = mesh->rate.bytes_per_s > 0 ? link->number : 0;
+    mesh->serve->rate_turn = mesh->serve->rate.bytes_per_s > 0 ? link->number : 0;
 }
 
-/* Serving goes on when the rates and the hour allow it: the peer hears nothing of this. */
+/* Serving goes on when the rates and the hours allow it. We do not tell the peer. */
 static void serve_wait(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    uint64_t peer_ms = msy_rate_at_ms(&link->rate, mesh->now_ms);
-    uint64_t total_ms = msy_rate_at_ms(&mesh->rate, mesh->now_ms);
-    uint64_t open_ms = mesh->now_ms + msy_quota_wait_ms(&mesh->quota, mesh->unix_ms);
+    uint64_t peer_ms = msy_rate_at_ms(&link->serve->rate, mesh->now_ms);
+    uint64_t total_ms = msy_rate_at_ms(&mesh->serve->rate, mesh->now_ms);
+    uint64_t open_ms = mesh->now_ms + msy_quota_wait_ms(&mesh->serve->quota, mesh->unix_ms);
     mesh->stats.rate_waits += 1;
-    link->rate_waits = total_ms > peer_ms && total_ms > open_ms;
+    link->serve->rate_waits = total_ms > peer_ms && total_ms > open_ms;
     total_ms = total_ms > peer_ms ? total_ms : peer_ms;
     msy_mesh_link_wake(mesh, &link->serve_at_ms, total_ms > open_ms ? total_ms : open_ms);
 }
 
-/* Of what the channel would send next. */
+/* The rank of what the channel would send next. */
 static enum msy_rank serve_rank(struct msy_mesh *mesh, const struct msy_channel *channel)
 {
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-    if (space == NULL || !space->ranks.mixed) {
-        return space == NULL ? MSY_RANK_BULK : space->ranks.whole;
+    if (space == NULL || !space->serve->ranks.mixed) {
+        return space == NULL ? MSY_RANK_BULK : space->serve->ranks.whole;
     }
-    return msy_stream_rank(&channel->stream);
+    return msy_stream_rank(&channel->serve->stream);
 }
 
 static enum msy_rate_class serve_class(enum msy_rank rank)
@@ -319,7 +317,7 @@ static enum msy_rate_class serve_class(enum msy_rank rank)
     return rank == MSY_RANK_CRITICAL ? MSY_RATE_LIVE : MSY_RATE_BULK;
 }
 
-/* Sends the record that the stream stands at, and steps on. */
+/* Sends the record at which the stream stands, and steps on. */
 static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                     struct msy_mesh_link *link, struct msy_channel *channel,
                                     uint64_t *bytes)
@@ -328,12 +326,15 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
     uint64_t lsn = 0;
     struct msy_record record;
     struct msy_tip tip;
-    meshsync_status status = msy_stream_peek(&channel->stream, txn, &lsn, &record);
+    meshsync_status status = msy_stream_peek(&channel->serve->stream, txn, &lsn, &record);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    tip.actor = channel->stream.segments[0].actor;
-    tip.seq = channel->stream.segments[0].next_seq;
+    if (msy_record_forgotten(&record)) {
+        return msy_serve_names(mesh, txn, link, channel, bytes);
+    }
+    tip.actor = channel->serve->stream.segments[0].actor;
+    tip.seq = channel->serve->stream.segments[0].next_seq;
     memcpy(tip.hash, record.hash, sizeof tip.hash);
     *bytes = record.change.len + 4;
     struct msy_tip real = tip;
@@ -344,22 +345,23 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_push_put(link, channel, MSY_CHANGES_STREAM | MSY_CHANGES_DURABLE, record.change);
+    status =
+        msy_session_change(link, channel, MSY_CHANGES_STREAM | MSY_CHANGES_DURABLE, record.change);
     if (status == MESHSYNC_OK) {
-        status = msy_ack_raise(txn, channel->space, &channel->sent, &tip);
+        status = msy_holds_raise(txn, channel->space, &channel->sent, &tip);
     }
     if (status == MESHSYNC_OK) {
-        channel->credit -= (int64_t)*bytes;
+        channel->serve->credit -= (int64_t)*bytes;
         msy_serve_spend(mesh, link, *bytes);
-        msy_turns_spend(&link->turns_all, &channel->turns, rank, *bytes);
-        msy_turns_spend(&mesh->turns_all, &link->turns, rank, *bytes);
+        msy_turns_spend(&link->serve->turns_all, &channel->serve->turns, rank, *bytes);
+        msy_turns_spend(&mesh->serve->turns_all, &link->serve->turns, rank, *bytes);
         mesh->stats.changes_out += 1;
-        status = msy_stream_advance(&channel->stream, txn);
+        status = msy_stream_advance(&channel->serve->stream, txn);
     }
     return status;
 }
 
-/* About one message of a channel; *left goes down by what was read. */
+/* Sends about one message of a channel. *left goes down by the bytes read. */
 static meshsync_status serve_channel(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      struct msy_mesh_link *link, struct msy_channel *channel,
                                      uint64_t *left)
@@ -369,15 +371,15 @@ static meshsync_status serve_channel(struct msy_mesh *mesh, struct msy_store_txn
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && sent_bytes < MSY_CHANGES_BYTES_GOOD && *left != 0) {
         uint64_t bytes = 0;
-        if (channel->stream.count == 0) {
+        if (channel->serve->stream.count == 0) {
             status = serve_extend(mesh, txn, channel);
-            if (status == MESHSYNC_OK && channel->stream.count == 0) {
+            if (status == MESHSYNC_OK && channel->serve->stream.count == 0) {
                 serve_end(mesh, link, channel);
                 return MESHSYNC_OK;
             }
             continue;
         }
-        if (channel->credit <= 0 || serve_rank(mesh, channel) != rank ||
+        if (channel->serve->credit <= 0 || serve_rank(mesh, channel) != rank ||
             !msy_pace_metered_may(mesh, link, rank) ||
             !msy_serve_may(mesh, link, serve_class(rank))) {
             return MESHSYNC_OK;
@@ -391,11 +393,12 @@ static meshsync_status serve_channel(struct msy_mesh *mesh, struct msy_store_txn
 
 static bool serve_ready(const struct msy_channel *channel)
 {
-    return msy_channel_is(channel, MSY_WAY_OUT) && channel->serving && !channel->unordered &&
-           (channel->credit > 0 || channel->stream.count == 0);
+    return msy_channel_is(channel, MSY_WAY_OUT) && channel->serving && !channel->serve->unordered &&
+           (channel->serve->credit > 0 || channel->serve->stream.count == 0);
 }
 
-/* The next channel whose turn it is, or NULL: what ranks first, of these who got least. */
+/* The channel whose turn it is, or NULL. The highest rank goes first; within it, the channel that
+ * got least. */
 static struct msy_channel *serve_next(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                       enum msy_rank *rank)
 {
@@ -403,24 +406,24 @@ static struct msy_channel *serve_next(struct msy_mesh *mesh, struct msy_mesh_lin
     uint64_t best_got = 0;
     uint32_t best_at = 0;
     for (uint32_t i = 0; i < link->channels_count; i++) {
-        uint32_t at = (link->serve_next + i) % link->channels_count;
+        uint32_t at = (link->serve->serve_next + i) % link->channels_count;
         struct msy_channel *channel = link->channels[at];
         if (!serve_ready(channel)) {
             continue;
         }
         enum msy_rank its = serve_rank(mesh, channel);
-        uint64_t got = msy_turns_got(&link->turns_all, &channel->turns, its);
+        uint64_t got = msy_turns_got(&link->serve->turns_all, &channel->serve->turns, its);
         if (best == NULL || its < *rank || (its == *rank && got < best_got)) {
             best = channel;
             best_got = got;
             best_at = at;
             *rank = its;
         }
-        if (!mesh->ranked && got == link->turns_all.bytes[its]) {
-            break; /* Nobody got less, and nothing ranks higher. */
+        if (!mesh->serve->ranked && got == link->serve->turns_all.bytes[its]) {
+            break; /* No channel got less, and nothing ranks higher. */
         }
     }
-    link->serve_next = best_at + 1;
+    link->serve->serve_next = best_at + 1;
     return best;
 }
 
@@ -428,22 +431,22 @@ static struct msy_channel *serve_next(struct msy_mesh *mesh, struct msy_mesh_lin
 static bool serve_yields(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                          enum msy_rank rank)
 {
-    uint64_t got = msy_turns_got(&mesh->turns_all, &link->turns, rank);
-    for (uint32_t i = 0; i < mesh->links_count && mesh->rate.bytes_per_s > 0; i++) {
+    uint64_t got = msy_turns_got(&mesh->serve->turns_all, &link->serve->turns, rank);
+    for (uint32_t i = 0; i < mesh->links_count && mesh->serve->rate.bytes_per_s > 0; i++) {
         const struct msy_mesh_link *other = mesh->links[i];
-        if (other == link || other->state != MSY_LINK_LIVE || !other->rate_waits) {
+        if (other == link || other->state != MSY_LINK_LIVE || !other->serve->rate_waits) {
             continue;
         }
-        uint64_t others = msy_turns_got(&mesh->turns_all, &other->turns, rank);
-        if (other->rate_rank < rank ||
-            (other->rate_rank == rank && others + MSY_TURN_BYTES < got)) {
+        uint64_t others = msy_turns_got(&mesh->serve->turns_all, &other->serve->turns, rank);
+        if (other->serve->rate_rank < rank ||
+            (other->serve->rate_rank == rank && others + MSY_TURN_BYTES < got)) {
             return true;
         }
     }
     return false;
 }
 
-/* Looks in the streams of the link for what goes first; when to go on, or MSY_NEVER. */
+/* Searches the streams of the link for what goes first. Returns when to go on, or MSY_NEVER. */
 static uint64_t serve_look(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     struct msy_store_txn *txn = NULL;
@@ -452,7 +455,7 @@ static uint64_t serve_look(struct msy_mesh *mesh, struct msy_mesh_link *link)
     for (uint32_t i = 0; i < link->channels_count; i++) {
         struct msy_channel *channel = link->channels[i];
         struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-        if (!channel->lift_due && channel->lift == NULL) {
+        if (!channel->serve->order_due && channel->serve->order == NULL) {
             continue;
         }
         if (status != MESHSYNC_OK || space == NULL || !channel->serving) {
@@ -476,28 +479,24 @@ static void serve_failed(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_mesh_link_close(mesh, link, status, "it could not be served");
 }
 
-/* Sends the vectors that are owed. With many spaces most turns find that nothing is to be done:
- * link->serves spares them a look at each channel. */
-static void serve_vectors(struct msy_mesh *mesh, struct msy_mesh_link *link)
+/* Is there something to do? With many spaces, most turns have nothing: link->serve->serves saves
+ * them a look at each channel. */
+static void serve_channels(struct msy_mesh_link *link)
 {
     bool serves = false;
-    for (uint32_t i = 0; i < link->channels_count && link->serves; i++) {
-        struct msy_channel *channel = link->channels[i];
-        if (msy_channel_is(channel, MSY_WAY_OUT) && channel->vector_due &&
-            msy_session_backlog(link) < MSY_SERVE_OUT_BYTES_LOW) {
-            msy_ack_vector(mesh, link, channel);
-        }
-        link->lifts = link->lifts || channel->lift_due;
-        serves = serves || channel->serving || channel->vector_due;
+    for (uint32_t i = 0; i < link->channels_count && link->serve->serves; i++) {
+        const struct msy_channel *channel = link->channels[i];
+        link->serve->orders = link->serve->orders || channel->serve->order_due;
+        serves = serves || channel->serving;
     }
-    link->serves = serves;
+    link->serve->serves = serves;
 }
 
-/* May something of this rank go now? Else the turn comes again when it may. */
+/* May something of this rank go now? If not, the link's turn comes again when it may. */
 static bool serve_goes(struct msy_mesh *mesh, struct msy_mesh_link *link, enum msy_rank rank)
 {
     if (!msy_serve_may(mesh, link, serve_class(rank))) {
-        link->rate_rank = rank;
+        link->serve->rate_rank = rank;
         serve_wait(mesh, link);
         return false;
     }
@@ -508,7 +507,7 @@ static bool serve_goes(struct msy_mesh *mesh, struct msy_mesh_link *link, enum m
     return true;
 }
 
-/* Was something written in this step that is packed when it ends? Less may then be spent. */
+/* Did this step write something that will be packed? Then fewer bytes may be spent than counted. */
 static bool serve_packs(const struct msy_mesh_link *link)
 {
     return (link->features & MSY_FEATURE_PACKED) != 0 && link->changes_end > 0;
@@ -519,28 +518,30 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
     struct msy_store_txn *txn = NULL;
     uint64_t left = MSY_SERVE_TURN_BYTES;
     enum msy_rank rank = MSY_RANK_BULK;
-    link->rate_waits = false;
-    serve_vectors(mesh, link);
-    if (link->lifts) {
+    link->serve->rate_waits = false;
+    msy_show_vectors(mesh, link);
+    serve_channels(link);
+    if (link->serve->orders) {
         uint64_t look_ms = serve_look(mesh, link);
-        link->lifts = look_ms != MSY_NEVER;
+        link->serve->orders = look_ms != MSY_NEVER;
         msy_mesh_link_wake(mesh, &link->serve_at_ms, look_ms);
     }
     msy_serve_parts_turn(mesh, link);
-    while (left > 0 && link->serves && link->state == MSY_LINK_LIVE &&
+    while (left > 0 && link->serve->serves && link->state == MSY_LINK_LIVE &&
            msy_session_backlog(link) < MSY_SERVE_OUT_BYTES_LOW) {
         struct msy_channel *channel = serve_next(mesh, link, &rank);
-        if (channel != NULL && channel->stream.count > 0 &&
+        if (channel != NULL && channel->serve->stream.count > 0 &&
             !msy_pace_metered_may(mesh, link, rank)) {
             if (serve_packs(link)) {
                 msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
                 break;
             }
-            link->terms.cut = true;
+            msy_pace_metered_cut(link);
             serve_end(mesh, link, channel); /* The peer asks again when it may have more. */
             continue;
         }
-        if (channel == NULL || (channel->stream.count > 0 && !serve_goes(mesh, link, rank))) {
+        if (channel == NULL ||
+            (channel->serve->stream.count > 0 && !serve_goes(mesh, link, rank))) {
             break;
         }
         meshsync_status status =
@@ -557,4 +558,25 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
         msy_session_backlog(link) < MSY_SERVE_OUT_BYTES_LOW) {
         msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
     }
+}
+
+uint32_t msy_serve_first_link(const struct msy_mesh *mesh)
+{
+    uint32_t turn = mesh->serve->rate_turn;
+    uint32_t first = 0;
+    while (turn != 0 && first < mesh->links_count && mesh->links[first]->number <= turn) {
+        first += 1;
+    }
+    return first < mesh->links_count ? first : 0;
+}
+
+struct msy_vector *msy_serve_served(const struct msy_channel *channel)
+{
+    return &channel->serve->served;
+}
+
+void msy_serve_get_stats(const struct msy_mesh *mesh, struct msy_mesh_stats *stats)
+{
+    stats->day_bytes_out = mesh->serve->quota.spent_bytes;
+    stats->paused = (uint64_t)msy_quota_state(&mesh->serve->quota, mesh->unix_ms);
 }

@@ -15,6 +15,7 @@
 
 enum {
     MSY_CHANGE_VERSION = 1,
+    MSY_CHANGE_VERSION_MAX = 2, /* Of changes that say what version 1 would misread. */
     MSY_CHANGE_HASH_BYTES = 32,
     MSY_CHANGE_SECRET_BYTES = 16,
     MSY_CHANGE_SIGNATURE_BYTES = 64,
@@ -45,7 +46,7 @@ struct msy_hasher {
     /* Computes one part of the stream, by its number. Only for msy_change_some_hashes. */
     void (*stream_part)(uint8_t out[MSY_STREAM_PART_BYTES], uint32_t number, const uint8_t key[32],
                         const uint8_t nonce[12]);
-    const struct msy_helper *crew; /* Not owned; NULL: the caller's thread computes all hashes. */
+    const struct msy_helper *helper; /* Not owned; NULL: the caller's thread computes all hashes. */
 };
 
 /* The order of heads in a header. Two heads of a forked actor may have the same number, so hashes
@@ -61,6 +62,7 @@ static inline int msy_head_compare(const struct msy_tip *a, const struct msy_tip
 
 /* Header of a change. Fields of a fixed size are copied; others point into the change. */
 struct msy_change_header {
+    uint32_t version; /* 1 or 2; 0 is written as 1. */
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
     struct msy_actor actor;
     uint64_t seq;
@@ -137,6 +139,12 @@ void msy_change_fini(struct msy_change *change);
  * (a later version) with words; E_NO_MEMORY. */
 meshsync_status msy_change_parse(struct msy_change *change, meshsync_bytes bytes,
                                  meshsync_error *error);
+/* Finds the ops of a change that was parsed before whose paths are wanted, without looking at the
+ * others closely. Appends a struct msy_op_place for each, ascending. */
+typedef bool (*msy_change_wants_fn)(const void *user, meshsync_bytes path);
+meshsync_status msy_change_pick(struct msy_change *change, meshsync_bytes bytes,
+                                msy_change_wants_fn wants, const void *user,
+                                struct msy_buf *places);
 /* Parses only some ops of a change that was parsed before: ops[i] is the op at places[i], and
  * ops_count is their number. */
 meshsync_status msy_change_parse_some(struct msy_change *change, meshsync_bytes bytes,
@@ -146,10 +154,13 @@ meshsync_status msy_change_parse_header(meshsync_bytes bytes, struct msy_change_
                                         meshsync_bytes *header_bytes, const uint8_t **signature,
                                         meshsync_bytes *body_bytes);
 
-/* Writes the bytes with which every change of a space begins: the heads of its header, version and
- * id. */
+/* Writes the bytes with which every change of a space begins whose header has version 1: the heads
+ * of its header, version and id. */
 void msy_change_start(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                       uint8_t start[MSY_CHANGE_START_BYTES]);
+
+/* Does a whole change begin with these bytes? */
+bool msy_change_starts(meshsync_bytes change);
 
 /* Finds the names of collections in a body: msy_mp_str reads *count names at *names. Does not check
  * the rest of the body. */
@@ -166,8 +177,8 @@ void msy_change_actor_id(const struct msy_hasher *hasher, const struct msy_chang
                          struct msy_actor *actor);
 /* Computes the id of the fork line that begins with a change: from its actor, seq and whole
  * hash. */
-void msy_change_branch_id(const struct msy_hasher *hasher, const struct msy_tip *first,
-                          struct msy_actor *id);
+void msy_change_fork_line_id(const struct msy_hasher *hasher, const struct msy_tip *first,
+                             struct msy_actor *id);
 /* Computes the op hashes of a parsed change, ops_count times 32 bytes, and their root. */
 meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
                                      const struct msy_change *change, uint8_t *hashes,

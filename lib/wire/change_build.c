@@ -3,6 +3,7 @@
  * end. */
 #include <string.h>
 
+#include "base/array.h"
 #include "base/error.h"
 #include "wire/change.h"
 #include "wire/msgpack_check.h"
@@ -55,20 +56,14 @@ static void builder_failed(struct msy_change_builder *builder, meshsync_status s
     }
 }
 
-static bool builder_room(struct msy_change_builder *builder, void **items, uint32_t *cap,
-                         uint32_t count, size_t size)
+/* Makes room for one more item of an array of the builder. */
+static bool builder_room(struct msy_change_builder *builder, void *array, uint32_t *cap,
+                         uint32_t count, size_t item_bytes)
 {
-    if (count <= *cap) {
-        return true;
-    }
-    uint32_t grown_cap = *cap == 0 ? 16 : *cap * 2;
-    void *grown = msy_resize(builder->alloc, *items, *cap * size, grown_cap * size);
-    if (grown == NULL) {
+    if (!msy_array_grow(builder->alloc, array, cap, count + 1, item_bytes)) {
         builder_failed(builder, MESHSYNC_E_NO_MEMORY);
         return false;
     }
-    *items = grown;
-    *cap = grown_cap;
     return true;
 }
 
@@ -121,7 +116,6 @@ static bool ref_grow_slots(struct msy_change_builder *builder)
 /* Finds or adds a ref in the table. Returns its number, from 1; 0 on failure. */
 static uint32_t ref_number(struct msy_change_builder *builder, const struct msy_ref *ref)
 {
-    void *items = builder->refs;
     if (!ref_grow_slots(builder)) {
         return 0;
     }
@@ -135,10 +129,8 @@ static uint32_t ref_number(struct msy_change_builder *builder, const struct msy_
         builder_failed(builder, MESHSYNC_E_LIMIT);
         return 0;
     }
-    bool room = builder_room(builder, &items, &builder->refs_cap, builder->refs_count + 1,
-                             sizeof *builder->refs);
-    builder->refs = (struct msy_ref *)items;
-    if (!room) {
+    if (!builder_room(builder, &builder->refs, &builder->refs_cap, builder->refs_count,
+                      sizeof *builder->refs)) {
         return 0;
     }
     builder->refs[builder->refs_count] = *ref;
@@ -180,7 +172,6 @@ void msy_builder_kill_own(struct msy_change_builder *builder, uint32_t index)
 
 static uint32_t builder_collection(struct msy_change_builder *builder, meshsync_bytes name)
 {
-    void *items = builder->collections;
     for (uint32_t i = 0; i < builder->collections_count; i++) {
         if (strlen(builder->collections[i]) == name.len &&
             (name.len == 0 || memcmp(builder->collections[i], name.data, name.len) == 0)) {
@@ -192,10 +183,8 @@ static uint32_t builder_collection(struct msy_change_builder *builder, meshsync_
         builder_failed(builder, MESHSYNC_E_LIMIT);
         return 0;
     }
-    bool room = builder_room(builder, &items, &builder->collections_cap,
-                             builder->collections_count + 1, sizeof *builder->collections);
-    builder->collections = (char(*)[MESHSYNC_NAME_BYTES_MAX + 1]) items;
-    if (!room) {
+    if (!builder_room(builder, &builder->collections, &builder->collections_cap,
+                      builder->collections_count, sizeof *builder->collections)) {
         return 0;
     }
     char *slot = builder->collections[builder->collections_count];
@@ -212,26 +201,17 @@ static meshsync_status builder_pack_op(struct msy_change_builder *builder, uint3
 {
     struct msy_buf *out = &builder->ops;
     uint32_t numbers = (uint32_t)(builder->kills.len / 4);
-    meshsync_status status = msy_mp_put_array(out, OP_ELEMENTS);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, collection);
+    size_t start = msy_buf_begin(out);
+    (void)msy_mp_put_array(out, OP_ELEMENTS);
+    (void)msy_mp_put_uint(out, collection);
+    (void)msy_mp_put_uint(out, kind);
+    (void)msy_mp_put_bin(out, path);
+    (void)msy_buf_append(out, payload.data, payload.len);
+    (void)msy_mp_put_array(out, numbers);
+    for (uint32_t i = 0; i < numbers; i++) {
+        (void)msy_mp_put_uint(out, msy_get_be32(builder->kills.data + (size_t)i * 4));
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, kind);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_bin(out, path);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append(out, payload.data, payload.len);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_array(out, numbers);
-    }
-    for (uint32_t i = 0; i < numbers && status == MESHSYNC_OK; i++) {
-        status = msy_mp_put_uint(out, msy_get_be32(builder->kills.data + (size_t)i * 4));
-    }
-    return status;
+    return msy_buf_end(out, start);
 }
 
 meshsync_status msy_builder_op(struct msy_change_builder *builder, meshsync_bytes collection,
@@ -253,15 +233,12 @@ meshsync_status msy_builder_op(struct msy_change_builder *builder, meshsync_byte
 
 void msy_builder_bound(struct msy_change_builder *builder)
 {
-    void *items = builder->bounds;
     if (builder->bounds_count > 0 &&
         builder->bounds[builder->bounds_count - 1] == builder->ops_count) {
         return;
     }
-    bool room = builder_room(builder, &items, &builder->bounds_cap, builder->bounds_count + 1,
-                             sizeof *builder->bounds);
-    builder->bounds = (uint32_t *)items;
-    if (room) {
+    if (builder_room(builder, &builder->bounds, &builder->bounds_cap, builder->bounds_count,
+                     sizeof *builder->bounds)) {
         builder->bounds[builder->bounds_count] = builder->ops_count;
         builder->bounds_count += 1;
     }
@@ -274,143 +251,102 @@ size_t msy_builder_bytes(const struct msy_change_builder *builder)
 
 /* ---- The finished change ---- */
 
-static meshsync_status put_hash(struct msy_buf *out, const uint8_t *hash, size_t len)
+/* These append parts of records: msy_buf_end() says whether all went well. */
+
+static void put_hash(struct msy_buf *out, const uint8_t *hash, size_t len)
 {
-    return msy_mp_put_bin(out, (meshsync_bytes){hash, len});
+    (void)msy_mp_put_bin(out, (meshsync_bytes){hash, len});
 }
 
-static meshsync_status put_tip(struct msy_buf *out, const struct msy_tip *tip, size_t hash_len)
+static void put_tip(struct msy_buf *out, const struct msy_tip *tip, size_t hash_len)
 {
-    meshsync_status status = msy_mp_put_array(out, 3);
-    if (status == MESHSYNC_OK) {
-        status = put_hash(out, tip->actor.id, sizeof tip->actor.id);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, tip->seq);
-    }
-    return status == MESHSYNC_OK ? put_hash(out, tip->hash, hash_len) : status;
+    (void)msy_mp_put_array(out, 3);
+    put_hash(out, tip->actor.id, sizeof tip->actor.id);
+    (void)msy_mp_put_uint(out, tip->seq);
+    put_hash(out, tip->hash, hash_len);
 }
 
-static meshsync_status put_epoch(struct msy_buf *out, const struct msy_change_header *header)
+static void put_epoch(struct msy_buf *out, const struct msy_change_header *header)
 {
     if (header->seq > 1) {
-        return msy_mp_put_nil(out);
+        (void)msy_mp_put_nil(out);
+        return;
     }
-    meshsync_status status = msy_mp_put_array(out, 4);
-    if (status == MESHSYNC_OK) {
-        status = put_hash(out, header->device, sizeof header->device);
+    (void)msy_mp_put_array(out, 4);
+    put_hash(out, header->device, sizeof header->device);
+    (void)msy_mp_put_uint(out, header->ordinal);
+    put_hash(out, header->tag, sizeof header->tag);
+    if (header->has_predecessor) {
+        put_tip(out, &header->predecessor, MSY_CHANGE_HASH_BYTES);
+    } else {
+        (void)msy_mp_put_nil(out);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, header->ordinal);
-    }
-    if (status == MESHSYNC_OK) {
-        status = put_hash(out, header->tag, sizeof header->tag);
-    }
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    return header->has_predecessor ? put_tip(out, &header->predecessor, MSY_CHANGE_HASH_BYTES)
-                                   : msy_mp_put_nil(out);
 }
 
-static meshsync_status put_causes(struct msy_buf *out, const struct msy_change_header *header)
+static void put_causes(struct msy_buf *out, const struct msy_change_header *header)
 {
-    meshsync_status status =
-        header->seq == 1 ? msy_mp_put_nil(out) : put_hash(out, header->prev, sizeof header->prev);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, header->hlc);
+    if (header->seq == 1) {
+        (void)msy_mp_put_nil(out);
+    } else {
+        put_hash(out, header->prev, sizeof header->prev);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_array(out, header->heads_count);
+    (void)msy_mp_put_uint(out, header->hlc);
+    (void)msy_mp_put_array(out, header->heads_count);
+    for (uint32_t i = 0; i < header->heads_count; i++) {
+        put_tip(out, &header->heads[i], MSY_HEAD_HASH_BYTES);
     }
-    for (uint32_t i = 0; i < header->heads_count && status == MESHSYNC_OK; i++) {
-        status = put_tip(out, &header->heads[i], MSY_HEAD_HASH_BYTES);
-    }
-    return status == MESHSYNC_OK ? msy_mp_put_array(out, 0) : status;
+    (void)msy_mp_put_array(out, 0);
 }
 
-static meshsync_status put_header(struct msy_buf *out, const struct msy_change_header *header)
+static void put_header(struct msy_buf *out, const struct msy_change_header *header)
 {
-    meshsync_status status = msy_mp_put_array(out, HEADER_ELEMENTS);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, MSY_CHANGE_VERSION);
+    (void)msy_mp_put_array(out, HEADER_ELEMENTS);
+    (void)msy_mp_put_uint(out, header->version == 0 ? MSY_CHANGE_VERSION : header->version);
+    put_hash(out, header->space, sizeof header->space);
+    put_hash(out, header->actor.id, sizeof header->actor.id);
+    (void)msy_mp_put_uint(out, header->seq);
+    put_causes(out, header);
+    put_hash(out, header->root, sizeof header->root);
+    (void)msy_mp_put_uint(out, header->flags);
+    if (header->meta.len == 0) {
+        (void)msy_mp_put_nil(out);
+    } else {
+        (void)msy_buf_append(out, header->meta.data, header->meta.len);
     }
-    if (status == MESHSYNC_OK) {
-        status = put_hash(out, header->space, sizeof header->space);
-    }
-    if (status == MESHSYNC_OK) {
-        status = put_hash(out, header->actor.id, sizeof header->actor.id);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, header->seq);
-    }
-    if (status == MESHSYNC_OK) {
-        status = put_causes(out, header);
-    }
-    if (status == MESHSYNC_OK) {
-        status = put_hash(out, header->root, sizeof header->root);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, header->flags);
-    }
-    if (status == MESHSYNC_OK) {
-        status = header->meta.len == 0 ? msy_mp_put_nil(out)
-                                       : msy_buf_append(out, header->meta.data, header->meta.len);
-    }
-    return status == MESHSYNC_OK ? put_epoch(out, header) : status;
+    put_epoch(out, header);
 }
 
-static meshsync_status put_tables(struct msy_change_builder *builder, struct msy_buf *out)
+static void put_tables(const struct msy_change_builder *builder, struct msy_buf *out)
 {
     uint32_t bounds = builder->bounds_count > 1 ? builder->bounds_count : 0;
-    meshsync_status status = msy_mp_put_array(out, bounds);
-    for (uint32_t i = 0; i < bounds && status == MESHSYNC_OK; i++) {
-        status = msy_mp_put_uint(out, builder->bounds[i]);
+    (void)msy_mp_put_array(out, bounds);
+    for (uint32_t i = 0; i < bounds; i++) {
+        (void)msy_mp_put_uint(out, builder->bounds[i]);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_array(out, builder->collections_count);
-    }
-    for (uint32_t i = 0; i < builder->collections_count && status == MESHSYNC_OK; i++) {
+    (void)msy_mp_put_array(out, builder->collections_count);
+    for (uint32_t i = 0; i < builder->collections_count; i++) {
         const char *name = builder->collections[i];
-        status = msy_mp_put_str(out, (meshsync_bytes){(const uint8_t *)name, strlen(name)});
+        (void)msy_mp_put_str(out, (meshsync_bytes){(const uint8_t *)name, strlen(name)});
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_array(out, builder->refs_count);
-    }
-    for (uint32_t i = 0; i < builder->refs_count && status == MESHSYNC_OK; i++) {
+    (void)msy_mp_put_array(out, builder->refs_count);
+    for (uint32_t i = 0; i < builder->refs_count; i++) {
         const struct msy_ref *ref = &builder->refs[i];
-        status = msy_mp_put_array(out, 3);
-        if (status == MESHSYNC_OK) {
-            status = put_hash(out, ref->actor.id, sizeof ref->actor.id);
-        }
-        if (status == MESHSYNC_OK) {
-            status = msy_mp_put_uint(out, ref->seq);
-        }
-        if (status == MESHSYNC_OK) {
-            status = msy_mp_put_uint(out, ref->hash_prefix);
-        }
+        (void)msy_mp_put_array(out, 3);
+        put_hash(out, ref->actor.id, sizeof ref->actor.id);
+        (void)msy_mp_put_uint(out, ref->seq);
+        (void)msy_mp_put_uint(out, ref->hash_prefix);
     }
-    return status;
 }
 
-static meshsync_status put_body(struct msy_change_builder *builder, const uint8_t *secret,
-                                struct msy_buf *out)
+static void put_body(const struct msy_change_builder *builder, const uint8_t *secret,
+                     struct msy_buf *out)
 {
-    meshsync_status status = msy_mp_put_array(out, BODY_ELEMENTS);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, 0);
-    }
-    if (status == MESHSYNC_OK) {
-        status = put_hash(out, secret, MSY_CHANGE_SECRET_BYTES);
-    }
-    if (status == MESHSYNC_OK) {
-        status = put_tables(builder, out);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_array(out, builder->ops_count);
-    }
-    return status == MESHSYNC_OK ? msy_buf_append(out, builder->ops.data, builder->ops.len)
-                                 : status;
+    (void)msy_mp_put_array(out, BODY_ELEMENTS);
+    (void)msy_mp_put_uint(out, 0);
+    put_hash(out, secret, MSY_CHANGE_SECRET_BYTES);
+    put_tables(builder, out);
+    (void)msy_mp_put_array(out, builder->ops_count);
+    (void)msy_buf_append(out, builder->ops.data, builder->ops.len);
 }
 
 /* Puts the header and the signature before the body. Only the root depends on the ops, and it has a
@@ -422,12 +358,12 @@ static meshsync_status builder_assemble(struct msy_change_builder *builder,
     static const uint8_t no_signature[MSY_CHANGE_SIGNATURE_BYTES];
     struct msy_buf *out = &builder->out;
     msy_buf_reset(out);
-    meshsync_status status = put_header(out, header);
+    size_t start = msy_buf_begin(out);
+    put_header(out, header);
     *header_len = out->len;
-    if (status == MESHSYNC_OK) {
-        status = put_hash(out, no_signature, sizeof no_signature);
-    }
-    return status == MESHSYNC_OK ? put_body(builder, secret, out) : status;
+    put_hash(out, no_signature, sizeof no_signature);
+    put_body(builder, secret, out);
+    return msy_buf_end(out, start);
 }
 
 static meshsync_status builder_seal(struct msy_change_builder *builder,
@@ -439,7 +375,9 @@ static meshsync_status builder_seal(struct msy_change_builder *builder,
     uint8_t *out = builder->out.data;
     msy_buf_init(&head, builder->alloc, HEADER_BYTES_MAX);
     msy_buf_init(&message, builder->alloc, HEADER_BYTES_MAX + 64);
-    meshsync_status status = put_header(&head, header);
+    size_t start = msy_buf_begin(&head);
+    put_header(&head, header);
+    meshsync_status status = msy_buf_end(&head, start);
     if (status == MESHSYNC_OK && head.len != header_len) {
         status = MESHSYNC_E_INTERNAL;
     }

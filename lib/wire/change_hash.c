@@ -51,8 +51,8 @@ void msy_change_actor_id(const struct msy_hasher *hasher, const struct msy_chang
     hasher->hash(actor->id, sizeof actor->id, parts, 6);
 }
 
-void msy_change_branch_id(const struct msy_hasher *hasher, const struct msy_tip *first,
-                          struct msy_actor *id)
+void msy_change_fork_line_id(const struct msy_hasher *hasher, const struct msy_tip *first,
+                             struct msy_actor *id)
 {
     uint8_t seq[8];
     msy_put_be64(seq, first->seq);
@@ -352,37 +352,31 @@ static void hash_collection(const struct hash_job *job, uint32_t collection, str
 /* Hashes "root", then the name, count and Merkle root of each collection, then the bounds. */
 static meshsync_status hash_root(const struct hash_job *job, struct msy_buf *input, uint8_t *root)
 {
-    const struct msy_hasher *hasher = job->hasher;
     const struct msy_change *change = job->change;
     msy_buf_reset(input);
-    meshsync_status status = msy_buf_append_be32(input, change->collections_count);
-    for (uint32_t c = 0; c < change->collections_count && status == MESHSYNC_OK; c++) {
+    size_t start = msy_buf_begin(input);
+    (void)msy_buf_append_be32(input, change->collections_count);
+    for (uint32_t c = 0; c < change->collections_count; c++) {
         meshsync_bytes name = change->collections[c];
         struct merkle tree = {.depth = 0};
         uint32_t count = 0;
         hash_collection(job, c, &tree, &count);
-        status = msy_buf_append_u8(input, (uint8_t)name.len);
-        if (status == MESHSYNC_OK && name.len > 0) {
-            status = msy_buf_append(input, name.data, name.len);
-        }
-        if (status == MESHSYNC_OK) {
-            status = msy_buf_append_be32(input, count);
-        }
-        if (status == MESHSYNC_OK) {
-            status = msy_buf_append(input, merkle_root(hasher, &tree), MSY_CHANGE_HASH_BYTES);
-        }
+        (void)msy_buf_append_u8(input, (uint8_t)name.len);
+        (void)msy_buf_append(input, name.data, name.len);
+        (void)msy_buf_append_be32(input, count);
+        (void)msy_buf_append(input, merkle_root(job->hasher, &tree), MSY_CHANGE_HASH_BYTES);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append_be32(input, change->bounds_count);
+    (void)msy_buf_append_be32(input, change->bounds_count);
+    for (uint32_t i = 0; i < change->bounds_count; i++) {
+        (void)msy_buf_append_be32(input, change->bounds[i]);
     }
-    for (uint32_t i = 0; i < change->bounds_count && status == MESHSYNC_OK; i++) {
-        status = msy_buf_append_be32(input, change->bounds[i]);
+    meshsync_status status = msy_buf_end(input, start);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        const meshsync_bytes parts[] = {hash_text("root"), msy_buf_bytes(input)};
-        hasher->hash(root, MSY_CHANGE_HASH_BYTES, parts, 2);
-    }
-    return status;
+    const meshsync_bytes parts[] = {hash_text("root"), msy_buf_bytes(input)};
+    job->hasher->hash(root, MSY_CHANGE_HASH_BYTES, parts, 2);
+    return MESHSYNC_OK;
 }
 
 meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
@@ -409,8 +403,8 @@ meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
                                .rows = salts.data + salt_bytes};
         job.hashes = hashes;
         hasher->stream(salts.data, salt_bytes, key, nonce);
-        msy_helper_start(hasher->crew, hash_chunk, &job, chunks);
-        msy_helper_finish(hasher->crew);
+        msy_helper_start(hasher->helper, hash_chunk, &job, chunks);
+        msy_helper_finish(hasher->helper);
         status = hash_rest(&job, &input);
         if (status == MESHSYNC_OK) {
             status = hash_root(&job, &input, root);

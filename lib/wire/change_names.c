@@ -14,6 +14,11 @@ void msy_change_start(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
     memcpy(start + sizeof heads, space, MESHSYNC_SPACE_ID_BYTES);
 }
 
+bool msy_change_starts(meshsync_bytes change)
+{
+    return change.len > MSY_CHANGE_START_BYTES && change.data[1] == MSY_CHANGE_VERSION;
+}
+
 bool msy_change_names(meshsync_bytes body, struct msy_cursor *names, uint32_t *count)
 {
     uint32_t elements = 0;

@@ -2,6 +2,7 @@
 /* Parses a change. Every field is checked before it is used. */
 #include <string.h>
 
+#include "base/array.h"
 #include "base/error.h"
 #include "base/path.h"
 #include "wire/change.h"
@@ -137,9 +138,10 @@ meshsync_status msy_change_parse_header(meshsync_bytes bytes, struct msy_change_
     if (!msy_mp_array(&cursor, &count) || count < 1 || !msy_mp_uint(&cursor, &version)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    if (version != MSY_CHANGE_VERSION) {
+    if (version < MSY_CHANGE_VERSION || version > MSY_CHANGE_VERSION_MAX) {
         return version > MSY_CHANGE_VERSION ? MESHSYNC_E_UNSUPPORTED : MESHSYNC_E_PROTOCOL;
     }
+    header->version = (uint32_t)version;
     if (count != HEADER_ELEMENTS || !parse_header(&cursor, header)) {
         return MESHSYNC_E_PROTOCOL;
     }
@@ -154,37 +156,17 @@ meshsync_status msy_change_parse_header(meshsync_bytes bytes, struct msy_change_
 
 /* ---- Body ---- */
 
-/* Makes room for count items. The caller has checked that the bytes can hold so many. */
-static meshsync_status parse_room(struct msy_change *change, void **items, uint32_t *cap,
-                                  uint32_t count, size_t size)
-{
-    if (count <= *cap) {
-        return MESHSYNC_OK;
-    }
-    uint32_t grown_cap = *cap == 0 ? 16 : *cap;
-    while (grown_cap < count) {
-        grown_cap *= 2;
-    }
-    void *grown = msy_resize(change->alloc, *items, *cap * size, grown_cap * size);
-    if (grown == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    *items = grown;
-    *cap = grown_cap;
-    return MESHSYNC_OK;
-}
-
 static meshsync_status parse_bounds(struct msy_change *change, struct msy_cursor *cursor)
 {
     uint32_t count = 0;
-    void *items = change->bounds;
     if (!msy_mp_array(cursor, &count) || count > MSY_CHANGE_OPS_MAX || count == 1) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status =
-        parse_room(change, &items, &change->bounds_cap, count, sizeof *change->bounds);
-    change->bounds = (uint32_t *)items;
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+    if (!msy_array_grow(change->alloc, &change->bounds, &change->bounds_cap, count,
+                        sizeof *change->bounds)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < count; i++) {
         uint64_t bound = 0;
         if (!msy_mp_uint(cursor, &bound) || bound > MSY_CHANGE_OPS_MAX ||
             bound <= (i == 0 ? 0 : change->bounds[i - 1])) {
@@ -193,20 +175,20 @@ static meshsync_status parse_bounds(struct msy_change *change, struct msy_cursor
         change->bounds[i] = (uint32_t)bound;
     }
     change->bounds_count = count;
-    return status;
+    return MESHSYNC_OK;
 }
 
 static meshsync_status parse_collections(struct msy_change *change, struct msy_cursor *cursor)
 {
     uint32_t count = 0;
-    void *items = change->collections;
     if (!msy_mp_array(cursor, &count) || count < 1 || count > MSY_CHANGE_COLLECTIONS_MAX) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status =
-        parse_room(change, &items, &change->collections_cap, count, sizeof *change->collections);
-    change->collections = (meshsync_bytes *)items;
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+    if (!msy_array_grow(change->alloc, &change->collections, &change->collections_cap, count,
+                        sizeof *change->collections)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < count; i++) {
         meshsync_bytes name;
         if (!msy_mp_str(cursor, &name) || name.len > MESHSYNC_NAME_BYTES_MAX ||
             (name.len > 0 && memchr(name.data, 0, name.len) != NULL)) {
@@ -220,20 +202,20 @@ static meshsync_status parse_collections(struct msy_change *change, struct msy_c
         change->collections[i] = name;
     }
     change->collections_count = count;
-    return status;
+    return MESHSYNC_OK;
 }
 
 static meshsync_status parse_refs(struct msy_change *change, struct msy_cursor *cursor)
 {
     uint32_t count = 0;
-    void *items = change->refs;
     if (!msy_mp_array(cursor, &count) || count > MSY_CHANGE_REFS_MAX) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status =
-        parse_room(change, &items, &change->refs_cap, count, sizeof *change->refs);
-    change->refs = (struct msy_ref *)items;
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+    if (!msy_array_grow(change->alloc, &change->refs, &change->refs_cap, count,
+                        sizeof *change->refs)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < count; i++) {
         struct msy_ref *ref = &change->refs[i];
         uint32_t parts = 0;
         if (!msy_mp_array(cursor, &parts) || parts != 3 ||
@@ -244,7 +226,7 @@ static meshsync_status parse_refs(struct msy_change *change, struct msy_cursor *
         }
     }
     change->refs_count = count;
-    return status;
+    return MESHSYNC_OK;
 }
 
 /* Checks the table of a RESET or CLEAR: ascending rows of an actor and `numbers` numbers. */
@@ -300,17 +282,17 @@ static meshsync_status parse_kills(struct msy_change *change, struct msy_cursor 
                                    uint32_t op_index, struct msy_op *op)
 {
     uint32_t count = 0;
-    void *items = change->kills;
     if (!msy_mp_array(cursor, &count) || count % 2 != 0 ||
         change->kills_count + count / 2 > MSY_CHANGE_KILLS_MAX) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status = parse_room(change, &items, &change->kills_cap,
-                                        change->kills_count + count / 2, sizeof *change->kills);
-    change->kills = (struct msy_kill *)items;
+    if (!msy_array_grow(change->alloc, &change->kills, &change->kills_cap,
+                        change->kills_count + count / 2, sizeof *change->kills)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
     op->kills_first = change->kills_count;
     op->kills_count = count / 2;
-    for (uint32_t i = 0; i < count / 2 && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = 0; i < count / 2; i++) {
         uint64_t ref = 0;
         uint64_t index = 0;
         if (!msy_mp_uint(cursor, &ref) || !msy_mp_uint(cursor, &index) ||
@@ -322,7 +304,7 @@ static meshsync_status parse_kills(struct msy_change *change, struct msy_cursor 
             (struct msy_kill){.ref = (uint32_t)ref, .index = (uint32_t)index};
         change->kills_count += 1;
     }
-    return status;
+    return MESHSYNC_OK;
 }
 
 /* Parses the op at index into op. */
@@ -352,24 +334,24 @@ static meshsync_status parse_ops(struct msy_change *change, struct msy_cursor *c
 {
     uint32_t count = 0;
     uint32_t collections_seen = 0;
-    void *items = change->ops;
     if (!msy_mp_array(cursor, &count) || count < 1 || count > MSY_CHANGE_OPS_MAX) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status =
-        parse_room(change, &items, &change->ops_cap, count, sizeof *change->ops);
-    change->ops = (struct msy_op *)items;
+    if (!msy_array_grow(change->alloc, &change->ops, &change->ops_cap, count,
+                        sizeof *change->ops)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
     change->kills_count = 0;
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        status = parse_op(change, cursor, i, &change->ops[i], &collections_seen);
+    for (uint32_t i = 0; i < count; i++) {
+        meshsync_status status = parse_op(change, cursor, i, &change->ops[i], &collections_seen);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
     }
     change->ops_count = count;
-    if (status == MESHSYNC_OK &&
-        (collections_seen != change->collections_count ||
-         (change->bounds_count > 0 && change->bounds[change->bounds_count - 1] != count))) {
-        status = MESHSYNC_E_PROTOCOL;
-    }
-    return status;
+    bool whole = collections_seen == change->collections_count &&
+                 (change->bounds_count == 0 || change->bounds[change->bounds_count - 1] == count);
+    return whole ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
 }
 
 /* Parses the part of the body before the ops. */
@@ -429,7 +411,6 @@ meshsync_status msy_change_parse_some(struct msy_change *change, meshsync_bytes 
                                       const struct msy_op_place *places, uint32_t count)
 {
     struct msy_cursor cursor;
-    void *items = change->ops;
     change->bytes = bytes;
     change->ops_count = 0;
     change->kills_count = 0;
@@ -438,9 +419,12 @@ meshsync_status msy_change_parse_some(struct msy_change *change, meshsync_bytes 
     if (status == MESHSYNC_OK) {
         status = parse_tables(change, &cursor);
     }
-    if (status == MESHSYNC_OK) {
-        status = parse_room(change, &items, &change->ops_cap, count, sizeof *change->ops);
-        change->ops = (struct msy_op *)items;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (!msy_array_grow(change->alloc, &change->ops, &change->ops_cap, count,
+                        sizeof *change->ops)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         uint32_t seen = change->collections_count;
@@ -451,6 +435,68 @@ meshsync_status msy_change_parse_some(struct msy_change *change, meshsync_bytes 
         msy_cursor_init(&cursor, rest);
         status = parse_op(change, &cursor, places[i].index, &change->ops[i], &seen);
         change->ops_count = i + 1;
+    }
+    return status;
+}
+
+/* Passes over an op of the usual form: a bin or nothing is put, and nothing named. *cursor stays
+ * where it is when the op has another form. */
+static bool pick_usual(struct msy_cursor *cursor, meshsync_bytes *path)
+{
+    enum { HEAD_BYTES = 5, TAIL_BYTES = 3 };
+    const uint8_t *at = cursor->at;
+    const size_t left = (size_t)(cursor->end - at);
+    if (left < HEAD_BYTES || at[0] != (0x90 | OP_ELEMENTS) || at[1] > 0x7f || at[2] > 0x7f ||
+        at[3] != 0xc4 || left < (size_t)HEAD_BYTES + at[4] + TAIL_BYTES) {
+        return false;
+    }
+    *path = msy_bytes(at + HEAD_BYTES, at[4]);
+    const uint8_t *payload = at + HEAD_BYTES + at[4];
+    const size_t payload_len = payload[0] == 0xc4                         ? 2 + (size_t)payload[1]
+                               : payload[0] == 0xc0 || payload[0] <= 0x7f ? 1
+                               : (payload[0] & 0xe0) == 0xa0 ? 1 + (size_t)(payload[0] & 0x1f)
+                                                             : 0;
+    if (payload_len == 0 || (size_t)(cursor->end - payload) <= payload_len ||
+        payload[payload_len] != 0x90) {
+        return false;
+    }
+    cursor->at = payload + payload_len + 1;
+    return true;
+}
+
+static bool pick_any(struct msy_cursor *cursor, meshsync_bytes *path)
+{
+    uint32_t parts = 0;
+    uint64_t number = 0;
+    meshsync_bytes raw;
+    return msy_mp_array(cursor, &parts) && parts == OP_ELEMENTS && msy_mp_uint(cursor, &number) &&
+           msy_mp_uint(cursor, &number) && msy_mp_bin(cursor, path) && msy_mp_raw(cursor, &raw) &&
+           msy_mp_raw(cursor, &raw);
+}
+
+meshsync_status msy_change_pick(struct msy_change *change, meshsync_bytes bytes,
+                                msy_change_wants_fn wants, const void *user, struct msy_buf *places)
+{
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    change->bytes = bytes;
+    meshsync_status status = msy_change_parse_header(bytes, &change->header, &change->header_bytes,
+                                                     &change->signature, &change->body_bytes);
+    if (status == MESHSYNC_OK) {
+        status = parse_tables(change, &cursor);
+    }
+    if (status == MESHSYNC_OK && !msy_mp_array(&cursor, &count)) {
+        status = MESHSYNC_E_PROTOCOL;
+    }
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        const struct msy_op_place place = {.index = i, .at = (uint32_t)(cursor.at - bytes.data)};
+        meshsync_bytes path;
+        if (!pick_usual(&cursor, &path) && !pick_any(&cursor, &path)) {
+            return MESHSYNC_E_PROTOCOL;
+        }
+        if (wants(user, path)) {
+            status = msy_buf_append(places, &place, sizeof place);
+        }
     }
     return status;
 }

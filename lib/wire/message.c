@@ -21,226 +21,170 @@ void msy_message_end(struct msy_buf *out, size_t start)
     msy_put_be32(out->data + start + 1, (uint32_t)(out->len - start - MSY_MESSAGE_HEAD_BYTES));
 }
 
-/* Completes the message that began at start, or removes it after a failure. */
-static meshsync_status message_finish(struct msy_buf *out, size_t start, meshsync_status status)
-{
-    if (status != MESHSYNC_OK) {
-        out->len = start;
-        return status;
-    }
-    msy_message_end(out, start);
-    return MESHSYNC_OK;
-}
-
-static meshsync_status message_begin(struct msy_buf *out, enum msy_message_type type)
+static size_t message_begin(struct msy_buf *out, enum msy_message_type type)
 {
     const uint8_t head[MSY_MESSAGE_HEAD_BYTES] = {(uint8_t)type, 0, 0, 0, 0};
-    return msy_buf_append(out, head, sizeof head);
+    size_t start = msy_buf_begin(out);
+    (void)msy_buf_append(out, head, sizeof head);
+    return start;
 }
 
-static meshsync_status message_begin_array(struct msy_buf *out, enum msy_message_type type,
-                                           uint32_t count)
+size_t msy_message_begin(struct msy_buf *out, enum msy_message_type type, uint32_t parts)
 {
-    meshsync_status status = message_begin(out, type);
-    return status == MESHSYNC_OK ? msy_mp_put_array(out, count) : status;
+    size_t start = message_begin(out, type);
+    (void)msy_mp_put_array(out, parts);
+    return start;
 }
 
-static meshsync_status message_put_bin(struct msy_buf *out, const void *data, size_t len)
+meshsync_status msy_message_finish(struct msy_buf *out, size_t start)
 {
-    return msy_mp_put_bin(out, (meshsync_bytes){data, len});
+    meshsync_status status = msy_buf_end(out, start);
+    if (status == MESHSYNC_OK) {
+        msy_message_end(out, start);
+    }
+    return status;
+}
+
+static void message_put_bin(struct msy_buf *out, const void *data, size_t len)
+{
+    (void)msy_mp_put_bin(out, (meshsync_bytes){data, len});
 }
 
 meshsync_status msy_message_put_numbers(struct msy_buf *out, enum msy_message_type type,
                                         const uint64_t *numbers, uint32_t count)
 {
-    size_t start = out->len;
-    meshsync_status status = message_begin_array(out, type, count);
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        status = msy_mp_put_uint(out, numbers[i]);
+    size_t start = msy_message_begin(out, type, count);
+    for (uint32_t i = 0; i < count; i++) {
+        (void)msy_mp_put_uint(out, numbers[i]);
     }
-    return message_finish(out, start, status);
+    return msy_message_finish(out, start);
 }
 
 meshsync_status msy_message_put_spaces(struct msy_buf *out, const uint8_t *ids, uint32_t count)
 {
-    size_t start = out->len;
-    meshsync_status status = message_begin_array(out, MSY_MESSAGE_SPACES, 1);
-    if (status == MESHSYNC_OK) {
-        status = message_put_bin(out, ids, (size_t)count * MSY_BLIND_BYTES);
-    }
-    return message_finish(out, start, status);
+    size_t start = msy_message_begin(out, MSY_MESSAGE_SPACES, 1);
+    message_put_bin(out, ids, (size_t)count * MSY_BLIND_BYTES);
+    return msy_message_finish(out, start);
 }
 
-static meshsync_status message_put_opt(struct msy_buf *out, const uint8_t *data, size_t len)
+static void message_put_opt(struct msy_buf *out, const uint8_t *data, size_t len)
 {
-    return data == NULL ? msy_mp_put_nil(out) : message_put_bin(out, data, len);
+    if (data == NULL) {
+        (void)msy_mp_put_nil(out);
+    } else {
+        message_put_bin(out, data, len);
+    }
 }
 
 meshsync_status msy_message_put_open(struct msy_buf *out, const struct msy_open *open)
 {
-    size_t start = out->len;
-    meshsync_status status = message_begin_array(out, MSY_MESSAGE_OPEN, 5);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, open->channel);
-    }
-    if (status == MESHSYNC_OK) {
-        status = message_put_bin(out, open->id, MSY_BLIND_BYTES);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, open->grant ? 1 : 0);
-    }
-    if (status == MESHSYNC_OK) {
-        status = message_put_opt(out, open->invite, 32);
-    }
-    if (status == MESHSYNC_OK) {
-        status = message_put_opt(out, open->invite == NULL ? NULL : open->proof, 64);
-    }
-    return message_finish(out, start, status);
+    size_t start = msy_message_begin(out, MSY_MESSAGE_OPEN, 5);
+    (void)msy_mp_put_uint(out, open->channel);
+    message_put_bin(out, open->id, MSY_BLIND_BYTES);
+    (void)msy_mp_put_uint(out, open->grant ? 1 : 0);
+    message_put_opt(out, open->invite, 32);
+    message_put_opt(out, open->invite == NULL ? NULL : open->proof, 64);
+    return msy_message_finish(out, start);
 }
 
-static meshsync_status message_put_tip(struct msy_buf *out, const struct msy_tip *tip)
+static void message_put_tip(struct msy_buf *out, const struct msy_tip *tip)
 {
-    meshsync_status status = msy_mp_put_array(out, 3);
-    if (status == MESHSYNC_OK) {
-        status = message_put_bin(out, tip->actor.id, sizeof tip->actor.id);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, tip->seq);
-    }
-    return status == MESHSYNC_OK ? message_put_bin(out, tip->hash, MSY_TIP_PREFIX_BYTES) : status;
+    (void)msy_mp_put_array(out, 3);
+    message_put_bin(out, tip->actor.id, sizeof tip->actor.id);
+    (void)msy_mp_put_uint(out, tip->seq);
+    message_put_bin(out, tip->hash, MSY_TIP_PREFIX_BYTES);
 }
 
 meshsync_status msy_message_put_tips(struct msy_buf *out, enum msy_message_type type,
                                      uint64_t channel, uint64_t number, const struct msy_tip *tips,
                                      uint32_t count)
 {
-    size_t start = out->len;
-    meshsync_status status = message_begin_array(out, type, 3);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, channel);
+    size_t start = msy_message_begin(out, type, 3);
+    (void)msy_mp_put_uint(out, channel);
+    (void)msy_mp_put_uint(out, number);
+    (void)msy_mp_put_array(out, count);
+    for (uint32_t i = 0; i < count; i++) {
+        message_put_tip(out, &tips[i]);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, number);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_array(out, count);
-    }
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        status = message_put_tip(out, &tips[i]);
-    }
-    return message_finish(out, start, status);
+    return msy_message_finish(out, start);
 }
 
 meshsync_status msy_message_put_hashes(struct msy_buf *out, enum msy_message_type type,
                                        uint64_t channel, const uint8_t (*hashes)[32],
                                        uint32_t count)
 {
-    size_t start = out->len;
-    meshsync_status status = message_begin_array(out, type, count + 1);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, channel);
+    size_t start = msy_message_begin(out, type, count + 1);
+    (void)msy_mp_put_uint(out, channel);
+    for (uint32_t i = 0; i < count; i++) {
+        message_put_bin(out, hashes[i], sizeof hashes[i]);
     }
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        status = message_put_bin(out, hashes[i], sizeof hashes[i]);
-    }
-    return message_finish(out, start, status);
+    return msy_message_finish(out, start);
 }
 
 meshsync_status msy_message_put_clock(struct msy_buf *out, uint64_t channel,
                                       const uint8_t digest[MSY_CLOCK_BYTES])
 {
-    size_t start = out->len;
-    meshsync_status status = message_begin_array(out, MSY_MESSAGE_CLOCK, 2);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, channel);
-    }
-    if (status == MESHSYNC_OK) {
-        status = message_put_bin(out, digest, MSY_CLOCK_BYTES);
-    }
-    return message_finish(out, start, status);
+    size_t start = msy_message_begin(out, MSY_MESSAGE_CLOCK, 2);
+    (void)msy_mp_put_uint(out, channel);
+    message_put_bin(out, digest, MSY_CLOCK_BYTES);
+    return msy_message_finish(out, start);
 }
 
 meshsync_status msy_message_begin_addresses(struct msy_buf *out, uint32_t count)
 {
-    size_t start = out->len;
-    meshsync_status status = message_begin_array(out, MSY_MESSAGE_ADDRESSES, 1);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_array(out, count);
-    }
-    return message_finish(out, start, status);
+    size_t start = msy_message_begin(out, MSY_MESSAGE_ADDRESSES, 1);
+    (void)msy_mp_put_array(out, count);
+    return msy_message_finish(out, start);
 }
 
 meshsync_status msy_message_begin_near(struct msy_buf *out,
                                        const struct msy_neighbours_words *words)
 {
     const uint64_t numbers[3] = {words->kind, words->word, words->hops};
-    size_t start = out->len;
-    meshsync_status status = message_begin_array(out, MSY_MESSAGE_NEAR, 4);
-    for (uint32_t i = 0; i < 3 && status == MESHSYNC_OK; i++) {
-        status = msy_mp_put_uint(out, numbers[i]);
+    size_t start = msy_message_begin(out, MSY_MESSAGE_NEAR, 4);
+    for (uint32_t i = 0; i < 3; i++) {
+        (void)msy_mp_put_uint(out, numbers[i]);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_array(out, words->addresses.count);
-    }
-    return message_finish(out, start, status);
+    (void)msy_mp_put_array(out, words->addresses.count);
+    return msy_message_finish(out, start);
 }
 
 meshsync_status msy_message_put_address(struct msy_buf *out, const uint8_t device[MSY_DEVICE_BYTES],
                                         const char *text)
 {
-    size_t start = out->len;
-    meshsync_status status = msy_mp_put_array(out, 2);
-    if (status == MESHSYNC_OK) {
-        status = message_put_bin(out, device, MSY_DEVICE_BYTES);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_str(out, (meshsync_bytes){(const uint8_t *)text, strlen(text)});
-    }
-    if (status != MESHSYNC_OK) {
-        out->len = start;
-    }
-    return status;
+    size_t start = msy_buf_begin(out);
+    (void)msy_mp_put_array(out, 2);
+    message_put_bin(out, device, MSY_DEVICE_BYTES);
+    (void)msy_mp_put_str(out, (meshsync_bytes){(const uint8_t *)text, strlen(text)});
+    return msy_buf_end(out, start);
 }
 
 meshsync_status msy_message_put_bye(struct msy_buf *out, meshsync_status reason, const char *words)
 {
-    size_t start = out->len;
     size_t len = strlen(words);
     if (len > MSY_MESSAGE_WORDS_MAX) {
         len = 0;
     }
-    meshsync_status status = message_begin_array(out, MSY_MESSAGE_BYE, 2);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, (uint64_t)(-(int64_t)reason));
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_str(out, (meshsync_bytes){(const uint8_t *)words, len});
-    }
-    return message_finish(out, start, status);
+    size_t start = msy_message_begin(out, MSY_MESSAGE_BYE, 2);
+    (void)msy_mp_put_uint(out, (uint64_t)(-(int64_t)reason));
+    (void)msy_mp_put_str(out, (meshsync_bytes){(const uint8_t *)words, len});
+    return msy_message_finish(out, start);
 }
 
 meshsync_status msy_message_begin_packed(struct msy_buf *out, uint32_t channel)
 {
-    size_t start = out->len;
-    meshsync_status status = message_begin(out, MSY_MESSAGE_PACKED);
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append_be32(out, channel);
-    }
-    return message_finish(out, start, status);
+    size_t start = message_begin(out, MSY_MESSAGE_PACKED);
+    (void)msy_buf_append_be32(out, channel);
+    return msy_message_finish(out, start);
 }
 
 static meshsync_status message_begin_changes(struct msy_buf *out, enum msy_message_type type,
                                              uint32_t channel, uint32_t flags)
 {
-    size_t start = out->len;
-    meshsync_status status = message_begin(out, type);
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append_u8(out, (uint8_t)flags);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append_be32(out, channel);
-    }
-    return message_finish(out, start, status);
+    size_t start = message_begin(out, type);
+    (void)msy_buf_append_u8(out, (uint8_t)flags);
+    (void)msy_buf_append_be32(out, channel);
+    return msy_message_finish(out, start);
 }
 
 meshsync_status msy_message_begin_changes(struct msy_buf *out, uint32_t channel, uint32_t flags)
@@ -255,52 +199,38 @@ meshsync_status msy_message_begin_mended(struct msy_buf *out, uint32_t channel)
 
 meshsync_status msy_message_put_change(struct msy_buf *out, size_t start, meshsync_bytes change)
 {
-    size_t before = out->len;
-    meshsync_status status = msy_buf_append_be32(out, (uint32_t)change.len);
+    size_t before = msy_buf_begin(out);
+    (void)msy_buf_append_be32(out, (uint32_t)change.len);
+    (void)msy_buf_append(out, change.data, change.len);
+    meshsync_status status = msy_buf_end(out, before);
     if (status == MESHSYNC_OK) {
-        status = msy_buf_append(out, change.data, change.len);
+        msy_message_end(out, start);
     }
-    if (status != MESHSYNC_OK) {
-        out->len = before;
-        return status;
-    }
-    msy_message_end(out, start);
-    return MESHSYNC_OK;
+    return status;
 }
 
 /* Writes the sender's device and instance. A short greeting has only the parts that the receiver
  * cannot derive. */
-static meshsync_status greeting_put_who(struct msy_buf *out, const struct msy_greeting *greeting)
+static void greeting_put_who(struct msy_buf *out, const struct msy_greeting *greeting)
 {
-    meshsync_status status = greeting->brief
-                                 ? msy_mp_put_uint(out, greeting->device[MSY_DEVICE_BYTES - 1] >> 7)
-                                 : message_put_bin(out, greeting->device, sizeof greeting->device);
-    return status == MESHSYNC_OK
-               ? message_put_bin(out, greeting->instance,
-                                 greeting->brief ? MSY_INSTANCE_SHORT_BYTES : MSY_INSTANCE_BYTES)
-               : status;
+    if (greeting->brief) {
+        (void)msy_mp_put_uint(out, greeting->device[MSY_DEVICE_BYTES - 1] >> 7);
+        message_put_bin(out, greeting->instance, MSY_INSTANCE_SHORT_BYTES);
+    } else {
+        message_put_bin(out, greeting->device, sizeof greeting->device);
+        message_put_bin(out, greeting->instance, MSY_INSTANCE_BYTES);
+    }
 }
 
 meshsync_status msy_greeting_put(struct msy_buf *out, const struct msy_greeting *greeting)
 {
-    size_t start = out->len;
-    meshsync_status status = msy_mp_put_array(out, 5);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, greeting->version_min);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, greeting->version_max);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, greeting->features);
-    }
-    if (status == MESHSYNC_OK) {
-        status = greeting_put_who(out, greeting);
-    }
-    if (status != MESHSYNC_OK) {
-        out->len = start;
-    }
-    return status;
+    size_t start = msy_buf_begin(out);
+    (void)msy_mp_put_array(out, 5);
+    (void)msy_mp_put_uint(out, greeting->version_min);
+    (void)msy_mp_put_uint(out, greeting->version_max);
+    (void)msy_mp_put_uint(out, greeting->features);
+    greeting_put_who(out, greeting);
+    return msy_buf_end(out, start);
 }
 
 /* --- decoding -------------------------------------------------------------------------------- */

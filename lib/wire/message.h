@@ -45,24 +45,29 @@ enum msy_message_type {
     MSY_MESSAGE_TERMS = 39,
     MSY_MESSAGE_SHARE = 40,
     MSY_MESSAGE_PART = 41,
-    MSY_MESSAGE_FETCH = 42
+    MSY_MESSAGE_FETCH = 42,
+    MSY_MESSAGE_NAMES = 43,
+    MSY_MESSAGE_ROLL = 44,
+    MSY_MESSAGE_LIVING = 45
 };
 
 /* Feature bits of a greeting. A session may use the features that both sides have. */
 enum msy_feature {
-    MSY_FEATURE_CLOCK = 1,    /* CLOCK and ASK. */
-    MSY_FEATURE_PACKED = 2,   /* PACKED. */
-    MSY_FEATURE_NEAR = 4,     /* NEAR and LEAN. */
-    MSY_FEATURE_MEMBERS = 8,  /* MEMBERS, SIGHT and TALLY. */
-    MSY_FEATURE_SKETCH = 16,  /* SEEK, SKETCH and SWAP. */
-    MSY_FEATURE_SINCE = 32,   /* SINCE, ASK for it, and wanted tips without a hash. */
-    MSY_FEATURE_MEND = 128,   /* MEND and MENDED. */
-    MSY_FEATURE_TERMS = 256,  /* TERMS. */
-    MSY_FEATURE_EARLY = 512,  /* CHANGES that their sender does not hold durably yet. */
-    MSY_FEATURE_BRIEF = 1024, /* No HELLO. */
-    MSY_FEATURE_ALONE = 2048, /* The sender has no other session. Valid for this greeting only. */
-    MSY_FEATURE_SHARE = 4096, /* SHARE, PART and FETCH. */
-    MSY_FEATURE_SHORT = 8192  /* Short greetings, and pushes that do not name their space. */
+    MSY_FEATURE_CLOCK = 1,      /* CLOCK and ASK. */
+    MSY_FEATURE_PACKED = 2,     /* PACKED. */
+    MSY_FEATURE_NEAR = 4,       /* NEAR and LEAN. */
+    MSY_FEATURE_MEMBERS = 8,    /* MEMBERS, SIGHT and TALLY. */
+    MSY_FEATURE_SKETCH = 16,    /* SEEK, SKETCH and SWAP. */
+    MSY_FEATURE_SINCE = 32,     /* SINCE, ASK for it, and wanted tips without a hash. */
+    MSY_FEATURE_MEND = 128,     /* MEND and MENDED. */
+    MSY_FEATURE_TERMS = 256,    /* TERMS. */
+    MSY_FEATURE_EARLY = 512,    /* CHANGES that their sender does not hold durably yet. */
+    MSY_FEATURE_BRIEF = 1024,   /* No HELLO. */
+    MSY_FEATURE_ALONE = 2048,   /* The sender has no other session. Valid for this greeting only. */
+    MSY_FEATURE_SHARE = 4096,   /* SHARE, PART and FETCH. */
+    MSY_FEATURE_SHORT = 8192,   /* Short greetings, and pushes that do not name their space. */
+    MSY_FEATURE_SECOND = 16384, /* Spaces of version 2. */
+    MSY_FEATURE_NAMES = 131072  /* NAMES, ROLL and LIVING: changes may be forgotten. */
 };
 
 /* What an ASK can request. */
@@ -157,6 +162,13 @@ meshsync_status msy_message_put_hashes(struct msy_buf *out, enum msy_message_typ
                                        uint32_t count);
 meshsync_status msy_message_put_clock(struct msy_buf *out, uint64_t channel,
                                       const uint8_t digest[MSY_CLOCK_BYTES]);
+/*
+ * Begins a message whose content is an array of parts, and returns where it starts. The parts are
+ * appended without checks; msy_message_finish() completes the message, or takes it back after a
+ * failure.
+ */
+size_t msy_message_begin(struct msy_buf *out, enum msy_message_type type, uint32_t parts);
+meshsync_status msy_message_finish(struct msy_buf *out, size_t start);
 /* Begins an ADDRESSES message of count entries at the end of out. Then msy_message_put_address adds
  * each entry, and msy_message_end completes the message. */
 meshsync_status msy_message_begin_addresses(struct msy_buf *out, uint32_t count);

@@ -22,74 +22,39 @@ static size_t word_pack(uint8_t out[WORD_BYTES_MAX], const struct msy_word *word
     return at + accusers;
 }
 
-static meshsync_status member_begin(struct msy_buf *out, enum msy_message_type type, uint32_t parts)
-{
-    const uint8_t head[MSY_MESSAGE_HEAD_BYTES] = {(uint8_t)type, 0, 0, 0, 0};
-    meshsync_status status = msy_buf_append(out, head, sizeof head);
-    return status == MESHSYNC_OK ? msy_mp_put_array(out, parts) : status;
-}
-
-/* Completes the message that began at start, or removes it after a failure. */
-static meshsync_status member_finish(struct msy_buf *out, size_t start, meshsync_status status)
-{
-    if (status != MESHSYNC_OK) {
-        out->len = start;
-        return status;
-    }
-    msy_message_end(out, start);
-    return MESHSYNC_OK;
-}
-
 meshsync_status msy_message_put_words(struct msy_buf *out, uint32_t patience_s,
                                       const struct msy_word *words, uint32_t count)
 {
     uint8_t packed[WORD_BYTES_MAX];
-    size_t start = out->len;
-    meshsync_status status = member_begin(out, MSY_MESSAGE_MEMBERS, 2);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, patience_s);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_array(out, count);
-    }
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+    size_t start = msy_message_begin(out, MSY_MESSAGE_MEMBERS, 2);
+    (void)msy_mp_put_uint(out, patience_s);
+    (void)msy_mp_put_array(out, count);
+    for (uint32_t i = 0; i < count; i++) {
         size_t len = word_pack(packed, &words[i]);
-        status = msy_mp_put_bin(out, (meshsync_bytes){packed, len});
+        (void)msy_mp_put_bin(out, (meshsync_bytes){packed, len});
     }
-    return member_finish(out, start, status);
+    return msy_message_finish(out, start);
 }
 
 meshsync_status msy_message_put_sight(struct msy_buf *out, const struct msy_sight *sight)
 {
-    size_t start = out->len;
-    meshsync_status status = member_begin(out, MSY_MESSAGE_SIGHT, 3);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, sight->kind);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_bin(out, (meshsync_bytes){sight->device, sizeof sight->device});
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, sight->ms);
-    }
-    return member_finish(out, start, status);
+    size_t start = msy_message_begin(out, MSY_MESSAGE_SIGHT, 3);
+    (void)msy_mp_put_uint(out, sight->kind);
+    (void)msy_mp_put_bin(out, (meshsync_bytes){sight->device, sizeof sight->device});
+    (void)msy_mp_put_uint(out, sight->ms);
+    return msy_message_finish(out, start);
 }
 
 meshsync_status msy_message_put_tally(struct msy_buf *out, const struct msy_tally *tally)
 {
     uint8_t packed[MSY_TALLY_BYTES];
-    size_t start = out->len;
     for (uint32_t i = 0; i < tally->count; i++) {
         msy_put_be32(packed + (size_t)4 * i, tally->bins[i]);
     }
-    meshsync_status status = member_begin(out, MSY_MESSAGE_TALLY, 2);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, tally->reply ? 1 : 0);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_bin(out, (meshsync_bytes){packed, (size_t)4 * tally->count});
-    }
-    return member_finish(out, start, status);
+    size_t start = msy_message_begin(out, MSY_MESSAGE_TALLY, 2);
+    (void)msy_mp_put_uint(out, tally->reply ? 1 : 0);
+    (void)msy_mp_put_bin(out, (meshsync_bytes){packed, (size_t)4 * tally->count});
+    return msy_message_finish(out, start);
 }
 
 /* --- decoding -------------------------------------------------------------------------------- */

@@ -114,39 +114,22 @@ bool msy_since_tip(struct msy_cursor *at, struct msy_tip *tip)
 
 /* --- encoding -------------------------------------------------------------------------------- */
 
-static meshsync_status sketch_begin(struct msy_buf *out, enum msy_message_type type,
-                                    const uint64_t *numbers, uint32_t count, uint32_t parts)
+static size_t sketch_begin(struct msy_buf *out, enum msy_message_type type, const uint64_t *numbers,
+                           uint32_t count, uint32_t parts)
 {
-    const uint8_t head[MSY_MESSAGE_HEAD_BYTES] = {(uint8_t)type, 0, 0, 0, 0};
-    meshsync_status status = msy_buf_append(out, head, sizeof head);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_array(out, parts);
+    size_t start = msy_message_begin(out, type, parts);
+    for (uint32_t i = 0; i < count; i++) {
+        (void)msy_mp_put_uint(out, numbers[i]);
     }
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        status = msy_mp_put_uint(out, numbers[i]);
-    }
-    return status;
-}
-
-static meshsync_status sketch_finish(struct msy_buf *out, size_t start, meshsync_status status)
-{
-    if (status != MESHSYNC_OK) {
-        out->len = start;
-        return status;
-    }
-    msy_message_end(out, start);
-    return MESHSYNC_OK;
+    return start;
 }
 
 meshsync_status msy_message_put_sketch(struct msy_buf *out, const struct msy_sketch_part *part)
 {
     const uint64_t numbers[3] = {part->channel, part->first, part->tips};
-    size_t start = out->len;
-    meshsync_status status = sketch_begin(out, MSY_MESSAGE_SKETCH, numbers, 3, 4);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_bin(out, part->symbols);
-    }
-    return sketch_finish(out, start, status);
+    size_t start = sketch_begin(out, MSY_MESSAGE_SKETCH, numbers, 3, 4);
+    (void)msy_mp_put_bin(out, part->symbols);
+    return msy_message_finish(out, start);
 }
 
 meshsync_status msy_message_put_swap(struct msy_buf *out, const struct msy_swap *swap)
@@ -154,25 +137,19 @@ meshsync_status msy_message_put_swap(struct msy_buf *out, const struct msy_swap 
     const uint64_t numbers[2] = {swap->channel, swap->reply ? 1 : 0};
     const meshsync_bytes bins[4] = {
         {swap->digest, MSY_CLOCK_BYTES}, swap->pairs, swap->asks, swap->tips};
-    size_t start = out->len;
-    meshsync_status status = sketch_begin(out, MSY_MESSAGE_SWAP, numbers, 2, 6);
-    for (uint32_t i = 0; i < 4 && status == MESHSYNC_OK; i++) {
-        status = msy_mp_put_bin(out, bins[i]);
+    size_t start = sketch_begin(out, MSY_MESSAGE_SWAP, numbers, 2, 6);
+    for (uint32_t i = 0; i < 4; i++) {
+        (void)msy_mp_put_bin(out, bins[i]);
     }
-    return sketch_finish(out, start, status);
+    return msy_message_finish(out, start);
 }
 
 meshsync_status msy_message_put_since(struct msy_buf *out, const struct msy_since *since)
 {
-    size_t start = out->len;
-    meshsync_status status = sketch_begin(out, MSY_MESSAGE_SINCE, &since->channel, 1, 3);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_bin(out, (meshsync_bytes){since->digest, MSY_CLOCK_BYTES});
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_bin(out, since->all);
-    }
-    return sketch_finish(out, start, status);
+    size_t start = sketch_begin(out, MSY_MESSAGE_SINCE, &since->channel, 1, 3);
+    (void)msy_mp_put_bin(out, (meshsync_bytes){since->digest, MSY_CLOCK_BYTES});
+    (void)msy_mp_put_bin(out, since->all);
+    return msy_message_finish(out, start);
 }
 
 /* --- decoding -------------------------------------------------------------------------------- */

@@ -4,8 +4,23 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "wire/array.h"
 
-enum { EXT_JSON = 1, EXT_MSGPACK = 2 };
+enum { EXT_JSON = 1, EXT_MSGPACK = 2, EXT_ARRAY = 5, EXT_ROW = 6 };
+
+static bool value_is_array(meshsync_bytes bytes)
+{
+    meshsync_array array;
+    return msy_array_parse(bytes, &array);
+}
+
+static bool value_is_row(meshsync_bytes bytes)
+{
+    struct msy_cursor columns;
+    uint64_t version = 0;
+    uint32_t count = 0;
+    return msy_row_parse(bytes, &version, &count, &columns);
+}
 
 static meshsync_status value_encode_bytes(const meshsync_value *value, struct msy_buf *out,
                                           meshsync_error *error)
@@ -25,6 +40,16 @@ static meshsync_status value_encode_bytes(const meshsync_value *value, struct ms
                    ? msy_mp_put_ext(out, EXT_MSGPACK, value->bytes)
                    : msy_fail(error, MESHSYNC_E_INVALID,
                               "a MSGPACK value is not one canonical msgpack value");
+    case MESHSYNC_VALUE_ARRAY:
+        return value_is_array(value->bytes)
+                   ? msy_mp_put_ext(out, EXT_ARRAY, value->bytes)
+                   : msy_fail(error, MESHSYNC_E_INVALID,
+                              "an ARRAY value is malformed: make it with meshsync_array_pack()");
+    case MESHSYNC_VALUE_ROW:
+        return value_is_row(value->bytes)
+                   ? msy_mp_put_ext(out, EXT_ROW, value->bytes)
+                   : msy_fail(error, MESHSYNC_E_INVALID,
+                              "a ROW value is malformed: make it with meshsync_row_pack()");
     case MESHSYNC_VALUE_NIL:
     case MESHSYNC_VALUE_INT:
     case MESHSYNC_VALUE_FLOAT:
@@ -63,7 +88,35 @@ static void value_decode_ext(const struct msy_msgpack_head *head, meshsync_value
                msy_msgpack_check(head->data) == head->data.len) {
         value->type = MESHSYNC_VALUE_MSGPACK;
         value->bytes = head->data;
+    } else if ((head->ext_type == EXT_ARRAY && value_is_array(head->data)) ||
+               (head->ext_type == EXT_ROW && value_is_row(head->data))) {
+        value->type = head->ext_type == EXT_ARRAY ? MESHSYNC_VALUE_ARRAY : MESHSYNC_VALUE_ROW;
+        value->bytes = head->data;
     }
+}
+
+size_t msy_value_front(const meshsync_value *value, uint8_t front[MSY_VALUE_FRONT_BYTES],
+                       meshsync_bytes *rest)
+{
+    size_t len = value->bytes.len;
+    size_t at = 0;
+    if (value->type == MESHSYNC_VALUE_ARRAY || value->type == MESHSYNC_VALUE_ROW) {
+        /* The head of an ext, as canonical msgpack has it. */
+        bool fixed = len == 1 || len == 2 || len == 4 || len == 8 || len == 16;
+        unsigned size = len <= UINT8_MAX ? 1 : (len <= UINT16_MAX ? 2 : 4);
+        unsigned log = len <= 1 ? 0 : (unsigned)__builtin_ctzll(len);
+        front[at++] = (uint8_t)(fixed ? 0xd4 + log : 0xc7 + size / 2);
+        for (unsigned i = fixed ? 0 : size; i > 0; i--) {
+            front[at++] = (uint8_t)(len >> (8 * (i - 1)));
+        }
+        front[at++] = value->type == MESHSYNC_VALUE_ARRAY ? EXT_ARRAY : EXT_ROW;
+    }
+    size_t more = len < MSY_VALUE_FRONT_BYTES - at ? len : MSY_VALUE_FRONT_BYTES - at;
+    if (more > 0) {
+        memcpy(front + at, value->bytes.data, more);
+    }
+    *rest = msy_bytes(more > 0 ? value->bytes.data + more : value->bytes.data, len - more);
+    return at + more;
 }
 
 void msy_value_decode(meshsync_bytes payload, meshsync_value *value)

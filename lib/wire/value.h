@@ -13,4 +13,10 @@ meshsync_status msy_value_encode(const meshsync_value *value, struct msy_buf *ou
 /* Never fails on canonical bytes. value points into payload. */
 void msy_value_decode(meshsync_bytes payload, meshsync_value *value);
 
+/* Gets the stored form of an ARRAY, ROW or OPAQUE value in two parts: its first bytes, whose number
+ * is returned, and the rest. */
+enum { MSY_VALUE_FRONT_BYTES = 6 };
+size_t msy_value_front(const meshsync_value *value, uint8_t front[MSY_VALUE_FRONT_BYTES],
+                       meshsync_bytes *rest);
+
 #endif

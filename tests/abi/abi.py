@@ -17,6 +17,7 @@ EXPORTED = re.compile(r"^MESHSYNC_API\s+[^;]*?\b(meshsync_\w+)\s*\(", re.MULTILI
 ENUM = re.compile(r"\benum\s+\w+\s*\{(.*?)\}", re.DOTALL)
 LIB_BYTES_MAX = 1 << 20  # Without symbols: what an application has to carry.
 STRUCT = re.compile(r"typedef\s+struct\s+(\w+)\s*\{(.*?)\n\}", re.DOTALL)
+TABLE = re.compile(r"#define (\w+_MAP)\(X\)(.*?[^\\])\n", re.DOTALL)
 
 
 def headers():
@@ -73,7 +74,12 @@ def layout_lines():
         for block in ENUM.findall(text):
             for name in re.findall(r"^\s*(MESHSYNC_\w+)\s*=", block, re.MULTILINE):
                 body.append(f'printf("enum {name} %lld\\n", (long long){name});')
+        tables = dict(TABLE.findall(text))
         for name, block in STRUCT.findall(text):
+            block = re.sub(r"^\s*#.*$", "", block, flags=re.MULTILINE)
+            # Members that come from the rows of a table.
+            for table in re.findall(r"^\s*(\w+_MAP)\(", block, re.MULTILINE):
+                block += "".join(f"{row};" for row in re.findall(r"\bX\((\w+)", tables[table]))
             body.append(f'printf("struct {name} size %zu\\n", sizeof({name}));')
             for member in re.findall(r"(\w+)(?:\[[^\]]*\])*;", block):
                 body.append(f'printf("struct {name}.{member} at %zu size %zu\\n", '

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Installs the library into a folder and builds programs against it by pkg-config alone: in C and
-C++, with the shared library, with the static one, and wholly static. Also shows that DESTDIR and
-the folders are respected, and that uninstall leaves nothing.
+"""Installs the library into a folder and builds programs against it, by pkg-config alone and by
+CMake: in C and C++, with the shared library, with the static one, and wholly static; by CMake also
+from a git repository. Also shows that DESTDIR and the folders are respected, that uninstall leaves
+nothing, and that packages that are missing are named.
 usage: consumer.py MAKE [ARGUMENT...]"""
 
 import glob
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -14,6 +16,7 @@ import tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 TOP = os.path.join(HERE, "..", "..")
+DOCUMENTS = "share/doc/meshsync/"  # Below it lies what lies in the tree.
 
 
 class Failed(Exception):
@@ -37,8 +40,9 @@ def expected_files():
     names = []
     with open(os.path.join(HERE, "installed.golden"), encoding="utf-8") as file:
         for line in file.read().split():
-            if line == "include/meshsync/*.h":
-                names += [path for path in glob.glob(line)]
+            if "*" in line:
+                folder = DOCUMENTS if line.startswith(DOCUMENTS) else ""
+                names += [folder + path for path in glob.glob(line[len(folder):])]
             else:
                 names.append(line)
     return sorted(names)
@@ -58,9 +62,22 @@ def check_staged(make, scratch):
         text = file.read()
     if "libdir=/opt/mesh/lib/deep\n" not in text or stage in text or "@" in text:
         raise Failed(f"meshsync.pc:\n{text}")
+    check_manual(f"{stage}/opt/mesh")
     run([*make, *where, "uninstall"])
     if files_below(stage):
         raise Failed(f"uninstall left {files_below(stage)}")
+
+
+def check_manual(prefix):
+    """The manual page has every command, and nothing in it is left to be understood as Markdown."""
+    with open(f"{prefix}/share/man/man1/meshnode.1", encoding="utf-8") as file:
+        page = file.read().replace("\\-", "-")
+    usage = run([f"{prefix}/bin/meshnode", "--help"])
+    commands = re.findall(r"^  ([a-z]+)", usage, re.MULTILINE)
+    missing = [name for name in commands if f"meshnode {name}" not in page]
+    odd = re.findall(r"^.*(?:`|\]\().*$|^\.(?!\w\w ?|[\\]).*$", page, re.MULTILINE)
+    if not commands or missing or odd:
+        raise Failed(f"meshnode.1: missing {missing}, odd {odd}")
 
 
 def build_and_run(name, argv, scratch, **env):
@@ -91,15 +108,62 @@ def check_consumers(make, scratch):
     if "libmeshsync.so.0" not in run(["readelf", "-d", program]):
         raise Failed("the program does not ask for libmeshsync.so.0")
     build_and_run("shared-cxx", cxx + shared, scratch, LD_LIBRARY_PATH=lib, **env)
+    check_cmake("installed", scratch, f"-DCMAKE_PREFIX_PATH={prefix}")
 
     # Without the shared library there, -lmeshsync is the static one.
     for path in glob.glob(os.path.join(lib, "libmeshsync.so*")):
         os.unlink(path)
     static = flags("--static", "--cflags", "--libs")
     build_and_run("static-c", c + static, scratch, **env)
-    build_and_run("static-cxx", cxx + static, scratch, **env)
+    notes = ["c++", "-std=c++17", *strict, "examples/notes.cpp"]
+    build_and_run("static-cxx-header", notes + static, scratch, **env)
     # The C library warns that looking up names still takes shared parts of it: no -Werror here.
     build_and_run("all-static-c", ["cc", "-std=c11", source, "-static"] + static, scratch, **env)
+
+
+def check_cmake(name, scratch, where, prepare=None):
+    """Builds the CMake project of the consumer, and runs its programs."""
+    folder = os.path.join(scratch, name)
+    run(["cmake", "-S", os.path.join(HERE, "consumer"), "-B", folder, where])
+    if prepare:
+        prepare(folder)
+    run(["cmake", "--build", folder])
+    for program in ("shared", "static"):
+        run([f"{folder}/{program}", f"{folder}/{program}-data"])
+        print(f"cmake, {name}, {program}: runs")
+
+
+def check_fetched(scratch):
+    """FetchContent from a git repository that has what the library is made of, and no more."""
+    repository = os.path.join(scratch, "repository")
+    for folder in ("cmake", "include", "lib", "mk", "pkgconfig"):
+        shutil.copytree(folder, os.path.join(repository, folder))
+    shutil.copy("Makefile", repository)
+    git = ["git", "-C", repository, "-c", "user.name=test", "-c", "user.email=test@localhost"]
+    run(["git", "init", "-q", "-b", "main", repository])
+    run([*git, "add", "."])
+    run([*git, "commit", "-q", "-m", "All"])
+
+    def take_objects(folder):
+        """The same objects as here, so that they need not be compiled once more."""
+        out = f"{folder}/_deps/meshsync-build/make"
+        with open(f"{folder}/CMakeCache.txt", encoding="utf-8") as file:
+            compiler = re.search(r"^CMAKE_C_COMPILER:\w+=(.*)$", file.read(), re.MULTILINE).group(1)
+        run(["make", f"O={out}", f"CC={compiler}", f"{out}/flags"])
+        shutil.copytree("build/obj/lib", f"{out}/obj/lib", copy_function=shutil.copyfile)
+    check_cmake("fetched", scratch, f"-DREPOSITORY=file://{repository}", take_objects)
+
+
+def check_missing_named(make, scratch):
+    """All that is missing is named at once, before anything is built, and only what is needed."""
+    for goal, jansson in (("install-lib", False), ("all", True)):
+        ask = [*make, f"O={scratch}/nothing", "-n", goal]
+        done = subprocess.run(ask, env={**os.environ, "PKG_CONFIG_LIBDIR": scratch}, text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+        wanted = ["liblmdb-dev", "libmsgpack-dev", "libsodium-dev", "libuv1-dev", "libzstd-dev"]
+        if (done.returncode == 0 or any(name not in done.stdout for name in wanted)
+                or ("libjansson-dev" in done.stdout) != jansson):
+            raise Failed(f"make {goal} without packages:\n{done.stdout}")
 
 
 def check_probed_again(make, scratch):
@@ -124,12 +188,14 @@ def check_probed_again(make, scratch):
 
 
 def check_own_flags(make, scratch):
-    """With flags of the caller's own, warnings are no errors: each optimiser guesses otherwise."""
+    """Warnings are errors in checks alone, for other compilers warn of more."""
     make = [word for word in make if not word.startswith("WERROR=")]
-    for own, held in (([], True), (["CFLAGS=-O3"], False)):
-        plan = run([*make, "-n", f"O={scratch}/flags", *own, "lib"])
-        if ("-Werror" in plan) != held or (own and "-O3" not in plan):
-            raise Failed(f"make {' '.join(own)}: -Werror is {'missing' if held else 'there'}")
+    for own in ([], ["WERROR=1"]):
+        plan = run([*make, "-n", f"O={scratch}/flags", "CFLAGS=-O3", *own, "lib"],
+                   WERROR="")
+        if ("-Werror" in plan) != bool(own) or "-O3" not in plan:
+            raise Failed(f"make CFLAGS=-O3 {' '.join(own)}: -Werror is "
+                         f"{'missing' if own else 'there'}, or -O3 is not")
 
 
 def main():
@@ -139,8 +205,10 @@ def main():
     try:
         check_probed_again(make, scratch)
         check_own_flags(make, scratch)
+        check_missing_named(make, scratch)
         check_staged(make, scratch)
         check_consumers(make, scratch)
+        check_fetched(scratch)
     except Failed as problem:
         print(problem)
         return 1

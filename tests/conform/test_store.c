@@ -146,6 +146,55 @@ static void cursors_seek_and_step_both_ways(void **state)
     msy_store_abort(txn);
 }
 
+/* The keys that a scan visits, in one text; it stops at the key `last`. */
+static void expect_scan(struct msy_store_txn *txn, const char *prefix, const char *from,
+                        const char *last, const char *expected)
+{
+    char seen[32] = "";
+    struct msy_store_each row = {.txn = txn,
+                                 .table = MSY_TABLE_STATE,
+                                 .prefix = fixture_text(prefix),
+                                 .from = fixture_text(from)};
+    while (msy_store_each(&row)) {
+        size_t len = strlen(seen);
+        (void)snprintf(seen + len, sizeof seen - len, "%.*s ", (int)row.key.len,
+                       (const char *)row.key.data);
+        row.status = msy_bytes_equal(row.key, fixture_text(last)) ? MESHSYNC_E_END : MESHSYNC_OK;
+    }
+    assert_int_equal(row.status, MESHSYNC_OK);
+    assert_string_equal(seen, expected);
+}
+
+static void a_scan_visits_the_keys_with_a_prefix(void **state)
+{
+    struct fixture *fixture = *state;
+    const char *keys[] = {"a", "b", "ba", "bb", "bba", "c"};
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        fixture_put_one(fixture, keys[i], "1");
+    }
+    struct msy_store_txn *txn = fixture_begin(fixture, MSY_TXN_WRITE);
+    expect_scan(txn, "b", "", "", "b ba bb bba ");
+    expect_scan(txn, "b", "baa", "", "bb bba ");
+    expect_scan(txn, "b", "", "ba", "b ba ");
+    expect_scan(txn, "", "", "", "a b ba bb bba c ");
+    expect_scan(txn, "bc", "", "", "");
+    expect_scan(txn, "d", "", "", "");
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
+    uint32_t rows = 0;
+    while (msy_store_each(&row)) { /* A failure of the loop is the scan's. */
+        rows += 1;
+        row.status = MESHSYNC_E_STORE_CORRUPT;
+    }
+    assert_int_equal(rows, 1);
+    assert_int_equal(row.status, MESHSYNC_E_STORE_CORRUPT);
+    row = (struct msy_store_each){.txn = txn, .table = MSY_TABLE_STATE};
+    while (msy_store_each(&row)) {
+        fixture_put(txn, "b", "2"); /* A scan does not go on over its own writes. */
+    }
+    assert_int_equal(row.status, MESHSYNC_E_STATE);
+    msy_store_abort(txn);
+}
+
 static void a_writers_cursor_must_seek_again(void **state)
 {
     struct fixture *fixture = *state;
@@ -449,6 +498,7 @@ int main(void)
         {"a snapshot does not move", a_snapshot_does_not_move},
         {"deleting tells what was not there", deleting_tells_what_was_not_there},
         {"cursors seek and step both ways", cursors_seek_and_step_both_ways},
+        {"a scan visits the keys with a prefix", a_scan_visits_the_keys_with_a_prefix},
         {"a writer's cursor must seek again", a_writers_cursor_must_seek_again},
         {"two cursors of one table are apart", two_cursors_of_one_table_are_apart},
         {"appending keeps order", appending_keeps_order},

@@ -23,21 +23,21 @@
 
 /* ---- A disk that fails when it is told to ---- */
 
-/* The tree's next root is written, but this is not what its writer is told; and no other is. */
-static bool root_lost;
+/* The tree's next root is written, but its writer is told of this error instead; no other is. */
+static int root_lost;
+static bool root_landed;
 /* So many writes from now fail. */
 static int writes_lost;
 
 __attribute__((visibility("default"))) ssize_t pwrite(int fd, const void *bytes, size_t len,
                                                       off_t at)
 {
-    if (root_lost && at < 2 * 4096) {
-        static bool landed;
-        if (!landed) {
+    if (root_lost != 0 && at < 2 * 4096) {
+        if (!root_landed) {
             (void)syscall(SYS_pwrite64, fd, bytes, len, at);
         }
-        landed = true;
-        errno = EIO;
+        root_landed = true;
+        errno = root_lost;
         return -1;
     }
     if (writes_lost > 0) {
@@ -946,21 +946,24 @@ static void what_the_journal_refuses_goes_to_the_tree(void **state)
 static void after_a_root_that_got_lost_nothing_is_promised(void **state)
 {
     struct fixture *fixture = (struct fixture *)*state;
-    struct msy_store_txn *txn = NULL;
-    fixture_open(fixture);
-    fixture_put_one(fixture, "a", "1");
-    root_lost = true;
-    assert_int_equal(msy_store_rest(fixture->store), MESHSYNC_E_IO);
-    fixture_expect_one(fixture, "a", "1"); /* LMDB gives up altogether then, reading does not. */
-    meshsync_status status = msy_store_begin(fixture->store, MSY_TXN_WRITE, &txn);
-    bool promised = status == MESHSYNC_OK &&
-                    msy_store_put(txn, MSY_TABLE_STATE, fixture_text("a"), fixture_text("2"),
-                                  MSY_PUT_ANY) == MESHSYNC_OK &&
-                    msy_store_commit(txn) == MESHSYNC_OK;
-    fixture_close(fixture);
-    root_lost = false;
-    fixture_open(fixture);
-    fixture_expect_one(fixture, "a", promised ? "2" : "1");
+    for (uint32_t i = 0; i < 2; i++) {
+        struct msy_store_txn *txn = NULL;
+        fixture_open(fixture);
+        fixture_put_one(fixture, "a", "1");
+        root_landed = false;
+        root_lost = i == 0 ? EIO : ENOSPC;
+        assert_int_equal(msy_store_rest(fixture->store), MESHSYNC_E_IO);
+        fixture_expect_one(fixture, "a", "1"); /* LMDB gives up then, reading does not. */
+        bool promised = msy_store_begin(fixture->store, MSY_TXN_WRITE, &txn) == MESHSYNC_OK &&
+                        msy_store_put(txn, MSY_TABLE_STATE, fixture_text("a"), fixture_text("2"),
+                                      MSY_PUT_ANY) == MESHSYNC_OK &&
+                        msy_store_commit(txn) == MESHSYNC_OK;
+        fixture_close(fixture);
+        root_lost = 0;
+        fixture_open(fixture);
+        fixture_expect_one(fixture, "a", promised ? "2" : "1");
+        fixture_close(fixture);
+    }
 }
 
 int main(void)

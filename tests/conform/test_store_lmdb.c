@@ -8,6 +8,7 @@
 #include <lmdb.h>
 
 #include "base/entropy.h"
+#include "store/journaled.h"
 
 static int setup(void **state)
 {
@@ -133,17 +134,17 @@ static void no_descriptor_is_inherited_by_programs(void **state)
     assert_true(seen >= 3);
 }
 
-static void one_process_opens_a_folder_once(void **state)
+static void one_process_writes_a_folder_once(void **state)
 {
     struct fixture *fixture = *state;
     fixture_open(fixture);
     expect_open(fixture, false, MESHSYNC_E_STORE_LOCKED);
-    expect_open(fixture, true, MESHSYNC_E_STORE_LOCKED);
+    expect_open(fixture, true, MESHSYNC_OK);
     char other_name[600];
     path_of(fixture, ".", other_name, sizeof other_name);
     struct fixture other = *fixture;
     other.options.path = other_name;
-    expect_open(&other, true, MESHSYNC_E_STORE_LOCKED);
+    expect_open(&other, false, MESHSYNC_E_STORE_LOCKED);
     fixture_put_one(fixture, "a", "1");
     fixture_close(fixture);
     expect_open(fixture, true, MESHSYNC_OK);
@@ -615,6 +616,24 @@ static void damage_is_a_status(void **state)
     assert_true(noticed >= 10);
 }
 
+/* And take with them what others had left in memory. */
+static void many_changes_go_to_their_place_at_once(void **state)
+{
+    struct fixture *fixture = (struct fixture *)*state;
+    fixture_open(fixture);
+    const struct journaled_store *store = (const struct journaled_store *)fixture->store;
+    fixture_put_one(fixture, "a", "1");
+    fixture_put_one(fixture, "b", "2");
+    assert_true(msy_memtable_committed(store->memtable) > 0);
+    struct msy_store_txn *txn = fixture_begin(fixture, MSY_TXN_WRITE);
+    msy_store_expect_many(txn);
+    assert_int_equal(msy_store_del(txn, MSY_TABLE_STATE, fixture_text("a")), MESHSYNC_OK);
+    assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
+    assert_int_equal(msy_memtable_committed(store->memtable), 0);
+    fixture_expect_one(fixture, "a", NULL);
+    fixture_expect_one(fixture, "b", "2");
+}
+
 int main(void)
 {
     static const struct {
@@ -624,7 +643,7 @@ int main(void)
         {"a store outlives its closing", a_store_outlives_its_closing},
         {"the folder is made for its owner alone", the_folder_is_made_for_its_owner_alone},
         {"no descriptor is inherited by programs", no_descriptor_is_inherited_by_programs},
-        {"one process opens a folder once", one_process_opens_a_folder_once},
+        {"one process writes a folder once", one_process_writes_a_folder_once},
         {"a reader makes and changes nothing", a_reader_makes_and_changes_nothing},
         {"another process reads beside the writer", another_process_reads_beside_the_writer},
         {"a writer that vanishes leaves its commits", a_writer_that_vanishes_leaves_its_commits},
@@ -638,6 +657,7 @@ int main(void)
         {"opening without memory leaves nothing", opening_without_memory_leaves_nothing},
         {"a copy is a store of that moment", a_copy_is_a_store_of_that_moment},
         {"damage is a status", damage_is_a_status},
+        {"many changes go to their place at once", many_changes_go_to_their_place_at_once},
     };
     enum { STORIES_COUNT = sizeof stories / sizeof stories[0] };
     struct CMUnitTest tests[STORIES_COUNT];

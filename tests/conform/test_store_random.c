@@ -223,6 +223,46 @@ static void check_walk(struct world *world, struct msy_store_txn *txn,
     msy_store_iter_close(iter);
 }
 
+/* What stands beside a key that is not there. */
+static void check_beside(const struct model_table *model, size_t index, meshsync_bytes wanted,
+                         const struct msy_store_beside *beside)
+{
+    const struct msy_store_row *behind = &beside->behind;
+    const struct msy_store_row *newer = &beside->newer;
+    const struct msy_store_row *before = &beside->before;
+    assert_true(before->key.data == NULL || msy_bytes_compare(before->key, wanted) < 0);
+    assert_true(behind->key.data == NULL || msy_bytes_compare(behind->key, wanted) > 0);
+    assert_true(newer->key.data == NULL || msy_bytes_compare(newer->key, wanted) >= 0);
+    if (newer->key.data == NULL) {
+        check_at(behind->key.data == NULL ? MESHSYNC_E_END : MESHSYNC_OK, model, index, behind->key,
+                 behind->value);
+    } else if (index < model->count) {
+        meshsync_bytes next = entry_key(&model->entries[index]);
+        assert_true(msy_bytes_compare(newer->key, next) <= 0 ||
+                    (behind->key.data != NULL && msy_bytes_compare(behind->key, next) <= 0));
+    }
+}
+
+static void check_look(struct world *world, struct msy_store_txn *txn,
+                       const struct model_table *model, enum msy_table table)
+{
+    uint8_t bytes[KEY_BYTES_MAX];
+    struct msy_store_beside beside;
+    meshsync_bytes value;
+    meshsync_bytes wanted = random_key(&world->prng, table, bytes);
+    size_t index = model_lower(model, wanted);
+    meshsync_status status = msy_store_look(txn, table, wanted, &value, &beside);
+    if (!is_large(table) || (table != MSY_TABLE_LOG && table != MSY_TABLE_STATE)) {
+        assert_int_equal(status, MESHSYNC_E_INVALID);
+    } else if (model_has(model, index, wanted)) {
+        assert_int_equal(status, MESHSYNC_OK);
+        check_value(value, &model->entries[index]);
+    } else {
+        assert_int_equal(status, MESHSYNC_E_NOT_FOUND);
+        check_beside(model, index, wanted, &beside);
+    }
+}
+
 static void check_all(struct msy_store_txn *txn, const struct model *model)
 {
     for (size_t t = 0; t < TABLES_COUNT; t++) {
@@ -290,6 +330,9 @@ static void write_round(struct world *world)
     memcpy(world->working, world->committed, sizeof *world->working);
     world->writer = fixture_begin(&world->fixture, MSY_TXN_WRITE);
     uint64_t steps = 1 + msy_prng_below(&world->prng, 60);
+    if (steps % 8 == 0) {
+        msy_store_expect_many(world->writer);
+    }
     for (uint64_t i = 0; i < steps; i++) {
         write_step(world);
     }
@@ -316,6 +359,7 @@ static void read_round(struct world *world)
     }
     size_t t = (size_t)msy_prng_below(&world->prng, TABLES_COUNT);
     check_walk(world, snapshot->txn, &snapshot->model->tables[t], tables[t]);
+    check_look(world, snapshot->txn, &snapshot->model->tables[t], tables[t]);
     if (msy_prng_below(&world->prng, 3) == 0) {
         check_all(snapshot->txn, snapshot->model);
         msy_store_abort(snapshot->txn);

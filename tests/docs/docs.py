@@ -2,11 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Keeps the documents true: C blocks are those of programs that are compiled, names that are
 mentioned exist, limits and status numbers have their values, links lead somewhere, and make has
-the targets that are named. With --limits it prints the rows for docs/limits.md.
+the targets that are named. With --limits it prints the rows for docs/limits.md, and --accept writes
+the tables behind <!-- members: SHAPE.MEMBER TABLE -->, from that table of a public header.
 
 A block is tied to a program by a comment in front of it, <!-- example: examples/hello.c -->, or
 <!-- example: examples/hello.c part --> for what stands there between the lines /* [part] */ and
-/* [part end] */. A block that is no program is marked as another language than c."""
+/* [part end] */, in Python # [part] and # [part end]. A block that is no program is marked as
+another language than c."""
 
 import glob
 import os
@@ -16,6 +18,7 @@ import sys
 MARK = re.compile(r"<!--\s*example:\s*(\S+)(?:\s+(\S+))?\s*-->")
 FENCE = re.compile(r"^(\s*)```(\w*)")
 MESH_BOUNDS = "lib/peer/bounds.h"
+MEMBERS = re.compile(r"(<!-- members: \S+ (\w+) -->\n)(.*?)(?=\n\n)", re.DOTALL)
 LINK = re.compile(r"\[[^\]]*\]\(([^)#\s]+)(?:#[^)]*)?\)")
 
 
@@ -65,6 +68,8 @@ def part_of(path, part):
         # A licence says nothing about how the library is used.
         return [line.rstrip() for line in lines if "SPDX-License-Identifier" not in line]
     begin, end = f"/* [{part}] */", f"/* [{part} end] */"
+    if path.endswith(".py"):
+        begin, end = f"# [{part}]", f"# [{part} end]"
     inside = [line.strip() for line in lines]
     if begin not in inside or end not in inside:
         return None
@@ -172,6 +177,35 @@ def limits(*headers):
     return found
 
 
+def members(name):
+    """The rows of a table X(name, kind, words) of the public headers, for a document."""
+    for path in glob.glob("include/meshsync/*.h"):
+        found = re.search(rf"#define {name}\(X\)(.*?[^\\])\n", read(path), re.DOTALL)
+        if found:
+            rows = re.findall(r"X\((\w+), (\w+), \"(.*?)\"\)", found.group(1))
+            return "\n".join(["| member | kind | meaning |", "| --- | --- | --- |"] +
+                             [f"| `{row}` | {kind.lower()} | {words} |"
+                              for row, kind, words in rows])
+    return ""
+
+
+def check_members(path, text):
+    del path
+    for match in MEMBERS.finditer(text):
+        if match.group(3) != members(match.group(2)):
+            yield text.count("\n", 0, match.start()) + 1, \
+                f"the table is not that of {match.group(2)} (make abi-accept)"
+
+
+def accept_members():
+    for path in documents():
+        text = read(path)
+        new = MEMBERS.sub(lambda match: match.group(1) + members(match.group(2)), text)
+        if new != text:
+            with open(path, "w", encoding="utf-8") as file:
+                file.write(new)
+
+
 def check_complete():
     """Tables that promise to have all: every status somewhere, every limit in docs/limits.md."""
     everything = "\n".join(read(path) for path in documents())
@@ -206,7 +240,10 @@ def main():
         for name, value, comment in limits():
             print(f"| `{name}` | {value} | {comment} |")
         return 0
-    checks = [check_blocks, check_links, check_names(known_names()), check_targets, check_status]
+    if "--accept" in sys.argv[1:]:
+        accept_members()
+    checks = [check_blocks, check_links, check_names(known_names()), check_targets, check_status,
+              check_members]
     found = []
     paths = documents()
     for path in paths:

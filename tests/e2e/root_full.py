@@ -19,6 +19,7 @@ KINDS = {
     "xfs": (300 * MIB, ["mkfs.xfs", "-q"]),
     "btrfs": (128 * MIB, ["mkfs.btrfs", "-q"]),
 }
+ROWS = 10000  # Of a space that is erased on the full disk.
 
 
 def mount(place, kind):
@@ -87,10 +88,16 @@ def one(checks, place, kind):
         print(f"no {kind} here: not tried")
         return
     node = place.node(os.path.join(kind, "node"))
+    rows = place.path("rows.csv")
+    with open(rows, "w", encoding="utf-8") as file:
+        file.write("key,v\n" + "".join(f"{i:05},{'x' * 50}\n" for i in range(ROWS)))
     node.log = place.path(kind + ".log")
     node.run("space", "create", "s")
     node.run("collection", "s", "c", "--type", "register")
+    node.run("space", "create", "t")
+    node.run("collection", "t", "c", "--type", "register")
     checks.that(node.start(), f"{kind}: it starts")
+    checks.equal(node.run("import", "t", "c", rows, "--key", "key").code, 0, f"{kind}: rows")
     taken = [f"k{i}" for i in range(40)]
     for key in taken:
         checks.equal(node.run("put", "s", "c", key, "v" * 100).code, 0, f"{kind}: a put")
@@ -105,6 +112,7 @@ def one(checks, place, kind):
     checks.that(node.start(), f"{kind}: it starts on the full disk")
     taken += refused(checks, node, kind)
     goes_on(checks, node, taken, kind, "after a kill")
+    checks.equal(node.run("space", "leave", "t", "--erase").code, 0, f"{kind}: it erases a space")
     with open(node.log, encoding="utf-8") as log:
         checks.that("is full" in log.read(), f"{kind}: the log says so")
     os.unlink(filler)

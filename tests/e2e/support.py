@@ -207,6 +207,7 @@ def converged(nodes, space, seconds=30):
 class Shapes:
     """The forms of JSON that docs/cli.md shows, to compare answers with."""
 
+    MEMBERS = re.compile(r"<!-- members: (\w+)\.(\w+) \w+ -->\n(.*?)\n\n", re.DOTALL)
     MARK = re.compile(r"<!-- shape: (\S+)((?: optional:| nullable:|(?: [a-z_]+))*) -->")
 
     def __init__(self, path=os.path.join(ROOT, "docs", "cli.md")):
@@ -225,6 +226,11 @@ class Shapes:
                     words[kind].add(word)
             self.shapes[mark.group(1)] = (json.loads(text[fence:text.index("```", fence)]),
                                           words["optional"], words["nullable"])
+
+        # A table of members stands for an object that the shape leaves empty.
+        for shape, member, table in self.MEMBERS.findall(text):
+            names = re.findall(r"^\| `(\w+)`", table, re.MULTILINE)
+            self.shapes[shape][0][member] = dict.fromkeys(names, 0)
 
     def wrong(self, name, got):
         """Words that say how got differs from the shape; "" when it does not."""
@@ -247,7 +253,7 @@ class Shapes:
                         continue
                     return f"{at} lacks '{key}'"
                 # A value may be of any type; an id or error of a peer may be null.
-                loose = key in ("value", "key", "element") or (
+                loose = key in ("value", "key", "element", "unpacked") or (
                     got[key] is None and (key in nullable or key in ("id", "error")))
                 words = "" if loose else self.differ(got[key], inner, optional | {"type"},
                                                      nullable, f"{at}.{key}")

@@ -11,6 +11,7 @@ import subprocess
 import time
 
 from support import MESHNODE, Place, Shapes, command, main, until
+from versions import comparing, guards, looking_back, tags, undoing
 
 
 class Case:
@@ -121,6 +122,65 @@ def collections(case, space):
     case.one("space-leave", "space", "leave", sly, "--erase")
 
 
+def access(case, space):
+    """Who may do what: this node founded the space, and nobody else is in it."""
+    node_id = case.one("id", "id")["id"]
+    listed = case.one("access", "access", space)
+    case.checks.equal((listed.get("id"), listed.get("reason"), listed.get("self"),
+                       listed.get("rights"), listed.get("invited_by")),
+                      (node_id, "founder", True, ["read", "write", "delete", "invite"], None),
+                      "the founder")
+    case.checks.that(listed.get("joined_ms", 0) > 1600000000000, "since when", listed)
+    case.checks.that(f"{node_id[:16]}  everything  founder on 20" in
+                     case.node.run("access", space).out, "access in words")
+    explain = ("access", "explain", space)
+    for words in (("read",), ("delete", "registers"), ("write", "registers", "k"), ("invite",)):
+        answer = case.one("access-explain", *explain, node_id[:6].upper(), *words)
+        case.checks.equal((answer.get("allowed"), answer.get("id")), (True, node_id), words)
+    said = case.node.run(*explain, node_id, "write", "registers", "k").out
+    case.checks.equal(said, f'{node_id[:16]} may write in "registers" of "{space}": '
+                            "it created the space\n", "explain in words")
+    stranger = case.node.json(*explain, "ab" * 32, "read")
+    case.checks.that(stranger.code == 1 and stranger.one().get("allowed") is False and
+                     case.shapes.wrong("access-explain", stranger.one()) == "", "a stranger",
+                     stranger)
+    other = "0" if node_id[0] != "0" else "1"
+    case.fails(1, "MESHSYNC_E_NOT_FOUND", *explain, other, "read", says="begins with")
+    case.fails(2, "MESHSYNC_E_INVALID", *explain, "nobody", "read", says="nobody")
+    case.fails(2, "MESHSYNC_E_INVALID", *explain, node_id + "00", "read", says="no id")
+    case.fails(2, "MESHSYNC_E_INVALID", *explain, node_id, "dance", says="dance")
+    case.fails(2, "MESHSYNC_E_INVALID", *explain, node_id, "read", "n" * 65)
+    case.fails(1, "MESHSYNC_E_NOT_FOUND", "access", "nowhere", says="nowhere")
+
+
+PACKED = (  # msgpack, and what people see of it.
+    ("81a16101", {"a": 1}), ("90", []), ("a3c3bc78", "\u00fcx"),
+    ("9ac0c3cb3ff8000000000000ffd0dfd1ff38d280000000cc80cf0020000000000001d38000000000000000",
+     [None, True, 1.5, -1, -33, -200, -2**31, 128, "9007199254740993", "-9223372036854775808"]),
+    ("81a10001", None),  # JSON has no such key.
+    ("82a16192c4010093a178a17990a162d6ff50e2b4cc",
+     {"a": [{"b64": "AA"}, ["x", "y", []]], "b": {"b64": "UOK0zA", "ext": -1}}),
+    ("92c70d05060103" + "00" * 7 + "010203" + "d505ffff",
+     [{"array": [1, 2, 3], "dtype": "u1", "shape": [3]}, {"b64": "__8", "ext": 5}]),
+    ("dc0010" + "01" * 16, [1] * 16), ("d920" + "78" * 32, "x" * 32),
+    ("91" * 30 + "90", json.loads("[" * 31 + "]" * 31)))
+
+
+def packed_values(case, put, get):
+    """Msgpack is JSON for people, and as it was for programs that know it."""
+    for data, shown in PACKED:
+        file = case.place.write("some.msgpack", bytes.fromhex(data))
+        case.one("write", *put, "packed", "--file", file, "--msgpack")
+        case.checks.equal(case.one("get", *get, "packed").get("unpacked"), shown, f"{data}, --json")
+        case.checks.equal(case.node.run(*get, "packed").raw, bytes.fromhex(data), f"{data}, piped")
+    own, terminal = os.openpty()
+    subprocess.run([MESHNODE, "-d", case.node.folder, *get, "packed"], stdout=terminal, check=True,
+                   timeout=30)
+    os.close(terminal)
+    case.checks.equal(os.read(own, 1000).split(), [b"[" * 31 + b"]" * 31], "on a terminal")
+    os.close(own)
+
+
 def registers(case, space):
     put = ("put", space, "registers")
     get = ("get", space, "registers")
@@ -151,6 +211,7 @@ def registers(case, space):
     packed = case.place.write("one.msgpack", b"\x81\xa1a\x01")
     case.one("write", *put, "packed", "--file", packed, "--msgpack")
     case.checks.equal(case.one("get", *get, "packed").get("type"), "msgpack", "msgpack")
+    packed_values(case, put, get)
     case.one("write", *put, "bytes", b"\xff\xfe")
     case.checks.equal(case.one("get", *get, "bytes").get("value"), {"b64": "__4"}, "bytes as VALUE")
     case.one("write", *put, "-1", "-2")
@@ -588,10 +649,53 @@ def peers(case):
     case.fails(2, "MESHSYNC_E_INVALID", "peer", "add", "no address")
 
 
+def compacting(case):
+    """Disk space: what holds it is told, and what is refused is refused at once."""
+    space = case.one("space-create", "space", "create", "shrinking")["name"]
+    case.one("collection", "collection", space, "registers", "--type", "register")
+    for value in "abc":
+        case.one("write", "put", space, "registers", "k", value)
+    compact = ("space", "compact", space)
+    told = case.one("space-compact", *compact, "--dry-run")
+    case.checks.that(told["changes"] == 0 and told["looked_at"] >= 3 and
+                     told["held_by"] is None and told["readable_ms"] is None, "nothing holds", told)
+    told = case.one("space-compact", *compact, "--dry-run", "--keep", "30d")
+    case.checks.equal((told["looked_at"], told["held_by"]), (0, "history"), "all is of today")
+    case.one("write", "tag", space, "v1")
+    case.one("write", "put", space, "registers", "k", "d")
+    told = case.one("space-compact", *compact, "--dry-run")
+    case.checks.equal((told["held_by"], told.get("name")), ("tag", "v1"), "a tag holds")
+    said = case.node.run(*compact, "--dry-run").out
+    case.checks.that("tag v1" in said and "all can be read" in said, "in words", said)
+    for value in ("old", "new"):
+        rows = "".join(json.dumps({"key": f"k{i}", "value": value}) + "\n" for i in range(3000))
+        case.one("import", "import", space, "registers",
+                 case.place.write(f"{value}-{case.running}.jsonl", rows.encode()))
+    case.checks.equal(case.one("space-compact", *compact)["held_by"], "tag", "a tag holds them")
+    case.one("write", "tag", space, "v1", "--delete")
+    digest = case.one("digest", "digest", space)
+    told = case.one("space-compact", *compact)
+    case.checks.that(0 < told["changes"] < told["looked_at"] and told["bytes"] > 0 and
+                     told["held_by"] is None and told["readable_ms"], "room is won", told)
+    case.checks.equal(case.one("digest", "digest", space), digest, "what lives stays")
+    case.checks.equal(case.one("space-compact", *compact)["looked_at"], 0, "there is no more")
+    said = case.node.run(*compact).out
+    case.checks.that("0 changes of 0" in said and "from 20" in said, "in words, again", said)
+    case.one("verify", "verify", space)
+    for span in ("30", "d", "0d", "-1d", "1000000y", "1 d"):
+        case.fails(2, "MESHSYNC_E_INVALID", *compact, "--keep", span, says="30d")
+    case.fails(1, "MESHSYNC_E_NOT_FOUND", "space", "compact", "nowhere")
+    ruled = case.one("space-create", "space", "create", "ruled", "--version", "2")["name"]
+    case.fails(5, "MESHSYNC_E_UNSUPPORTED", "space", "compact", ruled, says="administrators")
+    for name in (space, ruled):
+        case.one("space-leave", "space", "leave", name, "--erase")
+
+
 def every_command(case):
     space = base(case)
     collections(case, space)
     metered(case)
+    access(case, space)
     registers(case, space)
     conditions(case, space)
     scans(case, space)
@@ -601,6 +705,12 @@ def every_command(case):
     imports(case, space)
     exports(case, space)
     watches(case, space)
+    looking_back(case, space)
+    comparing(case, space)
+    guards(case, space)
+    tags(case, space)
+    undoing(case, space)
+    compacting(case)
     peers(case)
     whole(case, space)
 
@@ -616,7 +726,9 @@ def without_node(checks, shapes, place):
         words = line.split()
         if not line.startswith("  ") or line.startswith("   ") or not words:
             continue
-        two = words[0] in ("space", "peer", "bundle") or words[:2] == ["collection", "list"]
+        two = words[0] in ("space", "peer", "bundle") or words[:2] in (
+            ["collection", "list"], ["access", "explain"], ["access", "grant"],
+            ["access", "revoke"], ["access", "replace"], ["access", "recover"], ["access", "log"])
         name = words[:2] if two else words[:1]
         answer = command(None, *name, "--help")
         checks.that(answer.code == 0 and f"usage: meshnode {' '.join(name)}" in answer.out and
@@ -875,8 +987,9 @@ def test(checks):
         open_lines(checks, place)
         demo(checks, shapes, place)
         unused = sorted(name for name in set(shapes.shapes) - shapes.used
-                        # Those are of test_bundle and test_ports.
-                        if not name.startswith("bundle-") and not name.endswith("mapped"))
+                        # Those are of test_bundle, test_access and test_ports.
+                        if not name.startswith(("bundle-", "access-", "space-invites",
+                                                "space-withdraw")) and not name.endswith("mapped"))
         checks.equal(unused, [], "every form in docs/cli.md was seen")
 
 

@@ -18,7 +18,8 @@ import support
 
 BUILD = os.environ.get("MESHSYNC_BUILD", os.path.join(support.ROOT, "build"))
 INVALID, CANCELLED = -1, -12
-HANDLES = ("node", "space", "txn", "snapshot", "scan", "feed", "watch", "queue")
+HANDLES = ("node", "space", "txn", "snapshot", "scan", "feed", "watch", "queue",
+           "history", "diff")
 
 # What may be NULL, as the headers say.
 MAY_BE_NULL = """
@@ -27,9 +28,16 @@ queue_open:space queue_open:options queue_close:queue snapshot_close:snapshot sc
 scan_close:scan space_join:name collection_create:merge_name node_listen:bound node_lan:group
 node_lan:interface node_map_ports:gateway node_sync:report wait:token feed_open:options
 feed_close:feed watch_start:options watch_stop:watch txn_put:condition txn_delete:condition
-txn_commit:options txn_commit:token txn_commit_async:options txn_abort:txn put:token bytes_of:text
-value_string:text value_bytes:data
-space_verify_watched:progress
+txn_commit:options txn_commit:token txn_commit_async:options txn_abort:txn txn_explain:lineage
+history_close:history diff_open:before diff_open:after diff_open:options diff_close:diff
+undo:report tag_create:version tag_create:note tag_create:token tag_alias:token tag_delete:token
+put:token bytes_of:text
+value_string:text value_bytes:data value_json:text value_msgpack:data
+space_verify_watched:progress add:token delete:token put_field:token set_add:token set_remove:token
+wait_queued:token wait_peer:token wait_peer_queued:token
+collection_ensure:merge_name txn_commit_queued:options
+space_create_with:plan space_create_with:key access_recover:instead
+space_compact:options space_compact:report
 """.split()
 
 
@@ -121,7 +129,17 @@ class Guest:
             return self.make("scan_open", self.make("snapshot_open", self.space), b"register", None)
         if kind == "feed":
             return self.make("feed_open", self.space, None)
+        if kind == "history":
+            return self.make("history_open", self.space, b"register", self.path())
+        if kind == "diff":
+            return self.make("diff_open", self.space, None, None, None)
         return self.make("queue_open", self.node, self.space, None)
+
+    def path(self):
+        part = Bytes(ctypes.addressof(self.text), 1)
+        path = Bytes(ctypes.addressof(part), 1)  # A struct of the same form.
+        self.kept += [part, path]
+        return ctypes.byref(path)
 
     def good(self, function, kind, name):
         """An argument that the function takes, as far as it goes."""
@@ -134,13 +152,11 @@ class Guest:
         if kind.endswith("_fn"):
             return self.callback
         if kind == "const meshsync_path *":
-            part = Bytes(ctypes.addressof(self.text), 1)
-            path = Bytes(ctypes.addressof(part), 1)  # A struct of the same form.
-            self.kept += [part, path]
-            return ctypes.byref(path)
+            return self.path()
         if kind == "const char *":
             types = {"txn_add": b"counter", "txn_touch": b"map", "txn_set_add": b"set",
-                     "txn_set_remove": b"set"}
+                     "txn_set_remove": b"set", "add": b"counter", "put_field": b"map",
+                     "set_add": b"set", "set_remove": b"set"}
             return ctypes.c_char_p(types.get(function, b"register"))
         if is_pointer(kind):
             room = ctypes.create_string_buffer(8192)
@@ -247,7 +263,23 @@ int main(int argc, char **)
         meshsync_collection_create(s, "c", MESHSYNC_REGISTER, MESHSYNC_VIEW_CUSTOM, "m", 1, &e) ||
         meshsync_node_start_external(n, &e) ||
         meshsync_watch_start(s, nullptr, on_event, nullptr, &w, &e) ||
-        meshsync_put(s, "c", k, &v, nullptr, &e) || meshsync_snapshot_open(s, &snapshot, &e)) {
+        meshsync_snapshot_open(s, &snapshot, &e)) {
+        return std::puts(e.message), 2;
+    }
+    /* Two writers that saw nothing of each other: else there is nothing to merge. */
+    (void)!meshsync_get(snapshot, "c", &path, &entry, &e);
+    meshsync_condition nothing{};
+    nothing.kind = MESHSYNC_WITH_CONTEXT;
+    nothing.context = entry.context;
+    for (int i = 0; i < 2; i++) {
+        meshsync_txn *t;
+        if (meshsync_txn_begin(s, &t, &e) || meshsync_txn_put(t, "c", &path, &v, &nothing, &e) ||
+            meshsync_txn_commit(t, nullptr, nullptr, &e)) {
+            return std::puts(e.message), 2;
+        }
+    }
+    meshsync_snapshot_close(snapshot);
+    if (meshsync_snapshot_open(s, &snapshot, &e)) {
         return std::puts(e.message), 2;
     }
     try {

@@ -1,14 +1,20 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Shows that a store written by version 0.1 opens: it is verified, has the digest and the values it
-had, takes new writes in a new epoch, and is left as it was by a reader."""
+had, takes new writes in a new epoch, and is left as it was by a reader. One of format 5 reads as
+store-5.json says: a space of version 2 with a removed device, whose later writes count nowhere, an
+undo, a removed map and a tag. One that forgot changes reads as store-forgot.json says: two devices
+wrote over their values before and after a tag, and the node was compacted; it goes on like that."""
 
+import json
 import os
 import tarfile
 
 from support import ROOT, Place, main
 
 KEPT = os.path.join(ROOT, "tests", "vectors", "store-0.1.tar.gz")
+SECOND = os.path.join(ROOT, "tests", "vectors", "store-5")
+FORGOT = os.path.join(ROOT, "tests", "vectors", "store-forgot")
 CLOCK = "5cf173b15ae71d9edcd9b7cfe5cf4a9b3bb2706ce15f06cb6646d7c925556630"
 DIGEST = "bc82fcc0ba4a76b3f7fb523c17a52a0a711fc4b74ec149278c3778c1be9103a1"
 DEVICE = "b82769ded1a758b2fc4109bd242be1a2d63d84fd3a620764e39b6170faff9143"
@@ -26,11 +32,65 @@ def values(checks, node):
     checks.equal(field["value"], "Rome", "a map")
 
 
+def opened(place, path):
+    """A node on a copy of a kept store."""
+    with tarfile.open(path) as archive:
+        archive.extractall(place.folder)
+    return place.node("store")
+
+
+def said(wanted, got):
+    """Later versions may say more, and nothing else."""
+    if isinstance(wanted, dict):
+        return isinstance(got, dict) and all(
+            key in got and said(value, got[key]) for key, value in wanted.items())
+    if isinstance(wanted, list):
+        return isinstance(got, list) and len(wanted) == len(got) and all(map(said, wanted, got))
+    return wanted == got
+
+
+def answers(checks, node, path):
+    """Asks what was asked when the store was written."""
+    with open(path, encoding="utf-8") as file:
+        asked = json.load(file)
+    for one in asked:
+        answer = node.json(*one["command"].split())
+        checks.equal(answer.code, one["code"], one["command"])
+        lines = answer.lines() if answer.out else []
+        checks.that(said(one["lines"], lines), one["command"], answer)
+
+
+def forgot(checks):
+    """A store of format 5 in which most of what was written over is only names."""
+    with Place("kept-forgot") as place:
+        node = opened(place, FORGOT + ".tar.gz")
+        answers(checks, node, FORGOT + ".json")
+        rows = "".join(json.dumps({"op": "put", "collection": "r", "key": "often", "value": text})
+                       + "\n" for text in ("one", "two"))
+        checks.equal(node.run("txn", "notes", data=rows).code, 0, "a new write")
+        checks.equal(node.run("tag", "notes", "v1", "--delete").code, 0, "nothing holds any more")
+        changes = node.json("space", "compact", "notes").one()["changes"]
+        checks.that(changes >= 20, "more is forgotten", changes)
+        checks.equal(node.run("get", "notes", "r", "often").out, "two\n", "what was written")
+        checks.equal(node.run("get", "notes", "hits", "page").out, "10\n", "what lived before")
+        checks.equal(node.run("verify", "notes").code, 0, "verify after forgetting more")
+
+
+def second(checks):
+    """A store of format 5, written by two nodes and a removed one."""
+    with Place("kept-5") as place:
+        node = opened(place, SECOND + ".tar.gz")
+        answers(checks, node, SECOND + ".json")
+        checks.equal(node.run("incr", "shop", "visits", "all").code, 0, "a new write")
+        checks.equal(node.run("get", "shop", "visits", "all").out, "13\n", "on what counts")
+        checks.equal(node.run("verify", "shop").code, 0, "verify after the write")
+
+
 def test(checks):
+    second(checks)
+    forgot(checks)
     with Place("kept") as place:
-        with tarfile.open(KEPT) as archive:
-            archive.extractall(place.folder)
-        node = place.node("store")
+        node = opened(place, KEPT)
         checks.equal(node.json("id").one()["id"], DEVICE, "the device")
         before = node.json("digest", "notes").one()
         checks.equal((before["clock"], before["digest"]), (CLOCK, DIGEST), "the digest")

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The calls of api_world.h: each case calls some public functions, and undoes what they made. */
-#include "fault/api_world.h"
+#include "fault/api_cases.h"
 
 #include <semaphore.h>
 #include <stdio.h>
@@ -219,120 +219,13 @@ static meshsync_status case_stats(struct api_world *world)
 static meshsync_status case_words(struct api_world *world)
 {
     (void)world;
+    meshsync_process_forked(); /* Does nothing: this process has opened its nodes itself. */
     assert_non_null(meshsync_version());
+    assert_int_equal(meshsync_version_number(), MESHSYNC_VERSION_NUMBER);
     assert_non_null(meshsync_build_info());
     assert_non_null(meshsync_strerror(MESHSYNC_E_IO));
     assert_non_null(meshsync_status_name(MESHSYNC_E_IO));
     return MESHSYNC_OK;
-}
-
-/* ---- Spaces ---- */
-
-static meshsync_status case_space(struct api_world *world)
-{
-    char name[32];
-    meshsync_space *space = NULL;
-    (void)snprintf(name, sizeof name, "n%llu", (unsigned long long)++world->number);
-    meshsync_status status = meshsync_space_create(world->nodes[0], name, &space, &world->error);
-    if (status == MESHSYNC_OK) {
-        status = meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, &world->error);
-    }
-    return status;
-}
-
-static meshsync_status case_space_join(struct api_world *world)
-{
-    char name[32];
-    meshsync_space *space = NULL;
-    (void)snprintf(name, sizeof name, "j%llu", (unsigned long long)++world->number);
-    meshsync_status status =
-        meshsync_space_join(world->nodes[0], world->ticket, name, &space, &world->error);
-    if (status == MESHSYNC_E_EXISTS) { /* A leave that failed left it. */
-        status = MESHSYNC_OK;
-        for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
-            status = meshsync_space_at(world->nodes[0], i, &space);
-            meshsync_space_info info = {.size = sizeof info};
-            if (status == MESHSYNC_OK &&
-                meshsync_space_get_info(space, &info, &world->error) == MESHSYNC_OK &&
-                info.name[0] == 'j') {
-                break;
-            }
-        }
-    }
-    if (status == MESHSYNC_OK) {
-        status = meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, &world->error);
-    }
-    return status;
-}
-
-static meshsync_status case_space_look(struct api_world *world)
-{
-    meshsync_space *space = NULL;
-    meshsync_space_info info = {.size = sizeof info};
-    meshsync_status status = meshsync_space_find(world->nodes[0], "s", &space, &world->error);
-    if (status == MESHSYNC_OK) {
-        status = meshsync_space_get_info(world->spaces[0], &info, &world->error);
-    }
-    return status;
-}
-
-static meshsync_status case_space_at(struct api_world *world)
-{
-    meshsync_space *space = NULL;
-    world->deep = true;
-    return meshsync_space_at(world->nodes[0], 0, &space);
-}
-
-static meshsync_status case_invite(struct api_world *world)
-{
-    char text[MESHSYNC_TICKET_TEXT_BYTES_MAX];
-    return meshsync_space_invite(world->spaces[0], 0, text, &world->error);
-}
-
-static meshsync_status case_collection(struct api_world *world)
-{
-    char name[32];
-    meshsync_collection_info info = {.size = sizeof info};
-    (void)snprintf(name, sizeof name, "x%llu", (unsigned long long)++world->number);
-    meshsync_status status = meshsync_collection_create(world->spaces[0], name, MESHSYNC_REGISTER,
-                                                        MESHSYNC_VIEW_LWW, NULL, 0, &world->error);
-    if (status == MESHSYNC_OK) {
-        status = meshsync_collection_set_priority(world->spaces[0], name, MESHSYNC_PRIORITY_BULK,
-                                                  &world->error);
-    }
-    if (status == MESHSYNC_OK) {
-        status = meshsync_collection_find(world->spaces[0], name, &info, &world->error);
-    }
-    return status == MESHSYNC_OK ? meshsync_collection_at(world->spaces[0], 1, &info, &world->error)
-                                 : status;
-}
-
-static meshsync_status case_digest(struct api_world *world)
-{
-    meshsync_digest digest = {.size = sizeof digest};
-    return meshsync_space_digest(world->spaces[0], &digest, &world->error);
-}
-
-static meshsync_status case_verify(struct api_world *world)
-{
-    meshsync_verify_report report = {.size = sizeof report};
-    meshsync_status status = meshsync_space_verify(world->spaces[0], &report, &world->error);
-    assert_int_equal(report.damaged_changes + report.damaged_leaves + report.damaged_indexes, 0);
-    return status;
-}
-
-static meshsync_status case_version(struct api_world *world)
-{
-    meshsync_token token = {0};
-    char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
-    meshsync_status status = meshsync_space_version(world->spaces[0], &token, &world->error);
-    if (status == MESHSYNC_OK) {
-        meshsync_token_format(&token, text);
-        status = meshsync_token_parse(text, &token, &world->error);
-    }
-    return status == MESHSYNC_OK
-               ? meshsync_wait(world->spaces[0], &token, 0, API_WAIT_MS, &world->error)
-               : status;
 }
 
 /* ---- Reading ---- */
@@ -371,12 +264,65 @@ static meshsync_status case_scan(struct api_world *world, meshsync_scan *scan)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+static meshsync_status case_snapshot_facts(struct api_world *world)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_snapshot_info info = {.size = sizeof info};
+    meshsync_collection_info collection = {.size = sizeof collection};
+    uint64_t keys = 0;
+    meshsync_status status = meshsync_snapshot_open(world->spaces[0], &snapshot, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_hold(snapshot, &world->error);
+        meshsync_snapshot_let_go(snapshot);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_get_info(snapshot, &info, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_collection(snapshot, "r", &collection, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_count(snapshot, "r", &keys, &world->error);
+    }
+    meshsync_snapshot_close(snapshot);
+    return status;
+}
+
+static meshsync_status case_snapshot_shared(struct api_world *world)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_snapshot *other = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_entry entries[2];
+    size_t count = 0;
+    meshsync_status status = meshsync_snapshot_open(world->spaces[0], &snapshot, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_renew(snapshot, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_share(snapshot, &other, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_scan_open(other, "r", NULL, &scan, &world->error);
+    }
+    while (status == MESHSYNC_OK) {
+        status = meshsync_scan_take(scan, entries, 2, &count, &world->error);
+    }
+    meshsync_snapshot_close(snapshot);
+    meshsync_snapshot_close(other);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 static meshsync_status case_read(struct api_world *world)
 {
     meshsync_snapshot *snapshot = NULL;
     meshsync_scan *scan = NULL;
+    meshsync_cursor cursor;
     meshsync_scan_options options = {.size = sizeof options, .deep = 1};
     meshsync_status status = meshsync_snapshot_open(world->spaces[0], &snapshot, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_cursor(snapshot, &cursor, &world->error);
+    }
     if (status == MESHSYNC_OK) {
         status = case_gets(world, snapshot);
     }
@@ -404,6 +350,35 @@ static meshsync_status case_put(struct api_world *world)
     meshsync_token token;
     return meshsync_put(world->spaces[0], "r", meshsync_bytes_of("key"), &value, &token,
                         &world->error);
+}
+
+static meshsync_status case_put_field(struct api_world *world)
+{
+    meshsync_value value = meshsync_value_float(0.5);
+    meshsync_bytes key = meshsync_bytes_of("single");
+    return meshsync_put_field(world->spaces[0], "m", key, key, &value, NULL, &world->error);
+}
+
+static meshsync_status case_set_add(struct api_world *world)
+{
+    meshsync_bytes key = meshsync_bytes_of("single");
+    return meshsync_set_add(world->spaces[0], "t", key, key, NULL, &world->error);
+}
+
+static meshsync_status case_set_remove(struct api_world *world)
+{
+    meshsync_bytes key = meshsync_bytes_of("single");
+    return meshsync_set_remove(world->spaces[0], "t", key, key, NULL, &world->error);
+}
+
+static meshsync_status case_delete(struct api_world *world)
+{
+    return meshsync_delete(world->spaces[0], "m", meshsync_bytes_of("single"), NULL, &world->error);
+}
+
+static meshsync_status case_add(struct api_world *world)
+{
+    return meshsync_add(world->spaces[0], "c", meshsync_bytes_of("single"), 1, NULL, &world->error);
 }
 
 static meshsync_status case_fill(struct api_world *world, meshsync_txn *txn)
@@ -524,6 +499,37 @@ static meshsync_status case_txn_async(struct api_world *world)
     return status;
 }
 
+static meshsync_status case_txn_queued(struct api_world *world)
+{
+    meshsync_txn *txn = NULL;
+    meshsync_queue *queue = NULL;
+    meshsync_event event = {0};
+    meshsync_status status =
+        meshsync_queue_open(world->nodes[0], NULL, NULL, &queue, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_begin(world->spaces[0], &txn, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = case_fill(world, txn);
+        if (status != MESHSYNC_OK) {
+            meshsync_txn_abort(txn);
+        }
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_commit_queued(txn, NULL, queue, 7, &world->error);
+        while (status == MESHSYNC_OK && event.type != MESHSYNC_EVENT_COMMITTED) {
+            status = meshsync_queue_next(queue, API_WAIT_MS, &event, &world->error);
+        }
+        if (status == MESHSYNC_OK) {
+            status = (meshsync_status)event.value.integer;
+            world->deep = true; /* The words are in the event. */
+        }
+        case_count(world, status);
+    }
+    meshsync_queue_close(queue);
+    return status;
+}
+
 /* ---- Events ---- */
 
 static meshsync_status case_feed(struct api_world *world)
@@ -531,7 +537,11 @@ static meshsync_status case_feed(struct api_world *world)
     meshsync_feed *feed = NULL;
     meshsync_event event;
     meshsync_feed_options options = {.size = sizeof options};
-    meshsync_status status = meshsync_feed_open(world->spaces[0], &options, &feed, &world->error);
+    meshsync_cursor now;
+    meshsync_status status = meshsync_space_cursor(world->spaces[0], &now, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_feed_open(world->spaces[0], &options, &feed, &world->error);
+    }
     for (int i = 0; i < 3 && status == MESHSYNC_OK; i++) {
         status = meshsync_feed_next(feed, 0, &event, &world->error);
     }
@@ -574,6 +584,7 @@ static meshsync_status case_queue(struct api_world *world)
         meshsync_queue_open(world->nodes[0], world->spaces[0], &options, &queue, &world->error);
     if (status == MESHSYNC_OK) {
         assert_true(meshsync_queue_fd(queue) >= 0);
+        assert_int_equal(meshsync_queue_wake(queue), MESHSYNC_OK);
         status = meshsync_queue_next(queue, 0, &event, &world->error);
     }
     meshsync_queue_close(queue);
@@ -683,6 +694,60 @@ static meshsync_status case_sync(struct api_world *world)
                : status;
 }
 
+/* The other says that it has what is here. */
+static meshsync_status case_wait_peer(struct api_world *world)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    meshsync_status status = meshsync_node_id(world->nodes[1], id);
+    return status == MESHSYNC_OK
+               ? meshsync_wait_peer(world->spaces[0], NULL, id, world->patience_ms, &world->error)
+               : status;
+}
+
+/* Takes the result of a wait from the queue, and closes that. */
+static meshsync_status case_reached(struct api_world *world, meshsync_queue *queue,
+                                    meshsync_status status)
+{
+    meshsync_event event = {0};
+    while (status == MESHSYNC_OK && event.type != MESHSYNC_EVENT_REACHED) {
+        status = meshsync_queue_next(queue, API_WAIT_MS, &event, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = (meshsync_status)event.value.integer;
+        world->deep = true; /* The words are in the event. */
+    }
+    meshsync_queue_close(queue);
+    return status;
+}
+
+/* The same, as events. */
+static meshsync_status case_wait_queued(struct api_world *world)
+{
+    meshsync_queue *queue = NULL;
+    meshsync_status status =
+        meshsync_queue_open(world->nodes[0], NULL, NULL, &queue, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_wait_queued(world->spaces[0], NULL, 0, world->patience_ms, queue, 7,
+                                      &world->error);
+    }
+    return case_reached(world, queue, status);
+}
+
+static meshsync_status case_wait_peer_queued(struct api_world *world)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    meshsync_queue *queue = NULL;
+    meshsync_status status = meshsync_node_id(world->nodes[1], id);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_queue_open(world->nodes[0], NULL, NULL, &queue, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_wait_peer_queued(world->spaces[0], NULL, id, world->patience_ms, queue, 7,
+                                           &world->error);
+    }
+    return case_reached(world, queue, status);
+}
+
 const struct api_case api_cases[] = {
     {"meshsync_options_init meshsync_options_set", case_options_set},
     {"meshsync_node_open meshsync_node_close meshsync_node_id", case_open_new},
@@ -698,32 +763,73 @@ const struct api_case api_cases[] = {
     {"meshsync_restore", case_restore},
     {"meshsync_set_aside", case_set_aside},
     {"meshsync_node_stats", case_stats},
-    {"meshsync_version meshsync_build_info meshsync_strerror meshsync_status_name", case_words},
+    {"meshsync_version meshsync_version_number meshsync_build_info "
+     "meshsync_strerror meshsync_status_name",
+     case_words},
+    {"meshsync_process_forked", case_words},
     {"meshsync_space_create meshsync_space_leave", case_space},
     {"meshsync_space_join", case_space_join},
-    {"meshsync_space_find meshsync_space_get_info", case_space_look},
+    {"meshsync_space_find meshsync_space_get_info meshsync_space_name", case_space_look},
     {"meshsync_space_at", case_space_at},
+    {"meshsync_access_next meshsync_access_explain", case_access},
+    {"meshsync_space_create_with meshsync_access_grant meshsync_access_revoke "
+     "meshsync_access_invited meshsync_access_replace meshsync_access_recover "
+     "meshsync_decision_next meshsync_invite_create meshsync_invite_next "
+     "meshsync_invite_withdraw",
+     case_decide},
     {"meshsync_space_invite", case_invite},
     {"meshsync_collection_create meshsync_collection_set_priority meshsync_collection_at "
-     "meshsync_collection_find",
+     "meshsync_collection_find meshsync_collection_ensure meshsync_collection_set_fields "
+     "meshsync_collection_field_at",
      case_collection},
     {"meshsync_space_digest", case_digest},
     {"meshsync_space_verify meshsync_space_verify_watched", case_verify},
-    {"meshsync_space_version meshsync_token_format meshsync_token_parse meshsync_wait",
+    {"meshsync_space_version meshsync_token_format meshsync_token_parse meshsync_wait "
+     "meshsync_space_wait_synced",
      case_version},
     {"meshsync_put meshsync_bytes_of meshsync_value_string", case_put},
+    {"meshsync_put_field meshsync_value_float", case_put_field},
+    {"meshsync_set_add", case_set_add},
+    {"meshsync_set_remove", case_set_remove},
+    {"meshsync_delete", case_delete},
+    {"meshsync_add", case_add},
+    {"meshsync_value_bool meshsync_value_nil meshsync_value_json meshsync_value_msgpack "
+     "meshsync_value_pack meshsync_hex_format meshsync_hex_parse meshsync_cursor_format "
+     "meshsync_cursor_parse",
+     api_case_forms},
+    {"meshsync_dtype_bytes meshsync_dtype_name meshsync_array_pack meshsync_array_read "
+     "meshsync_row_pack meshsync_row_read",
+     api_case_array},
     {"meshsync_txn_begin meshsync_txn_put meshsync_txn_delete meshsync_txn_touch "
      "meshsync_txn_set_add meshsync_txn_set_remove meshsync_txn_add meshsync_txn_snapshot "
      "meshsync_txn_commit meshsync_txn_abort meshsync_value_bytes meshsync_value_int",
      case_txn},
     {"meshsync_txn_commit_async", case_txn_async},
-    {"meshsync_snapshot_open meshsync_snapshot_close meshsync_get meshsync_sibling_at "
+    {"meshsync_txn_commit_queued", case_txn_queued},
+    {"meshsync_snapshot_hold meshsync_snapshot_let_go meshsync_snapshot_get_info "
+     "meshsync_snapshot_collection meshsync_snapshot_count",
+     case_snapshot_facts},
+    {"meshsync_snapshot_renew meshsync_snapshot_share meshsync_scan_take", case_snapshot_shared},
+    {"meshsync_snapshot_open meshsync_snapshot_close meshsync_snapshot_cursor meshsync_get "
+     "meshsync_sibling_at "
      "meshsync_set_contains meshsync_scan_open meshsync_scan_next meshsync_scan_close "
      "meshsync_scan_collection meshsync_conflicts_open meshsync_entry_part",
      case_read},
-    {"meshsync_feed_open meshsync_feed_next meshsync_feed_close", case_feed},
+    {"meshsync_feed_open meshsync_feed_next meshsync_feed_close meshsync_space_cursor", case_feed},
+    {"meshsync_txn_explain meshsync_snapshot_open_at meshsync_history_open meshsync_history_next "
+     "meshsync_history_close",
+     api_case_history},
+    {"meshsync_collection_set_policy meshsync_collection_get_policy", api_case_policy},
+    {"meshsync_diff_open meshsync_diff_next meshsync_diff_close", api_case_diff},
+    {"meshsync_tag_create meshsync_tag_alias meshsync_tag_next meshsync_tag_check "
+     "meshsync_tag_delete",
+     api_case_tags},
+    {"meshsync_undo", api_case_undo},
+    {"meshsync_space_compact", api_case_compact},
     {"meshsync_watch_start meshsync_watch_stop", case_watch},
-    {"meshsync_queue_open meshsync_queue_fd meshsync_queue_next meshsync_queue_close", case_queue},
+    {"meshsync_queue_open meshsync_queue_fd meshsync_queue_next meshsync_queue_wake "
+     "meshsync_queue_close",
+     case_queue},
     {"meshsync_merge_register meshsync_merge_self_test", case_merges},
     {"meshsync_bundle_create meshsync_bundle_request meshsync_bundle_apply", case_bundle},
     {"meshsync_peer_add meshsync_peer_remove", case_peers},
@@ -731,5 +837,8 @@ const struct api_case api_cases[] = {
     {"meshsync_peer_at", case_peer_at},
     {"meshsync_member_at", case_member_at},
     {"meshsync_wait", case_sync},
+    {"meshsync_wait_peer", case_wait_peer},
+    {"meshsync_wait_queued", case_wait_queued},
+    {"meshsync_wait_peer_queued", case_wait_peer_queued},
 };
 const uint32_t api_cases_count = sizeof api_cases / sizeof api_cases[0];

@@ -50,6 +50,10 @@ struct api_case {
     meshsync_status (*run)(struct api_world *world);
 };
 
+/* api_forms.c */
+meshsync_status api_case_forms(struct api_world *world);
+meshsync_status api_case_array(struct api_world *world);
+
 extern const struct api_case api_cases[];
 extern const uint32_t api_cases_count;
 
@@ -62,5 +66,14 @@ void api_world_close(struct api_world *world);
 /* Each case at every stride-th n until it passes unhurt, once and from then on. Returns how many
  * failures there were. */
 uint64_t api_world_try(struct api_world *world, const struct api_source *source, uint64_t stride);
+
+/* api_past.c: commits that say why, histories, snapshots of earlier versions, diffs,
+ * guards, undos, forgetting. */
+meshsync_status api_case_history(struct api_world *world);
+meshsync_status api_case_diff(struct api_world *world);
+meshsync_status api_case_policy(struct api_world *world);
+meshsync_status api_case_tags(struct api_world *world);
+meshsync_status api_case_undo(struct api_world *world);
+meshsync_status api_case_compact(struct api_world *world);
 
 #endif

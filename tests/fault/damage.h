@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ways in which a disk spoils a file, and what a space shows, as numbers that can be compared. */
+/* Ways in which a disk damages a file, and what a space shows, as numbers that can be compared. */
 #ifndef FAULT_DAMAGE_H
 #define FAULT_DAMAGE_H
 

@@ -142,6 +142,15 @@ static meshsync_status fail_get(struct msy_store_txn *base, enum msy_table table
     return status != MESHSYNC_OK ? status : msy_store_get(txn->inner, table, key, value);
 }
 
+static meshsync_status fail_look(struct msy_store_txn *base, enum msy_table table,
+                                 meshsync_bytes key, meshsync_bytes *value,
+                                 struct msy_store_beside *beside)
+{
+    struct fail_txn *txn = fail_txn(base);
+    meshsync_status status = fail_now(txn->plan, FAIL_GET, base->mode);
+    return status != MESHSYNC_OK ? status : msy_store_look(txn->inner, table, key, value, beside);
+}
+
 /* As with LMDB: all but a full store break the transaction. */
 static meshsync_status fail_break(struct msy_store_txn *base, enum fail_op op)
 {
@@ -247,6 +256,7 @@ static const struct msy_store_ops fail_store_ops = {
     .get_stats = fail_get_stats,
     .copy = fail_copy,
     .sweep_readers = fail_sweep,
+    .look = fail_look,
 };
 
 struct msy_store *fail_store_open(struct msy_store *inner, struct fail_plan *plan)

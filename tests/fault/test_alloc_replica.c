@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "laws/schedule.h"
+#include "laws/spent.h"
 #include "tries.h"
 
 enum { STRIDE_DEFAULT = 11, SEEDS = 4, SCHEDULES_DEFAULT = 150, SEED_BASE = 730000 };
@@ -29,6 +30,7 @@ static void test_every_allocation(void **state)
     (void)state;
     for (uint64_t seed = SEED_BASE; seed < SEED_BASE + SEEDS; seed++) {
         lab->memory_at = UINT64_MAX;
+        schedule_run(seed); /* What the lab keeps for the next run is allocated here. */
         schedule_run(seed);
         uint64_t count = lab->memory_counted;
         assert_true(count > 500);
@@ -52,22 +54,49 @@ static void test_every_allocation(void **state)
     assert_true(hurt > tried / 2);
 }
 
-static void test_schedules_without_memory(void **state)
+static void run_without_memory(bool forgets)
 {
     struct lab *lab = &schedule_lab;
     uint64_t count = number_of("MESHSYNC_STORE_FAILS", SCHEDULES_DEFAULT);
     uint64_t base = number_of("MESHSYNC_SEED", SEED_BASE);
     uint64_t steps = lab->reached.failed_steps;
-    (void)state;
+    uint64_t forgotten = 0;
     lab->memory_at = 0;
     lab->fail_percent = 30;
     lab->fail_ops_max = 200;
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
-        schedule_run(base + i);
+        if (forgets) {
+            forgotten += spent_history(base + i);
+        } else {
+            schedule_run(base + i);
+        }
     }
+    assert_true(!forgets || forgotten >= count);
     print_message("schedules %llu from seed %llu, failed steps %llu\n", (unsigned long long)count,
                   (unsigned long long)base,
                   (unsigned long long)(lab->reached.failed_steps - steps));
+}
+
+static void test_schedules_without_memory(void **state)
+{
+    (void)state;
+    run_without_memory(false);
+}
+
+/* The same while changes cease to count, and count again. */
+static void test_marks_without_memory(void **state)
+{
+    (void)state;
+    schedule_excludes = 20;
+    run_without_memory(false);
+    schedule_excludes = 0;
+}
+
+/* The same while stores forget changes of which nothing lives. */
+static void test_forgetting_without_memory(void **state)
+{
+    (void)state;
+    run_without_memory(true);
 }
 
 static int setup(void **state)
@@ -92,6 +121,8 @@ static int teardown(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_every_allocation),
-                                       cmocka_unit_test(test_schedules_without_memory)};
+                                       cmocka_unit_test(test_schedules_without_memory),
+                                       cmocka_unit_test(test_marks_without_memory),
+                                       cmocka_unit_test(test_forgetting_without_memory)};
     return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a store that a disk spoilt never shows, and never sends, what is not so: after an end
+ * Shows that a store that a disk damaged never shows, and never sends, what is not so: after an end
  * that was not in order it is mended from its own log or refused in words; after an orderly one
  * each wrong record is refused when it is read. Nothing ends the process.
  */
@@ -33,7 +33,7 @@ static const char *const outcome_names[OUTCOMES] = {"refused", "reported", "mend
                                                     "WRONG"};
 
 struct scene {
-    char folder[API_PATH_BYTES_MAX];     /* The store that is spoilt. */
+    char folder[API_PATH_BYTES_MAX];     /* The store that is damaged. */
     char trial[API_PATH_BYTES_MAX];      /* Its copy. */
     char peer[API_PATH_BYTES_MAX];       /* A member that lacks much. */
     char peer_trial[API_PATH_BYTES_MAX]; /* Its copy. */
@@ -316,7 +316,7 @@ static void trial_run(bool orderly, bool serve)
     trial_end(reported ? REPORTED : mended ? MENDED : RIGHT, NULL);
 }
 
-/* As if the store had been closed in order after it was spoilt: as when a disk forgets. */
+/* As if the store had been closed in order after it was damaged: as when a disk forgets. */
 static void trial_mark(void)
 {
     char path[API_PATH_BYTES_MAX];
@@ -344,10 +344,10 @@ static void trial_clear(const char *folder)
 }
 
 /* What was refused was not touched. */
-static bool trial_same(const struct damage_file *spoilt)
+static bool trial_same(const struct damage_file *damaged)
 {
     struct damage_file now = scene_load(scene.trial, "data.mdb");
-    bool same = now.len == spoilt->len && memcmp(now.bytes, spoilt->bytes, now.len) == 0;
+    bool same = now.len == damaged->len && memcmp(now.bytes, damaged->bytes, now.len) == 0;
     free(now.bytes);
     return same;
 }
@@ -371,16 +371,16 @@ static enum outcome trial_do(uint64_t trial)
     uint64_t random = scene.seed * 1000003 + trial;
     enum damage_kind kind = (enum damage_kind)(trial % DAMAGE_KINDS);
     bool orderly = trial / DAMAGE_KINDS % 2 == 1;
-    struct damage_file spoilt = damage_copy(&scene.data);
+    struct damage_file damaged = damage_copy(&scene.data);
     const struct damage_file *older = &scene.older[damage_draw(&random, DAMAGE_OLDER_FILES)];
     /* A file that went back in time page by page, after an orderly end, only a verification can
      * notice: it is tried after the other kind of end alone. */
     orderly = orderly && kind != DAMAGE_OLDER;
     enum outcome outcome = RIGHT;
-    if (damage_do(kind, &spoilt, older, &random)) {
+    if (damage_do(kind, &damaged, older, &random)) {
         trial_clear(scene.trial);
         trial_clear(scene.peer_trial);
-        scene_save(scene.trial, "data.mdb", &spoilt);
+        scene_save(scene.trial, "data.mdb", &damaged);
         scene_save(scene.trial, "identity.key", &scene.key);
         if (orderly) {
             trial_mark();
@@ -392,13 +392,13 @@ static enum outcome trial_do(uint64_t trial)
             trial_run(orderly, damage_draw(&random, 3) == 0);
         }
         outcome = trial_wait(child, trial, kind);
-        if (outcome == REFUSED && !trial_same(&spoilt)) {
+        if (outcome == REFUSED && !trial_same(&damaged)) {
             (void)printf("trial %llu: a refused store was changed\n", (unsigned long long)trial);
             outcome = WRONG;
         }
     }
     scene.table[kind][orderly ? 1 : 0][outcome] += 1;
-    free(spoilt.bytes);
+    free(damaged.bytes);
     return outcome;
 }
 
@@ -477,21 +477,21 @@ static void test_a_root_that_went_back(void **state)
     meshsync_node *node = NULL;
     uint64_t numbers[2];
     (void)state;
-    struct damage_file spoilt = damage_copy(&scene.data);
+    struct damage_file damaged = damage_copy(&scene.data);
     for (size_t i = 0; i < 2; i++) {
-        memcpy(&numbers[i], spoilt.bytes + i * DAMAGE_PAGE_BYTES + COMMIT_AT, sizeof numbers[i]);
+        memcpy(&numbers[i], damaged.bytes + i * DAMAGE_PAGE_BYTES + COMMIT_AT, sizeof numbers[i]);
     }
     size_t newest = numbers[1] > numbers[0] ? 1 : 0;
     numbers[newest] -= 2;
-    memcpy(spoilt.bytes + newest * DAMAGE_PAGE_BYTES + COMMIT_AT, &numbers[newest],
+    memcpy(damaged.bytes + newest * DAMAGE_PAGE_BYTES + COMMIT_AT, &numbers[newest],
            sizeof numbers[newest]);
     trial_clear(scene.trial);
-    scene_save(scene.trial, "data.mdb", &spoilt);
+    scene_save(scene.trial, "data.mdb", &damaged);
     scene_save(scene.trial, "identity.key", &scene.key);
     meshsync_options options = api_options(scene.trial);
     API_FAILS(MESHSYNC_E_STORE_CORRUPT, meshsync_node_open(&options, &node, &error));
-    assert_true(trial_same(&spoilt));
-    free(spoilt.bytes);
+    assert_true(trial_same(&damaged));
+    free(damaged.bytes);
 }
 
 static int setup(void **state)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows on real files and sockets that records of the log that a disk spoilt come back from a peer
+ * Shows on real files and sockets that records of the log that a disk damaged come back from a peer
  * into their places: a store that was closed in order is damaged, opened, refuses what it cannot
  * show, meets a member, and is whole again, also after it was closed and opened.
  */
@@ -17,7 +17,7 @@
 #include "store/lmdb_check.h"
 
 /* Values this long are not kept in leaves: only the log has them. */
-enum { VALUES = 24, VALUE_BYTES = 700, SPOILT = 5, TURN_MS = 20 };
+enum { VALUES = 24, VALUE_BYTES = 700, DAMAGED = 5, TURN_MS = 20 };
 
 static void value_of(char text[VALUE_BYTES + 1], int number)
 {
@@ -49,7 +49,7 @@ static meshsync_status look(meshsync_space *space, int number)
 }
 
 /* Damages the log's copy of a value, wherever pages have it. */
-static void spoil(struct damage_file *file, int number)
+static void damage(struct damage_file *file, int number)
 {
     char text[VALUE_BYTES + 1];
     uint32_t found = 0;
@@ -123,23 +123,23 @@ static void records_come_back(void **state)
     API_OK(meshsync_wait(spaces[1], &token, 0, API_WAIT_MS, &error));
     API_OK(meshsync_node_close(nodes[0]));
     /* Five changes, two of them neighbours in the chain, and the last one. */
-    const int spoilt[SPOILT] = {3, 9, 10, 17, VALUES - 1};
+    const int damaged[DAMAGED] = {3, 9, 10, 17, VALUES - 1};
     api_join(path, folders[0], "data.mdb");
     struct damage_file file = damage_load(path);
-    for (int i = 0; i < SPOILT; i++) {
-        spoil(&file, spoilt[i]);
+    for (int i = 0; i < DAMAGED; i++) {
+        damage(&file, damaged[i]);
     }
     damage_save(path, &file);
     free(file.bytes);
     mark(folders[0]);
     nodes[0] = api_open(folders[0]);
     API_OK(meshsync_space_find(nodes[0], "s", &spaces[0], &error));
-    for (int i = 0; i < SPOILT; i++) {
-        assert_int_equal(look(spaces[0], spoilt[i]), MESHSYNC_E_STORE_CORRUPT);
+    for (int i = 0; i < DAMAGED; i++) {
+        assert_int_equal(look(spaces[0], damaged[i]), MESHSYNC_E_STORE_CORRUPT);
     }
     assert_int_equal(look(spaces[0], 0), MESHSYNC_OK);
     API_FAILS(MESHSYNC_E_STORE_CORRUPT, meshsync_space_verify(spaces[0], &report, &error));
-    assert_int_equal(report.damaged_changes, SPOILT);
+    assert_int_equal(report.damaged_changes, DAMAGED);
     API_OK(meshsync_node_start(nodes[0], &error));
     API_OK(meshsync_node_listen(nodes[0], "127.0.0.1:0", address, &error));
     API_OK(meshsync_peer_add(nodes[1], address, &error));

@@ -22,6 +22,7 @@ static struct rig rig;
 static struct fail_plan plan;
 static uint64_t memory_at; /* From which allocation on there is none; 0: there always is. */
 static uint64_t begun_anew;
+static bool forgets; /* Node 0 forgets what it may, before others come and while one is away. */
 
 static void redial(void)
 {
@@ -59,7 +60,7 @@ static void put_some(uint32_t node, uint32_t round)
 static bool are_same(uint32_t count)
 {
     for (uint32_t i = 1; i < count; i++) {
-        if (!rig_same(&rig, 0, i)) {
+        if (!rig_same(&rig, 0, i) || rig_owes(&rig, i)) {
             return false;
         }
     }
@@ -89,6 +90,9 @@ static void story(void)
     rig.nodes[rig.plan_node].mesh_alloc.fail_for_ever = 1;
     put_some(0, 1);
     for (uint32_t i = 1; i < NODES; i++) {
+        if (forgets) {
+            rig_forget(&rig, 0);
+        }
         rig_join(&rig, i);
         rig_dial(&rig, i, 0);
         run(100);
@@ -101,6 +105,9 @@ static void story(void)
     put_some(0, 3);
     put_some(1, 3);
     run(200);
+    if (forgets) {
+        rig_forget(&rig, 0);
+    }
     rig_heal(&rig, 0, 1);
     run(400);
     put_some(2, 4);
@@ -208,6 +215,18 @@ static void test_no_memory(void **state)
     starve_everywhere(1);
 }
 
+/* The same with names in place of changes, and roll calls. */
+static void test_forgotten(void **state)
+{
+    (void)state;
+    forgets = true;
+    fail_everywhere(0);
+    fail_everywhere(1);
+    starve_everywhere(0);
+    starve_everywhere(1);
+    forgets = false;
+}
+
 /* A machine that cannot read what it begins with is not opened. */
 static void test_opening(void **state)
 {
@@ -249,6 +268,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_reads_of_who_serves), cmocka_unit_test(test_reads_of_who_asks),
-        cmocka_unit_test(test_no_memory), cmocka_unit_test(test_opening)};
+        cmocka_unit_test(test_no_memory), cmocka_unit_test(test_forgotten),
+        cmocka_unit_test(test_opening)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

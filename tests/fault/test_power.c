@@ -510,6 +510,24 @@ static void test_nothing_is_lost(void **state)
     disk_free(story.disk);
 }
 
+/* The same while a node forgets changes: each is whole, or a name whose dead are noted. */
+static void test_forgetting_is_whole(void **state)
+{
+    (void)state;
+    static struct story story;
+    const struct work_size size = {.single = 6, .together = 10, .reopen = true, .forget = 40};
+    uint64_t states = number_of("MESHSYNC_POWER_STATES", 300) / 2;
+    clear_tally();
+    record(&story, DISK_HONEST, &size);
+    try_states(&story, states);
+    show("power cuts while changes are forgotten", &story, states);
+    for (unsigned i = 0; i < 8 && i < tally->words_count; i++) {
+        print_error("%s\n", tally->words[i]);
+    }
+    assert_int_equal(bad_count(), 0);
+    disk_free(story.disk);
+}
+
 /* What a checker is worth shows where something is broken. */
 static void found_out(const char *what, enum disk_lie lie)
 {
@@ -703,6 +721,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_nothing_is_lost),
+        cmocka_unit_test(test_forgetting_is_whole),
         cmocka_unit_test(test_a_restore_is_whole_or_nothing),
         cmocka_unit_test(test_finds_a_store_without_syncs),
         cmocka_unit_test(test_finds_what_is_acknowledged_too_early),

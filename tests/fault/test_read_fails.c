@@ -15,6 +15,7 @@
 #include "laws/schedule.h"
 #include "log/history.h"
 #include "replica/verify.h"
+#include "state/access.h"
 #include "tries.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
@@ -353,10 +354,10 @@ static meshsync_status read_control(struct msy_store_txn *txn, uint32_t space, s
     struct msy_schema schema;
     char after[MESHSYNC_NAME_BYTES_MAX + 1] = "";
     for (uint32_t i = 0; i < schedule_lab.count && status == MESHSYNC_OK; i++) {
-        bool member = false;
-        status = msy_members_has(txn, space, msy_identity_public(schedule_lab.replicas[i].identity),
-                                 NULL, &member);
-        say_number(out, member);
+        struct msy_access access;
+        status = msy_access_may(txn, space, msy_identity_public(schedule_lab.replicas[i].identity),
+                                NULL, &access);
+        say_number(out, access.actions != 0);
     }
     while (status == MESHSYNC_OK) {
         status = msy_schema_next(txn, space, msy_key_name(after), &schema);

@@ -381,6 +381,34 @@ static meshsync_status run_second_space(struct run *run)
                                  : status;
 }
 
+/* Changes of which nothing lives any more, and then only their names are left. */
+static meshsync_status run_forget(struct run *run)
+{
+    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < run->size->forget && status == MESHSYNC_OK; i++) {
+        const meshsync_bytes parts[] = {meshsync_bytes_of("over"),
+                                        meshsync_bytes_of(i % 2 == 0 ? "a" : "b")};
+        const meshsync_path path = {parts, 2};
+        const meshsync_value value = meshsync_value_int(i);
+        meshsync_txn *txn = NULL;
+        status = meshsync_txn_begin(run->space, &txn, &run->error);
+        if (status == MESHSYNC_OK) {
+            status = meshsync_txn_put(txn, "m", &path, &value, NULL, &run->error);
+            status = commit_if(txn, status, &run->error);
+        }
+    }
+    if (status == MESHSYNC_OK && run->size->forget > 0) {
+        status = meshsync_space_compact(run->space, NULL, &report, &run->error);
+    }
+    if (status == MESHSYNC_OK && report.changes + 3 < run->size->forget) {
+        (void)snprintf(run->error.message, sizeof run->error.message, "only %u were forgotten",
+                       (unsigned)report.changes);
+        return MESHSYNC_E_STATE;
+    }
+    return status;
+}
+
 static meshsync_status run_all(struct run *run)
 {
     const struct work_size *size = run->size;
@@ -389,6 +417,7 @@ static meshsync_status run_all(struct run *run)
     status = status == MESHSYNC_OK ? run_together(run, size->together) : status;
     status = status == MESHSYNC_OK && size->exchange ? run_exchange(run) : status;
     status = status == MESHSYNC_OK ? run_deletes(run, 0, size->single / 3 + 1) : status;
+    status = status == MESHSYNC_OK ? run_forget(run) : status;
     if (size->exchange && status == MESHSYNC_OK) {
         status = run_both(run->space, "over both", &run->error);
         status = status == MESHSYNC_OK ? run_second_space(run) : status;
@@ -396,6 +425,7 @@ static meshsync_status run_all(struct run *run)
     if (size->reopen && status == MESHSYNC_OK) {
         status = run_reopen(run);
         status = status == MESHSYNC_OK ? run_single(run, size->single) : status;
+        status = status == MESHSYNC_OK ? run_forget(run) : status;
         status = status == MESHSYNC_OK ? run_together(run, size->together) : status;
     }
     return status;

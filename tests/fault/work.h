@@ -77,6 +77,7 @@ struct work_size {
     uint32_t together; /* Commits in flight at once. */
     bool exchange;     /* With another node, by bundles. */
     bool reopen;       /* And close, open, and write again. */
+    uint32_t forget;   /* Puts over one another, which the node then forgets; twice. */
 };
 
 /* folder: of the node, made by it. other: an existing folder for what the other node needs. On

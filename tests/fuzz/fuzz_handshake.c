@@ -91,7 +91,7 @@ static void ends_fini(struct ends *ends)
 }
 
 /* The first message is in the clear: the responder takes any, and what follows has to fail. */
-static bool ends_spoilt(const struct ends *ends)
+static bool ends_damaged(const struct ends *ends)
 {
     return ends->taken_count[1] > 0 &&
            (ends->sent_count[0] == 0 ||
@@ -105,7 +105,7 @@ static void end_go_live(struct ends *ends, size_t end)
         ends->live[end] = true;
     }
     if (ends->live[0] && ends->live[1]) {
-        must(!ends_spoilt(ends));
+        must(!ends_damaged(ends));
         must(memcmp(ends->noise[0].h, ends->noise[1].h, sizeof ends->noise[0].h) == 0);
     }
 }
@@ -127,7 +127,7 @@ static void end_take(struct ends *ends, size_t to)
     bool may = end_may_take(ends, to);
     bool first = to == 1 && next == 0;
     hash_of(msy_buf_bytes(&ends->wire), wire);
-    bool due = !ends_spoilt(ends) && next < ends->sent_count[from] &&
+    bool due = !ends_damaged(ends) && next < ends->sent_count[from] &&
                memcmp(wire, ends->sent[from][next].wire, sizeof wire) == 0;
     msy_buf_reset(&ends->plain);
     meshsync_status status =

@@ -7,7 +7,9 @@
 
 #include <msgpack.h>
 
-#include "wire/msgpack_check.h"
+#include "wire/array.h"
+#include "wire/msgpack_pack.h"
+#include "wire/value.h"
 
 enum {
     /* An element has 24 bytes in memory and at least one in the input; chunks double. */
@@ -74,6 +76,63 @@ static void read_heads(const uint8_t *data, size_t size, size_t len)
     must(len == 0 || msy_cursor_left(&cursor) == 0);
 }
 
+/* Whatever can be packed becomes canonical, at most twice as long; what is canonical stays. */
+static void pack(const uint8_t *data, size_t size, size_t len)
+{
+    struct msy_alloc alloc;
+    struct msy_buf packed;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&packed, &alloc, 2 * size);
+    meshsync_status status = msy_msgpack_pack((meshsync_bytes){data, size}, &packed, NULL);
+    must(status == MESHSYNC_OK || status == MESHSYNC_E_INVALID);
+    must(status != MESHSYNC_OK || msy_msgpack_check(msy_buf_bytes(&packed)) == packed.len);
+    must(len != size || size == 0 ||
+         (status == MESHSYNC_OK && packed.len == size && memcmp(packed.data, data, size) == 0));
+    msy_buf_fini(&packed);
+}
+
+static void inside(meshsync_bytes part, meshsync_bytes whole)
+{
+    must(part.len == 0 || (part.data >= whole.data && part.len <= whole.len &&
+                           (size_t)(part.data - whole.data) <= whole.len - part.len));
+}
+
+/* What is read of a value lies within it, and is written again as the same bytes. */
+static void read_value(meshsync_bytes payload)
+{
+    meshsync_value value;
+    meshsync_array array;
+    struct msy_cursor columns;
+    uint64_t version = 0;
+    uint32_t count = 0;
+    struct msy_alloc alloc;
+    struct msy_buf again;
+    msy_value_decode(payload, &value);
+    inside(value.bytes, payload);
+    if (value.type == MESHSYNC_VALUE_OPAQUE) {
+        return;
+    }
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&again, &alloc, payload.len);
+    must(msy_value_encode(&value, &again, NULL) == MESHSYNC_OK);
+    must(msy_bytes_equal(msy_buf_bytes(&again), payload));
+    msy_buf_fini(&again);
+    if (value.type == MESHSYNC_VALUE_ARRAY) {
+        must(msy_array_parse(value.bytes, &array));
+        inside(array.data, value.bytes);
+    }
+    if (value.type == MESHSYNC_VALUE_ROW) {
+        must(msy_row_parse(value.bytes, &version, &count, &columns));
+        for (uint32_t i = 0; i < count; i++) {
+            meshsync_bytes raw;
+            must(msy_mp_raw(&columns, &raw));
+            msy_value_decode(raw, &value);
+            inside(value.bytes, payload);
+        }
+        must(msy_cursor_left(&columns) == 0);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     size_t len = msy_msgpack_check((meshsync_bytes){data, size});
@@ -82,7 +141,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         must(msy_msgpack_check((meshsync_bytes){data, len}) == len);
         must(msy_msgpack_check((meshsync_bytes){data, len - 1}) == 0);
         compare(data, len);
+        read_value((meshsync_bytes){data, len});
     }
     read_heads(data, size, len);
+    pack(data, size, len);
     return 0;
 }

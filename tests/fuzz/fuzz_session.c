@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "mesh/mesh.h"
 #include "peer/effect.h"
 #include "peer/link.h"
 #include "peer/machine.h"

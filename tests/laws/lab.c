@@ -189,7 +189,7 @@ static bool lab_was_failed(struct lab *lab, struct lab_replica *replica, meshsyn
     }
     plan->armed = false;
     plan->left = 0;
-    if (!plan->fired) {
+    if (!plan->fired || lab_was_told(lab, status)) {
         return false;
     }
     lab_note(lab, "%s failed with %s", fail_op_name(plan->op), meshsync_status_name(plan->status));
@@ -211,14 +211,14 @@ static void lab_machine_open(struct lab *lab, struct lab_replica *replica)
                                           .entropy = msy_prng_entropy(&replica->prng),
                                           .clock_ahead_ms_max = LAB_AHEAD_MS};
     meshsync_error error = {0};
-    meshsync_status status = MESHSYNC_OK;
     replica->fresh = true;
     if (lab->plan != NULL || lab->memory != NULL) {
         fail_store_sum(replica->store, before);
     }
     lab_arm(lab);
-    status = msy_replica_open(&options, lab_now(lab, replica), &replica->machine, &error);
-    if (lab_was_failed(lab, replica, status, before)) {
+    meshsync_status status =
+        msy_replica_open(&options, lab_now(lab, replica), &replica->machine, &error);
+    if (!lab_passed_names(lab, replica, status) && lab_was_failed(lab, replica, status, before)) {
         assert_null(replica->machine);
         lab->reached.failed_openings += 1;
         status = msy_replica_open(&options, lab_now(lab, replica), &replica->machine, &error);
@@ -236,7 +236,9 @@ static void lab_absorb(struct lab *lab, struct lab_replica *replica, uint64_t fi
     for (uint64_t lsn = first; lsn <= last; lsn++) {
         struct msy_record record;
         lab_must(lab, msy_history_record(txn, lsn, &record), "a committed record");
-        int32_t index = model_add(&lab->model, record.change);
+        const bool named = msy_record_forgotten(&record);
+        int32_t index = named ? model_find_hash(&lab->model, record.hash)
+                              : model_add(&lab->model, record.change);
         if (index < 0) {
             lab_fail(lab, "record %llu does not parse", (unsigned long long)lsn);
         }
@@ -246,7 +248,7 @@ static void lab_absorb(struct lab *lab, struct lab_replica *replica, uint64_t fi
         if (model_set_has(&replica->accepted, (uint32_t)index)) {
             lab_fail(lab, "change %d was accepted twice", index);
         }
-        if (!model_stamp_follows(&lab->model, (uint32_t)index)) {
+        if (!msy_store_forgot(txn) && !model_stamp_follows(&lab->model, (uint32_t)index)) {
             lab_fail(lab, "change %d is stamped before one of its causes", index);
         }
         const struct msy_change *change = &lab->model.changes[index].parsed;
@@ -287,6 +289,27 @@ static void lab_give_again(struct lab *lab, struct lab_replica *replica,
     }
 }
 
+bool lab_hurt(struct lab *lab, uint32_t at, lab_act_fn act, const void *user,
+              meshsync_status *status)
+{
+    struct lab_replica *replica = &lab->replicas[at];
+    uint8_t before[32] = {0};
+    if (lab->plan != NULL || lab->memory != NULL) {
+        fail_store_sum(replica->store, before);
+    }
+    lab_arm(lab);
+    *status = act(replica, user);
+    if (!lab_was_failed(lab, replica, *status, before)) {
+        return false;
+    }
+    lab->reached.failed_steps += 1;
+    msy_replica_close(replica->machine);
+    replica->machine = NULL;
+    lab_machine_open(lab, replica);
+    replica->given = replica->accepted;
+    return true;
+}
+
 /* The step, and the restart that follows when it fails. */
 static meshsync_status lab_try(struct lab *lab, struct lab_replica *replica,
                                const struct msy_replica_event *events, uint32_t count,
@@ -315,9 +338,8 @@ static meshsync_status lab_try(struct lab *lab, struct lab_replica *replica,
     return status;
 }
 
-static void lab_step(struct lab *lab, struct lab_replica *replica,
-                     const struct msy_replica_event *events, uint32_t count,
-                     msy_replica_early_fn early, void *user)
+void lab_step(struct lab *lab, struct lab_replica *replica, const struct msy_replica_event *events,
+              uint32_t count, msy_replica_early_fn early, void *user)
 {
     struct model_set expected;
     lab_must(lab, lab_try(lab, replica, events, count, early, user), "step");
@@ -326,7 +348,7 @@ static void lab_step(struct lab *lab, struct lab_replica *replica,
         if (effect->type == MSY_REPLICA_COMMITTED) {
             lab_absorb(lab, replica, effect->lsn_first, effect->lsn_last);
         }
-        if (effect->type == MSY_REPLICA_ALARM) {
+        if (effect->type == MSY_REPLICA_ALARM && !lab->forks && lab->version != 2) {
             lab_fail(lab, "alarm: %s", effect->error.message);
         }
         lab->reached.missing += effect->type == MSY_REPLICA_MISSING;
@@ -495,6 +517,7 @@ static void lab_predict(struct model_lives *lives, const struct lab_op *op)
         lab_predict_above(lives, op);
         lab_predict_push(lives, op, MSY_OP_MARKER);
         return;
+    case MSY_INTENT_EXACT: return; /* No test asks for one by itself. */
     }
 }
 
@@ -515,8 +538,10 @@ static void lab_predict_all(struct lab *lab, struct model_lives *lives,
                             struct lab_request *requests, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        bool holds = lab_request_holds(lab, lives, &requests[i]);
-        requests[i].status = holds ? MESHSYNC_OK : MESHSYNC_E_CONFLICT;
+        bool holds = !requests[i].refused && lab_request_holds(lab, lives, &requests[i]);
+        requests[i].status = requests[i].refused ? MESHSYNC_E_REFUSED
+                             : holds             ? MESHSYNC_OK
+                                                 : MESHSYNC_E_CONFLICT;
         lab->reached.conflicts_refused += holds ? 0 : 1;
         for (uint32_t k = 0; holds && k < requests[i].ops_count; k++) {
             lab_predict(lives, &requests[i].ops[k]);
@@ -529,6 +554,7 @@ static void lab_intent(const struct lab_op *op, struct msy_intent *intent)
     memset(intent, 0, sizeof *intent);
     intent->type = op->type;
     intent->condition = op->condition;
+    intent->exact = op->exact;
     intent->collection = msy_key_name(lab_table[op->collection].name);
     intent->path = msy_bytes(op->path, op->path_len);
     if (op->type == MSY_INTENT_PUT || op->type == MSY_INTENT_ADD) {
@@ -629,6 +655,7 @@ void lab_commit(struct lab *lab, uint32_t at, struct lab_request *requests, uint
     struct msy_replica_event events[LAB_REQUESTS_MAX] = {{.type = MSY_REPLICA_COMMIT}};
     struct lab_early told = {.count = 0};
     assert_true(count <= LAB_REQUESTS_MAX);
+    lab->model.holes = &replica->holes;
     model_live(&lab->model, &replica->accepted, lab_table, LAB_COLLECTIONS, &lab->lives);
     lab_predict_all(lab, &lab->lives, requests, count);
     msy_buf_reset(&lab->ours);
@@ -655,6 +682,20 @@ void lab_commit(struct lab *lab, uint32_t at, struct lab_request *requests, uint
         char words[1024];
         model_explain(msy_buf_bytes(&lab->ours), msy_buf_bytes(&lab->theirs), words, sizeof words);
         lab_fail(lab, "a commit at %u did not do what it means: %s", at, words);
+    }
+    lab->model.holes = NULL;
+}
+
+void lab_commit_built(struct lab *lab, uint32_t at, struct msy_request *request)
+{
+    struct lab_replica *replica = &lab->replicas[at];
+    const struct msy_replica_event event = {
+        .type = MSY_REPLICA_COMMIT, .space = replica->space, .id = 1, .request = request};
+    lab_step(lab, replica, &event, 1, NULL, NULL);
+    const struct msy_replica_effect *done = lab_answer(lab, 1, MSY_REPLICA_DONE);
+    if (done->status != MESHSYNC_OK) {
+        lab_fail(lab, "a built request gave %s: %s", meshsync_status_name(done->status),
+                 done->error.message);
     }
 }
 
@@ -734,8 +775,8 @@ uint32_t lab_missing(const struct lab *lab, uint32_t at, uint32_t *changes)
 
 /* --- the common beginning ----------------------------------------------------------------- */
 
-static void lab_control_put(struct lab *lab, struct lab_replica *replica, const char *word,
-                            meshsync_bytes name, struct msy_buf *record)
+meshsync_status lab_control_try(struct lab *lab, struct lab_replica *replica, const char *word,
+                                meshsync_bytes name, struct msy_buf *record)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len = 0;
@@ -751,7 +792,13 @@ static void lab_control_put(struct lab *lab, struct lab_replica *replica, const 
     msy_request_reset(&lab->requests[0]);
     lab_must(lab, msy_request_add(&lab->requests[0], &intent), "build a control record");
     lab_step(lab, replica, &event, 1, NULL, NULL);
-    lab_must(lab, lab_answer(lab, 1, MSY_REPLICA_DONE)->status, word);
+    return lab_answer(lab, 1, MSY_REPLICA_DONE)->status;
+}
+
+void lab_control_put(struct lab *lab, struct lab_replica *replica, const char *word,
+                     meshsync_bytes name, struct msy_buf *record)
+{
+    lab_must(lab, lab_control_try(lab, replica, word, name, record), word);
 }
 
 static void lab_make_collections(struct lab *lab, struct lab_replica *founder)
@@ -784,6 +831,7 @@ static void lab_make_ticket(struct lab *lab, struct lab_replica *founder, struct
     lab_must(lab, msy_history_next_space(txn, &space, &row), "the space");
     msy_store_abort(txn);
     assert_int_equal(space, founder->space);
+    ticket->version = row.version;
     memcpy(ticket->space, row.id, sizeof ticket->space);
     memcpy(ticket->founder, row.founder, sizeof ticket->founder);
     memcpy(ticket->nonce, row.nonce, sizeof ticket->nonce);
@@ -832,7 +880,7 @@ static void lab_base_found(struct lab *lab)
 {
     struct lab_replica *founder = &lab->replicas[0];
     struct msy_replica_event create = {
-        .type = MSY_REPLICA_CREATE, .id = 1, .bytes = msy_key_name("lab")};
+        .type = MSY_REPLICA_CREATE, .id = 1, .version = lab->version, .bytes = msy_key_name("lab")};
     struct msy_ticket ticket;
     lab_step(lab, founder, &create, 1, NULL, NULL);
     const struct msy_replica_effect *done = lab_answer(lab, 1, MSY_REPLICA_DONE);
@@ -852,7 +900,9 @@ static void lab_base_found(struct lab *lab)
 void lab_open(struct lab *lab, const char *program)
 {
     struct fail_memory *memory = lab->memory;
+    const int32_t version = lab->version;
     memset(lab, 0, sizeof *lab);
+    lab->version = version;
     /* Replicas come and go by the thousand: their memory need not go back to the system. */
     (void)mallopt(M_MMAP_THRESHOLD, LAB_BUF_MAX);
     (void)mallopt(M_TRIM_THRESHOLD, LAB_BUF_MAX);

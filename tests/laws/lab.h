@@ -45,6 +45,7 @@ struct lab_replica {
     int64_t skew_ms;           /* Its clock against the lab's. */
     struct model_set given;    /* What was handed to it since it was opened, and what it had. */
     struct model_set accepted; /* What its log holds. */
+    struct model_set holes;    /* And what of it does not count there. */
 };
 
 /* What a replica saw when it read. */
@@ -62,6 +63,7 @@ struct lab_context {
 struct lab_op {
     enum msy_intent_type type;
     enum meshsync_condition_kind condition;
+    bool exact; /* As in struct msy_intent. */
     uint32_t collection;
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len;
@@ -75,6 +77,7 @@ struct lab_request {
     struct lab_op ops[LAB_OPS_MAX];
     uint32_t ops_count;
     bool explicit_txn;
+    bool refused;           /* The device has no right to it. */
     meshsync_status status; /* Of its DONE. */
     struct msy_tip tip;     /* Of its DONE. */
 };
@@ -83,8 +86,9 @@ struct lab_request {
 struct lab_reached {
     uint64_t schedules, ops, changes, merged_changes, explicit_changes, conflicts_refused;
     uint64_t siblings, pending, duplicates, reopened, out_of_order, resets, clears, missing;
-    uint64_t contexts, queued, verified, feeds, own_writes;
+    uint64_t contexts, queued, verified, feeds, own_writes, outdated;
     uint64_t failed_steps, failed_openings; /* By the plan. */
+    uint64_t gaps; /* Tags that lacked something that had come before them. */
 };
 
 struct lab {
@@ -117,6 +121,8 @@ struct lab {
     bool memory_stays;
     struct msy_prng fail_prng;
     bool loud;
+    int32_t version;     /* Of the space; 0: 1. Set before lab_open. */
+    bool forks;          /* Some devices fork, which replicas tell. */
     const char *program; /* How a failing seed is repeated. */
 };
 
@@ -128,6 +134,9 @@ void lab_close(struct lab *lab);
 void lab_begin(struct lab *lab, uint64_t seed, uint32_t replicas_count);
 void lab_end(struct lab *lab);
 
+/* One batch. What it adds to the log joins the replica's set. */
+void lab_step(struct lab *lab, struct lab_replica *replica, const struct msy_replica_event *events,
+              uint32_t count, msy_replica_early_fn early, void *user);
 /* Says what went wrong, with the seed and the command that repeats it, and fails the test. */
 void lab_fail(struct lab *lab, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Tells a step of a schedule when asked to (MESHSYNC_VERBOSE). */
@@ -142,12 +151,33 @@ void lab_payload_text(struct lab *lab, struct lab_op *op, const char *text);
 /* Commits requests as one batch and checks each answer and the new state against what the
  * requests mean. */
 void lab_commit(struct lab *lab, uint32_t replica, struct lab_request *requests, uint32_t count);
+/* Commits a control record, whose array is given, at the path of a word and a name. */
+void lab_control_put(struct lab *lab, struct lab_replica *replica, const char *word,
+                     meshsync_bytes name, struct msy_buf *record);
+/* The same, and whether it was refused. */
+meshsync_status lab_control_try(struct lab *lab, struct lab_replica *replica, const char *word,
+                                meshsync_bytes name, struct msy_buf *record);
+/* Commits a request that the test built, and checks only that it was taken. */
+void lab_commit_built(struct lab *lab, uint32_t replica, struct msy_request *request);
 /* Hands changes over, in this order, as one event each or all in one. */
 enum lab_packing { LAB_SINGLY = 0, LAB_TOGETHER = 1 };
 void lab_deliver(struct lab *lab, uint32_t replica, const uint32_t *changes, uint32_t count,
                  enum lab_packing packing);
 /* Closes and opens a replica: what was pending is forgotten, the next commit begins an epoch. */
 void lab_reopen(struct lab *lab, uint32_t replica);
+/* Does something to a replica that may meet a failure, as steps do. True: it did, and the machine
+ * was opened anew. */
+typedef meshsync_status (*lab_act_fn)(const struct lab_replica *replica, const void *user);
+bool lab_hurt(struct lab *lab, uint32_t replica, lab_act_fn act, const void *user,
+              meshsync_status *status);
+/* A store that forgets goes on with the rest when something in it is damaged: whether the step that
+ * gave status said in its answer what the plan made fail. */
+bool lab_was_told(const struct lab *lab, meshsync_status status);
+/* Did an opening pass over damaged names of forgotten changes? They come back from peers. */
+bool lab_passed_names(const struct lab *lab, const struct lab_replica *replica,
+                      meshsync_status status);
+/* Makes exactly these changes, as far as the replica has them, not count there. */
+void lab_exclude(struct lab *lab, uint32_t replica, const struct model_set *holes);
 /* Reads a path at a replica and keeps the context. */
 const struct lab_context *lab_read_context(struct lab *lab, uint32_t replica,
                                            const struct lab_op *op);
@@ -159,6 +189,17 @@ void lab_check(struct lab *lab, uint32_t replica);
 /* Gets, scans both ways, feed with cursors. */
 void lab_check_deep(struct lab *lab, uint32_t replica);
 void lab_check_verify(struct lab *lab, uint32_t replica);
+/* What is read without the changes after an LSN, of which some percent still count, equals what the
+ * model says of the others: deep scans, gets, scans both ways, conflicts. */
+void lab_check_without(struct lab *lab, uint32_t replica, uint64_t last, uint32_t percent);
+/* The same when only the changes of a set count. */
+void lab_check_counting(struct lab *lab, uint32_t replica, const struct model_set *counting);
+/* What replica `at` reads at a tag that the maker could have made when its log ended at `last`, its
+ * digest included, equals what the model says of the maker's changes then. False: `at` lacks some
+ * of them, or forgot something that the tag shows, and said so. */
+bool lab_check_tag(struct lab *lab, uint32_t maker, uint64_t last, uint32_t at);
+/* Versions before this LSN cannot be read at a replica any more; 0: all can. */
+uint64_t lab_forgotten(struct lab *lab, uint32_t replica);
 /* Equal sets, equal digests; different sets, different digests. */
 void lab_check_digests(struct lab *lab);
 

@@ -13,6 +13,7 @@
 #include "laws/show.h"
 #include "log/history.h"
 #include "replica/verify.h"
+#include "state/without.h"
 
 enum { LAB_LINES_MAX = 512 };
 
@@ -43,11 +44,18 @@ static void lab_compare(struct lab *lab, uint32_t at, const char *what)
     }
 }
 
-static void lab_show_model(struct lab *lab, uint32_t at)
+static void lab_show_set(struct lab *lab, const struct model_set *set)
 {
-    model_live(&lab->model, &lab->replicas[at].accepted, lab_table, LAB_COLLECTIONS, &lab->lives);
+    model_live(&lab->model, set, lab_table, LAB_COLLECTIONS, &lab->lives);
     msy_buf_reset(&lab->ours);
     model_show(&lab->lives, lab_table, MODEL_FULL, &lab->ours);
+}
+
+static void lab_show_model(struct lab *lab, uint32_t at)
+{
+    lab->model.holes = &lab->replicas[at].holes;
+    lab_show_set(lab, &lab->replicas[at].accepted);
+    lab->model.holes = NULL;
 }
 
 void lab_check(struct lab *lab, uint32_t at)
@@ -197,17 +205,44 @@ static int32_t feed_event_type(uint32_t kind)
     }
 }
 
+/* The change of an event. An actor that forked has several with one number, perhaps even of one
+ * stamp: then the first that is like it and was not shown yet. */
+static int32_t feed_find(const struct lab *lab, const meshsync_event *event, uint64_t seq,
+                         const struct model_set *shown)
+{
+    for (uint32_t i = 0; i < lab->model.count; i++) {
+        const struct msy_change *change = &lab->model.changes[i].parsed;
+        if (change->header.seq == seq && change->header.hlc == event->hlc &&
+            memcmp(change->header.actor.id, event->actor, sizeof event->actor) == 0 &&
+            !model_set_has(shown, i) && event->ops_count == change->ops_count &&
+            event->op_index < change->ops_count &&
+            feed_event_type(change->ops[event->op_index].kind) == event->type &&
+            msy_bytes_equal(change->ops[event->op_index].path, event->key)) {
+            return (int32_t)i;
+        }
+    }
+    return -1;
+}
+
+/* Does a feed show anything of a change? */
+static bool feed_shows(const struct model_change *change)
+{
+    bool shows = false;
+    for (uint32_t i = 0; i < change->parsed.ops_count && !shows; i++) {
+        shows = change->parsed.collections[change->parsed.ops[i].collection].len > 0;
+    }
+    return shows;
+}
+
 static void feed_check_event(struct lab *lab, const struct lab_replica *replica,
                              const meshsync_event *event, struct model_set *shown)
 {
-    struct msy_actor actor;
     struct msy_tip tip;
     uint32_t tips = 0;
-    memcpy(actor.id, event->actor, sizeof event->actor);
     if (msy_token_read(&event->version, &tip, &tips) != MESHSYNC_OK || tips != 1) {
         lab_fail(lab, "an event's version cannot be read");
     }
-    int32_t index = model_find(&lab->model, &actor, tip.seq, NULL, 0);
+    int32_t index = feed_find(lab, event, tip.seq, shown);
     if (index < 0 || !model_set_has(&replica->accepted, (uint32_t)index)) {
         lab_fail(lab, "an event of a change that is not here");
     }
@@ -222,8 +257,11 @@ static void feed_check_event(struct lab *lab, const struct lab_replica *replica,
         memcmp(event->device, change->device, sizeof event->device) != 0) {
         lab_fail(lab, "an event differs from its op: type %d, kind %u", event->type, op->kind);
     }
-    for (uint32_t i = 0; i < change->causes_count; i++) {
+    /* Of changes that are alike it is not known which was shown. */
+    for (uint32_t i = 0; i < change->causes_count && !lab->forks; i++) {
         if (change->causes[i] >= (int32_t)lab->base_count &&
+            !model_set_has(&replica->holes, (uint32_t)change->causes[i]) &&
+            feed_shows(&lab->model.changes[change->causes[i]]) &&
             !model_set_has(shown, (uint32_t)change->causes[i])) {
             lab_fail(lab, "the feed shows a change before its cause");
         }
@@ -247,7 +285,8 @@ static void lab_check_feed(struct lab *lab, uint32_t at)
     model_set_clear(&shown);
     for (uint32_t i = 0; i < lab->model.count; i++) {
         const struct msy_change *change = &lab->model.changes[i].parsed;
-        for (uint32_t k = 0; model_set_has(&replica->accepted, i) && k < change->ops_count; k++) {
+        bool shown_too = model_set_has(&replica->accepted, i) && !model_set_has(&replica->holes, i);
+        for (uint32_t k = 0; shown_too && k < change->ops_count; k++) {
             expected += change->collections[change->ops[k].collection].len > 0 ? 1 : 0;
         }
     }
@@ -261,11 +300,18 @@ static void lab_check_feed(struct lab *lab, uint32_t at)
         }
         while ((leg == 1 || seen < leave_at) &&
                msy_feed_read(&feed, txn, &event, NULL) == MESHSYNC_OK) {
+            if (event.type == MESHSYNC_EVENT_OVERFLOW) {
+                lab->reached.outdated += 1;
+                continue;
+            }
             feed_check_event(lab, replica, &event, &shown);
             options.from = event.cursor;
             seen += 1;
         }
         msy_feed_fini(&feed);
+        if (msy_prng_below(&lab->prng, 2) == 0 && options.from.len > MSY_CURSOR_BYTES) {
+            options.from.len = MSY_CURSOR_BYTES; /* Of a reader who did not know of later marks. */
+        }
     }
     msy_store_abort(txn);
     if (seen != expected) {
@@ -282,8 +328,229 @@ void lab_check_deep(struct lab *lab, uint32_t at)
     lab_check_gets(lab, &lab_reader, at);
     lab_check_scans(lab, &lab_reader, at);
     lab_check_conflicts(lab, &lab_reader, at);
+    const bool whole = !msy_store_forgot(lab_reader.txn);
     reader_close(lab);
-    lab_check_feed(lab, at);
+    if (whole) { /* Of a log with names not every op is shown: laws/test_compacted.c. */
+        lab_check_feed(lab, at);
+    }
+}
+
+/* Changes after an LSN count by this draw. */
+struct lab_some {
+    uint64_t salt;
+    uint32_t percent;
+};
+
+static bool lab_counts_some(const void *user, uint64_t lsn, bool holds)
+{
+    if (!holds) {
+        return false;
+    }
+    const struct lab_some *some = user;
+    struct msy_prng prng;
+    msy_prng_init(&prng, some->salt + lsn);
+    return msy_prng_below(&prng, 100) < some->percent;
+}
+
+/* What the log had up to an LSN, and some of what came later. */
+static void lab_accepted_at(const struct lab *lab, uint32_t at, uint64_t last,
+                            const struct lab_some *some, struct model_set *set)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    model_set_clear(set);
+    assert_int_equal(msy_store_begin(lab->replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    for (uint64_t lsn = 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn++) {
+        int32_t index = model_find_hash(&lab->model, record.hash);
+        assert_true(index >= 0);
+        if (lsn <= last || lab_counts_some(some, lsn, true)) {
+            model_set_put(set, (uint32_t)index);
+        }
+    }
+    msy_store_abort(txn);
+}
+
+/* What the model says when of the changes that are there only those of a set count. */
+static void lab_show_counting(struct lab *lab, uint32_t at, const struct model_set *there,
+                              const struct model_set *counting)
+{
+    struct model_set holes = lab->replicas[at].holes;
+    for (uint32_t i = 0; i < MODEL_SET_WORDS; i++) {
+        holes.words[i] |= there->words[i] & ~counting->words[i];
+    }
+    lab->model.holes = &holes;
+    lab_show_set(lab, there);
+    lab->model.holes = NULL;
+}
+
+/* What is read when some changes do not count, or are not there, against the model's lines. */
+static void lab_check_reads_without(struct lab *lab, uint32_t at, const struct msy_without *how,
+                                    const struct msy_cut *cut)
+{
+    struct msy_without without;
+    msy_buf_reset(&lab->theirs);
+    reader_open(lab, at);
+    assert_int_equal(
+        msy_without_init(&without, &lab->alloc, lab_reader.txn, lab->replicas[at].space),
+        MESHSYNC_OK);
+    without.from = how->from;
+    without.until = how->until;
+    without.counts = how->counts;
+    without.absent = how->absent;
+    without.user = how->user;
+    lab_reader.view.without = &without;
+    lab_reader.view.cut = cut;
+    if (!show_all(&lab_reader, &lab->theirs)) {
+        lab_fail(lab, "replica %u from %llu: %s", at, (unsigned long long)how->from,
+                 lab_reader.words);
+    }
+    lab_compare(lab, at, "scans without some changes");
+    lab_check_gets(lab, &lab_reader, at);
+    lab_check_scans(lab, &lab_reader, at);
+    lab_check_conflicts(lab, &lab_reader, at);
+    msy_without_fini(&without);
+    reader_close(lab);
+}
+
+void lab_check_without(struct lab *lab, uint32_t at, uint64_t last, uint32_t percent)
+{
+    const struct lab_some some = {.salt = msy_prng_next(&lab->prng), .percent = percent};
+    const struct msy_without how = {.from = last + 1,
+                                    .until = percent == 0 ? last + 1 : UINT64_MAX,
+                                    .counts = lab_counts_some,
+                                    .user = &some};
+    struct model_set set;
+    lab_accepted_at(lab, at, last, &some, &set);
+    lab_show_counting(lab, at, percent == 0 ? &set : &lab->replicas[at].accepted, &set);
+    lab_note(lab, "looking back to %llu at %u, with %u %% of the rest", (unsigned long long)last,
+             at, percent);
+    lab_check_reads_without(lab, at, &how, NULL);
+}
+
+static bool lab_counts_lsn(const void *user, uint64_t lsn, bool holds)
+{
+    return holds && model_set_has((const struct model_set *)user, (uint32_t)lsn);
+}
+
+void lab_check_counting(struct lab *lab, uint32_t at, const struct model_set *counting)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    struct model_set lsns; /* The log is as short as the universe. */
+    const struct msy_without how = {
+        .from = 1, .until = UINT64_MAX, .counts = lab_counts_lsn, .user = &lsns};
+    model_set_clear(&lsns);
+    assert_int_equal(msy_store_begin(lab->replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    for (uint64_t lsn = 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn++) {
+        int32_t index = model_find_hash(&lab->model, record.hash);
+        assert_true(index >= 0 && lsn < MODEL_CHANGES_MAX);
+        if (model_set_has(counting, (uint32_t)index)) {
+            model_set_put(&lsns, (uint32_t)lsn);
+        }
+    }
+    msy_store_abort(txn);
+    lab_show_counting(lab, at, &lab->replicas[at].accepted, counting);
+    lab_check_reads_without(lab, at, &how, NULL);
+}
+
+uint64_t lab_forgotten(struct lab *lab, uint32_t at)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_floor floor;
+    assert_int_equal(msy_store_begin(lab->replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_floor_read(txn, lab->replicas[at].space, &floor), MESHSYNC_OK);
+    msy_store_abort(txn);
+    return floor.past;
+}
+
+/* The tips that a tag of a replica's log up to an LSN would have; its digest, too. */
+static void lab_tag(struct lab *lab, uint32_t maker, uint64_t last, struct msy_buf *tips,
+                    uint8_t digest[MESHSYNC_DIGEST_BYTES])
+{
+    const struct lab_replica *replica = &lab->replicas[maker];
+    struct msy_store_txn *txn = NULL;
+    struct msy_cut cut;
+    uint64_t entries = 0;
+    uint64_t newest = 0;
+    msy_cut_init(&cut, &lab->alloc);
+    msy_cut_until(&cut, last);
+    assert_int_equal(msy_store_begin(replica->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_cut_write(txn, replica->space, last, tips), MESHSYNC_OK);
+    assert_int_equal(msy_cut_digest(&cut, txn, replica->space, digest, &entries), MESHSYNC_OK);
+    assert_int_equal(msy_history_last_lsn(txn, &newest), MESHSYNC_OK);
+    if (last == newest) { /* What commits keep up to date is the same. */
+        uint8_t kept[MESHSYNC_DIGEST_BYTES] = {0};
+        uint64_t live = 0;
+        assert_int_equal(msy_collections_digest(txn, replica->space, kept, &live), MESHSYNC_OK);
+        if (live != entries || memcmp(kept, digest, sizeof kept) != 0) {
+            lab_fail(lab, "the digest of replica %u is not that of what it shows", maker);
+        }
+    }
+    msy_store_abort(txn);
+    msy_cut_fini(&cut);
+}
+
+/* The cut at a replica, and the digest of what it shows there. E_NOT_FOUND: it lacks some of it.
+ * E_FORGOTTEN. */
+static meshsync_status lab_find_tag(struct lab *lab, uint32_t at, const struct msy_buf *tips,
+                                    struct msy_cut *cut, uint8_t digest[MESHSYNC_DIGEST_BYTES])
+{
+    const struct lab_replica *replica = &lab->replicas[at];
+    struct msy_store_txn *txn = NULL;
+    struct msy_decision_list list;
+    struct msy_cursor cursor;
+    uint64_t missing = 0;
+    uint64_t entries = 0;
+    msy_cursor_init(&cursor, msy_buf_bytes(tips));
+    assert_true(msy_cut_take(&cursor, &list) && msy_cursor_left(&cursor) == 0);
+    assert_int_equal(msy_store_begin(replica->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    meshsync_status status = msy_cut_find(cut, txn, replica->space, &list, &missing);
+    if (status == MESHSYNC_OK) {
+        status = missing == 0 ? msy_cut_digest(cut, txn, replica->space, digest, &entries)
+                              : MESHSYNC_E_NOT_FOUND;
+    }
+    msy_store_abort(txn);
+    return status;
+}
+
+bool lab_check_tag(struct lab *lab, uint32_t maker, uint64_t last, uint32_t at)
+{
+    const struct lab_some none = {.percent = 0};
+    uint8_t expected[MESHSYNC_DIGEST_BYTES];
+    uint8_t digest[MESHSYNC_DIGEST_BYTES];
+    struct model_set set;
+    struct model_set here;
+    struct msy_cut cut;
+    struct msy_buf tips;
+    bool has = true;
+    lab_accepted_at(lab, maker, last, &none, &set);
+    lab_accepted_at(lab, at, UINT64_MAX, &none, &here);
+    for (uint32_t i = 0; i < MODEL_SET_WORDS; i++) {
+        has = has && (set.words[i] & ~here.words[i]) == 0;
+    }
+    lab_note(lab, "reading at a tag of %u up to %llu at %u", maker, (unsigned long long)last, at);
+    msy_cut_init(&cut, &lab->alloc);
+    msy_buf_init(&tips, &lab->alloc, 1 << 20);
+    lab_tag(lab, maker, last, &tips, expected);
+    const meshsync_status found = lab_find_tag(lab, at, &tips, &cut, digest);
+    if (found != (has ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND) &&
+        (!has || found != MESHSYNC_E_FORGOTTEN || lab_forgotten(lab, at) <= cut.from)) {
+        lab_fail(lab, "replica %u answers %d where a part of a tag may be missing", at, found);
+    }
+    has = found == MESHSYNC_OK;
+    if (has) {
+        lab->reached.gaps += cut.gaps.len > 0 ? 1 : 0;
+        struct msy_without how;
+        msy_cut_apply(&cut, &how);
+        lab_show_set(lab, &set);
+        lab_check_reads_without(lab, at, &how, &cut);
+        if (memcmp(digest, expected, sizeof digest) != 0) {
+            lab_fail(lab, "replica %u has another digest at the tag than %u", at, maker);
+        }
+    }
+    msy_buf_fini(&tips);
+    msy_cut_fini(&cut);
+    return has;
 }
 
 void lab_check_verify(struct lab *lab, uint32_t at)
@@ -293,6 +560,10 @@ void lab_check_verify(struct lab *lab, uint32_t at)
     meshsync_error error = {0};
     struct msy_store_txn *txn = NULL;
     assert_int_equal(msy_store_begin(replica->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    if (msy_store_forgot(txn)) {
+        msy_store_abort(txn);
+        return;
+    }
     meshsync_status status = msy_verify_space(&lab->alloc, txn, replica->space, &report, &error);
     msy_store_abort(txn);
     if (status != MESHSYNC_OK || report.changes != model_set_count(&replica->accepted)) {
@@ -318,9 +589,10 @@ void lab_check_digests(struct lab *lab)
     }
     for (uint32_t i = 1; i < lab->count; i++) {
         bool sets = model_set_equal(&lab->replicas[0].accepted, &lab->replicas[i].accepted);
+        bool holes = model_set_equal(&lab->replicas[0].holes, &lab->replicas[i].holes);
         bool same = memcmp(digests[0].digest, digests[i].digest, MESHSYNC_DIGEST_BYTES) == 0;
         bool clocks = memcmp(digests[0].clock, digests[i].clock, MESHSYNC_DIGEST_BYTES) == 0;
-        if (sets != same || sets != clocks) {
+        if ((sets != same && holes) || sets != clocks) {
             lab_fail(lab, "replicas 0 and %u: sets are %s, digests are %s, clocks are %s", i,
                      sets ? "equal" : "different", same ? "equal" : "different",
                      clocks ? "equal" : "different");

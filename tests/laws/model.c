@@ -499,7 +499,10 @@ static int model_live_compare(const void *left, const void *right)
     if (a->seq != b->seq) {
         return a->seq < b->seq ? -1 : 1;
     }
-    return a->index < b->index ? -1 : (a->index > b->index ? 1 : 0);
+    if (a->index != b->index) {
+        return a->index < b->index ? -1 : 1;
+    }
+    return a->hash != NULL && b->hash != NULL ? memcmp(a->hash, b->hash, 32) : 0;
 }
 
 /* What one reset says of one actor. */
@@ -622,8 +625,9 @@ static bool model_is_dot(uint32_t kind)
 }
 
 static void model_change_live(const struct model *model, uint32_t at, const uint8_t *dead,
-                              const struct model_collection *table, uint32_t table_count,
-                              struct model_counters *counters, struct model_lives *lives)
+                              const uint8_t *undone, const struct model_collection *table,
+                              uint32_t table_count, struct model_counters *counters,
+                              struct model_lives *lives)
 {
     const struct model_change *change = &model->changes[at];
     for (uint32_t k = 0; k < change->parsed.ops_count; k++) {
@@ -634,6 +638,9 @@ static void model_change_live(const struct model *model, uint32_t at, const uint
         }
         if (op->kind == MSY_OP_ADD || op->kind == MSY_OP_RESET) {
             uint32_t counter = model_counter_at(counters, (uint32_t)collection, op);
+            if (undone[change->ops_first + k] != 0) {
+                continue;
+            }
             if (op->kind == MSY_OP_ADD) {
                 model_counter_add(counters, counter, op->payload);
             } else {
@@ -647,9 +654,47 @@ static void model_change_live(const struct model *model, uint32_t at, const uint
                                       .hlc = change->parsed.header.hlc,
                                       .seq = change->parsed.header.seq,
                                       .actor = &change->parsed.header.actor,
+                                      .hash = change->hash,
                                       .change = at,
                                       .index = k};
             model_lives_push(lives, &live);
+        }
+    }
+}
+
+static bool model_is_reset(const struct model_counters *counters, uint32_t counter,
+                           const struct msy_actor *actor, uint64_t seq)
+{
+    for (uint32_t i = 0; i < counters->resets_count; i++) {
+        const struct model_reset *reset = &counters->resets[i];
+        if (reset->counter == counter && reset->seq >= seq &&
+            msy_actor_equal(&reset->actor, actor)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Increments that do not count, where a reset has taken them away: it says their sums. */
+static void model_reset_others(const struct model *model, const struct model_set *accepted,
+                               const uint8_t *undone, const struct model_collection *table,
+                               uint32_t table_count, struct model_counters *counters)
+{
+    for (uint32_t i = 0; i < model->count; i++) {
+        const struct model_change *change = &model->changes[i];
+        bool hole = model->holes != NULL && model_set_has(model->holes, i);
+        for (uint32_t k = 0; model_set_has(accepted, i) && k < change->parsed.ops_count; k++) {
+            const struct msy_op *op = &change->parsed.ops[k];
+            int32_t collection = model_collection_of(change, op, table, table_count);
+            if (collection < 0 || op->kind != MSY_OP_ADD ||
+                (!hole && undone[change->ops_first + k] == 0)) {
+                continue;
+            }
+            uint32_t counter = model_counter_at(counters, (uint32_t)collection, op);
+            if (model_is_reset(counters, counter, &change->parsed.header.actor,
+                               change->parsed.header.seq)) {
+                model_counter_add(counters, counter, op->payload);
+            }
         }
     }
 }
@@ -660,27 +705,34 @@ void model_live(const struct model *model, const struct model_set *accepted,
 {
     size_t rows = (size_t)model->ops_count + 1;
     uint8_t *dead = calloc(rows, 1);
+    uint8_t *undone = calloc(rows, 1);
     struct model_counters counters = {0};
     counters.items = calloc(rows, sizeof *counters.items);
     counters.plus = calloc(rows, sizeof *counters.plus);
     counters.minus = calloc(rows, sizeof *counters.minus);
-    assert(dead != NULL && counters.items != NULL && counters.plus != NULL &&
+    assert(dead != NULL && undone != NULL && counters.items != NULL && counters.plus != NULL &&
            counters.minus != NULL);
+    struct model_set set = *accepted;
+    for (uint32_t i = 0; model->holes != NULL && i < MODEL_SET_WORDS; i++) {
+        set.words[i] &= ~model->holes->words[i];
+    }
     lives->count = 0;
     for (uint32_t i = 0; i < model->count; i++) {
         const struct msy_change *parsed = &model->changes[i].parsed;
-        for (uint32_t k = 0; model_set_has(accepted, i) && k < parsed->ops_count; k++) {
-            model_kill(model, accepted, i, &parsed->ops[k], dead);
+        for (uint32_t k = 0; model_set_has(&set, i) && k < parsed->ops_count; k++) {
+            model_kill(model, &set, i, &parsed->ops[k], dead);
             if (parsed->ops[k].kind == MSY_OP_CLEAR) {
-                model_clear(model, accepted, i, &parsed->ops[k], dead);
+                model_clear(model, &set, i, &parsed->ops[k], dead);
             }
         }
     }
+    model_undone(model, &set, undone);
     for (uint32_t i = 0; i < model->count; i++) {
-        if (model_set_has(accepted, i)) {
-            model_change_live(model, i, dead, table, table_count, &counters, lives);
+        if (model_set_has(&set, i)) {
+            model_change_live(model, i, dead, undone, table, table_count, &counters, lives);
         }
     }
+    model_reset_others(model, accepted, undone, table, table_count, &counters);
     model_counters_push(&counters, lives);
     if (lives->count > 1) {
         qsort(lives->items, lives->count, sizeof *lives->items, model_live_compare);
@@ -689,6 +741,7 @@ void model_live(const struct model *model, const struct model_set *accepted,
     free(counters.plus);
     free(counters.minus);
     free(counters.items);
+    free(undone);
     free(dead);
 }
 

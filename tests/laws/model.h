@@ -44,6 +44,7 @@ struct model {
     uint32_t count, cap, made;
     uint32_t ops_count;
     uint8_t founder[32];
+    const struct model_set *holes; /* NULL, or changes that do not count, whoever accepted them. */
     /* The newest change of each bucket, or -1: by all its bytes, and by actor and seq. */
     int32_t by_bytes[MODEL_BUCKETS], by_seq[MODEL_BUCKETS];
 };
@@ -69,6 +70,7 @@ struct model_live {
     meshsync_bytes payload;
     uint64_t hlc, seq;
     const struct msy_actor *actor;
+    const uint8_t *hash; /* Of the change; NULL: it is not known yet. */
     uint32_t change, index;
     int64_t sum;
 };
@@ -103,6 +105,9 @@ void model_accept(struct model *model, const struct model_set *given, struct mod
 bool model_stamp_follows(const struct model *model, uint32_t index);
 /* Does a's causal past contain b? */
 bool model_sees(const struct model *model, uint32_t a, uint32_t b);
+/* Marks the ops on counters that undos among these changes took back (spaces of version 2). One
+ * byte for each op of the model, zeros. */
+void model_undone(const struct model *model, const struct model_set *set, uint8_t *undone);
 
 /* What lives in a state, in order of collection, path, then (hlc, actor, seq, index). A counter is
  * one item per path. Paths of collections that the table does not name are left out. */

@@ -13,6 +13,9 @@ enum { KEYS = 3, FIELDS = 3, VALUE_BYTES_MAX = 1000 };
 
 struct lab schedule_lab;
 uint32_t schedule_ops_min = 50;
+uint32_t schedule_request_ops = LAB_OPS_MAX;
+uint32_t schedule_excludes;
+void (*schedule_also)(void);
 
 /* What a schedule does how often; drawn per schedule, so that some do much of few things. */
 struct weights {
@@ -192,7 +195,7 @@ static void commit_at(const struct weights *weights, uint32_t replica)
     uint32_t count = chance(weights->batch) ? 1 + draw(LAB_REQUESTS_MAX) : 1;
     for (uint32_t i = 0; i < count; i++) {
         requests[i].explicit_txn = chance(weights->explicit_txn);
-        requests[i].ops_count = chance(25) ? 1 : 1 + draw(LAB_OPS_MAX);
+        requests[i].ops_count = chance(25) ? 1 : 1 + draw(schedule_request_ops);
         for (uint32_t k = 0; k < requests[i].ops_count; k++) {
             draw_op(weights, replica, &requests[i].ops[k]);
         }
@@ -267,8 +270,32 @@ static void act_read(const struct weights *weights)
     }
 }
 
+/* Some changes cease to count at a replica, and others count again; or all that are there do. */
+static void act_exclude(void)
+{
+    uint32_t replica = draw(schedule_lab.count);
+    struct model_set holes = schedule_lab.replicas[replica].holes;
+    uint32_t more = draw(30);
+    uint32_t less = chance(10) ? 100 : draw(60);
+    for (uint32_t i = schedule_lab.base_count; i < schedule_lab.model.count; i++) {
+        if (chance(model_set_has(&holes, i) ? less : more)) {
+            holes.words[i / 64] ^= UINT64_C(1) << i % 64;
+        }
+    }
+    lab_exclude(&schedule_lab, replica, &holes);
+    lab_check(&schedule_lab, replica);
+}
+
 static void act(const struct weights *weights)
 {
+    if (schedule_excludes > 0 && chance(schedule_excludes)) {
+        act_exclude();
+        return;
+    }
+    if (schedule_also != NULL && chance(10)) {
+        schedule_also();
+        return;
+    }
     uint32_t bounds[6] = {weights->commit, weights->hand_on, weights->hand_all,
                           weights->reopen, weights->read,    weights->check};
     uint32_t total = 0;
@@ -296,6 +323,17 @@ static void act(const struct weights *weights)
     }
 }
 
+/* In the end the same changes count everywhere. */
+static void finish_excludes(void)
+{
+    const struct model_set holes = schedule_lab.replicas[draw(schedule_lab.count)].holes;
+    for (uint32_t i = 0; i < schedule_lab.count; i++) {
+        lab_exclude(&schedule_lab, i, &holes);
+        lab_check(&schedule_lab, i);
+        lab_check_verify(&schedule_lab, i);
+    }
+}
+
 static void finish(void)
 {
     uint32_t *changes = schedule_lab.scratch;
@@ -319,6 +357,9 @@ static void finish(void)
                      schedule_lab.model.count, model_set_count(&schedule_lab.replicas[i].accepted));
         }
         lab_check(&schedule_lab, i);
+    }
+    if (schedule_excludes > 0) {
+        finish_excludes();
     }
     lab_check_digests(&schedule_lab);
     lab_check_deep(&schedule_lab, draw(schedule_lab.count));

@@ -12,6 +12,12 @@
 extern struct lab schedule_lab;
 /* Ops of a schedule; 50 unless changed. */
 extern uint32_t schedule_ops_min;
+/* Ops of a request at most; LAB_OPS_MAX unless changed. */
+extern uint32_t schedule_request_ops;
+/* How many of the actions mark changes that do not count, in percent; 0 unless changed. */
+extern uint32_t schedule_excludes;
+/* What else happens now and then; NULL unless changed. */
+extern void (*schedule_also)(void);
 
 /* A schedule, whose replicas stay as it left them until lab_end. */
 void schedule_play(uint64_t seed);

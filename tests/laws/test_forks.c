@@ -5,7 +5,8 @@
  * branches, after long ones, with causes of their own; honest nodes build on whatever they have.
  * Whoever gets all of it, in any order, with doubles and restarts, has the same vector, heads and
  * content; the vector is the one of docs/format.md, section 9, which is worked out here from the
- * log alone; a replay of the log gives the state; and a mesh ends so by itself.
+ * log alone; a replay of the log gives the state; a mesh ends so by itself; and each node can still
+ * be read as it was at moments on the way.
  * MESHSYNC_FORKS_SEEDS runs from MESHSYNC_SEED.
  */
 #include <inttypes.h>
@@ -17,9 +18,14 @@
 
 #include <cmocka.h>
 
+#include "laws/show.h"
 #include "log/history.h"
+#include "replica/common.h"
+#include "replica/exclude.h"
 #include "sim/forge.h"
+#include "state/cut.h"
 #include "tries.h"
+#include "wire/msgpack_check.h"
 
 enum {
     SEEDS_DEFAULT = 12,
@@ -56,7 +62,9 @@ static struct {
     uint8_t tags[KEYS][MSY_CHANGE_TAG_BYTES];
     struct forged made[KEYS][ALL_MAX];
     uint32_t made_count[KEYS];
-    uint64_t forks, changes, branches, clears, restarts, passes, longest_ms;
+    uint64_t first_count; /* Changes by which the space was made: they count always. */
+    bool lies_allowed;
+    uint64_t forks, changes, branches, clears, lies, restarts, passes, longest_ms;
 } run;
 
 static struct item items[ALL_MAX];
@@ -112,6 +120,41 @@ static void honest(uint32_t node)
     must(meshsync_sim_run_for(run.sim, 20), "run");
 }
 
+static int order_tips(const void *a, const void *b)
+{
+    return msy_actor_compare(&((const struct msy_tip *)a)->actor,
+                             &((const struct msy_tip *)b)->actor);
+}
+
+/* Takes away by number what members wrote, whatever the change builds on. */
+static void forged_clear(struct forge *forge, const char *first)
+{
+    struct msy_tip tips[KEYS];
+    struct msy_buf payload;
+    uint32_t count = 0;
+    for (uint32_t key = 0; key < KEYS; key++) {
+        if (run.made_count[key] > 0 && draw(4) != 0) {
+            tips[count] = run.made[key][draw(run.made_count[key])].tip;
+            count += 1;
+        }
+    }
+    if (count > 1) {
+        qsort(tips, count, sizeof *tips, order_tips);
+    }
+    msy_buf_init(&payload, &run.sim->alloc, 1024);
+    must(msy_mp_put_array(&payload, count), "clear");
+    for (uint32_t i = 0; i < count; i++) {
+        must(msy_mp_put_array(&payload, 2), "clear");
+        must(msy_mp_put_bin(&payload, msy_bytes(tips[i].actor.id, sizeof tips[i].actor.id)),
+             "clear");
+        must(msy_mp_put_uint(&payload, tips[i].seq), "clear");
+    }
+    forge_op(forge, draw(2) == 0 ? "set" : "map", MSY_OP_CLEAR, first, NULL,
+             msy_buf_bytes(&payload));
+    msy_buf_fini(&payload);
+    run.lies += 1;
+}
+
 static void forged_op(struct forge *forge)
 {
     char first[NAME_BYTES];
@@ -120,12 +163,19 @@ static void forged_op(struct forge *forge)
     const uint8_t five = 5;
     name(first, "k");
     name(second, "e");
-    switch (draw(5)) {
+    switch (draw(6)) {
     case 0: forge_put(forge, "reg", first, second); break;
     case 1: forge_put(forge, "mv", first, second); break;
     case 2: forge_op(forge, "set", MSY_OP_MEMBER, first, second, msy_bytes(&nil, 1)); break;
     case 3: forge_op(forge, "map", MSY_OP_VALUE, first, second, msy_bytes(&five, 1)); break;
-    default: forge_op(forge, "counter", MSY_OP_ADD, first, NULL, msy_bytes(&five, 1)); break;
+    case 4: forge_op(forge, "counter", MSY_OP_ADD, first, NULL, msy_bytes(&five, 1)); break;
+    default:
+        if (run.lies_allowed) {
+            forged_clear(forge, first);
+        } else {
+            forge_put(forge, "reg", first, second);
+        }
+        break;
     }
 }
 
@@ -228,6 +278,22 @@ static void pass(uint32_t from, uint32_t to)
     }
 }
 
+/* Round by round until nobody gets anything new: what waited at one may come free late. */
+static void pass_all_round(void)
+{
+    uint32_t rounds = 0;
+    for (bool news = true; news; rounds++) {
+        assert_true(rounds < PASSES_MAX);
+        news = false;
+        for (uint32_t from = 0; from < HONEST; from++) {
+            const uint32_t to = (from + 1) % HONEST;
+            const uint64_t before = changes_at(to);
+            pass(from, to);
+            news = news || changes_at(to) != before;
+        }
+    }
+}
+
 /* All of items in an order that is drawn, again and again until nothing waits any more: what waits
  * is forgotten by a restart. */
 static void give_shuffled(uint32_t node)
@@ -295,7 +361,7 @@ static struct msy_actor chain_of(const struct item *item)
         item = parent_of(item);
     }
     if (item != NULL) {
-        msy_change_branch_id(&hasher, &item->change.tip, &chain);
+        msy_change_fork_line_id(&hasher, &item->change.tip, &chain);
     }
     return chain;
 }
@@ -390,6 +456,187 @@ static void check_node(uint32_t node, const struct seen *first)
     unsee(&seen);
 }
 
+/* --- moments ---------------------------------------------------------------------------------- */
+
+enum { MOMENTS = 12, MOMENT_STEPS = 10, MOMENT_BYTES_MAX = 1 << 20 };
+static const struct model_collection shown_collections[] = {
+    {"reg", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW},
+    {"mv", MESHSYNC_REGISTER, MESHSYNC_VIEW_MV},
+    {"set", MESHSYNC_SET, MESHSYNC_VIEW_LWW},
+    {"map", MESHSYNC_MAP, MESHSYNC_VIEW_LWW},
+    {"counter", MESHSYNC_COUNTER, MESHSYNC_VIEW_LWW}};
+static struct moment {
+    uint32_t node;
+    uint64_t lsn;        /* Last one then. */
+    struct msy_buf tips; /* Of a tag made then. */
+    struct msy_buf shown;
+} moments[MOMENTS];
+static uint32_t moments_count;
+
+/* All that a node shows, without what came after an LSN. */
+static void show_node(uint32_t node, const struct msy_cut *cut, struct msy_buf *out)
+{
+    static struct show reader;
+    const struct msy_sim_node *at = msy_sim_node(run.sim, node);
+    struct msy_without without;
+    if (!show_open(&reader, &run.sim->alloc, at->store, at->space, shown_collections,
+                   sizeof shown_collections / sizeof *shown_collections)) {
+        fail_msg("seed %" PRIu64 ": %s", run.seed, reader.words);
+    }
+    must(msy_without_init(&without, &run.sim->alloc, reader.txn, at->space), "without");
+    msy_cut_apply(cut, &without);
+    reader.view.without = &without;
+    reader.view.cut = cut;
+    if (!show_all(&reader, out)) {
+        fail_msg("seed %" PRIu64 ": %s", run.seed, reader.words);
+    }
+    msy_without_fini(&without);
+    show_close(&reader);
+}
+
+static void show_all_of(uint32_t node, struct msy_buf *out)
+{
+    struct msy_cut cut;
+    msy_cut_init(&cut, &run.sim->alloc);
+    msy_cut_until(&cut, UINT64_MAX - 1);
+    show_node(node, &cut, out);
+    msy_cut_fini(&cut);
+}
+
+static void remember(uint32_t node)
+{
+    struct msy_cut cut;
+    struct moment *moment = &moments[moments_count];
+    const struct msy_sim_node *at = msy_sim_node(run.sim, node);
+    struct msy_store_txn *txn = NULL;
+    if (moments_count == MOMENTS) {
+        return;
+    }
+    must(msy_store_begin(at->store, MSY_TXN_READ, &txn), "begin");
+    must(msy_history_last_lsn(txn, &moment->lsn), "last LSN");
+    msy_buf_init(&moment->tips, &run.sim->alloc, MOMENT_BYTES_MAX);
+    must(msy_cut_write(txn, at->space, moment->lsn, &moment->tips), "tips");
+    msy_store_abort(txn);
+    moment->node = node;
+    msy_buf_init(&moment->shown, &run.sim->alloc, MOMENT_BYTES_MAX);
+    msy_cut_init(&cut, &run.sim->alloc);
+    msy_cut_until(&cut, moment->lsn);
+    show_node(node, &cut, &moment->shown); /* Nothing is left out yet. */
+    msy_cut_fini(&cut);
+    moments_count += 1;
+}
+
+/* What a node shows of a cut, against what another one had. */
+static void check_moment(const struct moment *moment, uint32_t node, const struct msy_cut *cut)
+{
+    struct msy_buf shown;
+    msy_buf_init(&shown, &run.sim->alloc, MOMENT_BYTES_MAX);
+    show_node(node, cut, &shown);
+    if (!msy_bytes_equal(msy_buf_bytes(&shown), msy_buf_bytes(&moment->shown))) {
+        char words[1600];
+        model_explain(msy_buf_bytes(&moment->shown), msy_buf_bytes(&shown), words, sizeof words);
+        fail_msg("seed %" PRIu64 ": node %u at %" PRIu64 " of %u: %s", run.seed, node, moment->lsn,
+                 moment->node, words);
+    }
+    msy_buf_fini(&shown);
+}
+
+/* The tag reads the same at a node that knows more forks by now. */
+static void check_tag(const struct moment *moment, uint32_t node)
+{
+    const struct msy_sim_node *at = msy_sim_node(run.sim, node);
+    struct msy_store_txn *txn = NULL;
+    struct msy_decision_list tips;
+    struct msy_cursor cursor;
+    struct msy_cut cut;
+    uint64_t missing = 0;
+    msy_cut_init(&cut, &run.sim->alloc);
+    msy_cursor_init(&cursor, msy_buf_bytes(&moment->tips));
+    assert_true(msy_cut_take(&cursor, &tips));
+    must(msy_store_begin(at->store, MSY_TXN_READ, &txn), "begin");
+    must(msy_cut_find(&cut, txn, at->space, &tips, &missing), "a tag");
+    msy_store_abort(txn);
+    assert_int_equal(missing, 0);
+    check_moment(moment, node, &cut);
+    msy_cut_fini(&cut);
+}
+
+/* What a removal by number had taken away is seen by the forks that are known now, so that only the
+ * present is the same everywhere when there are lies. */
+static void check_moments(bool same)
+{
+    for (uint32_t i = 0; i < moments_count; i++) {
+        struct moment *moment = &moments[i];
+        struct msy_cut cut;
+        msy_cut_init(&cut, &run.sim->alloc);
+        msy_cut_until(&cut, moment->lsn);
+        if (same) {
+            check_moment(moment, moment->node, &cut);
+        }
+        msy_cut_fini(&cut);
+        for (uint32_t node = 0; node < HONEST && same; node++) {
+            check_tag(moment, node);
+        }
+        msy_buf_fini(&moment->tips);
+        msy_buf_fini(&moment->shown);
+    }
+    moments_count = 0;
+}
+
+/* --- changes that do not count ---------------------------------------------------------------- */
+
+/* Marks changes at a node: some by the draw of a salt, none of the first ones. */
+static void mark_some(uint32_t node, uint64_t salt)
+{
+    static struct msy_exclusion marks[ALL_MAX];
+    const struct msy_sim_node *at = msy_sim_node(run.sim, node);
+    struct msy_replica *machine = at->replica;
+    struct msy_record record;
+    uint32_t count = 0;
+    must(msy_store_begin(at->store, MSY_TXN_WRITE, &machine->txn), "begin");
+    for (uint64_t lsn = 1; msy_history_record_from(machine->txn, &lsn, &record) == MESHSYNC_OK;
+         lsn++) {
+        struct msy_prng prng;
+        msy_prng_init(&prng, salt ^ msy_get_be64(record.hash));
+        marks[count].lsn = lsn;
+        marks[count].counts = lsn <= run.first_count || msy_prng_below(&prng, 3) != 0;
+        count += 1;
+    }
+    msy_writeset_begin(&machine->set, machine->txn);
+    must(msy_exclude(machine, msy_replica_space(machine, at->space), marks, count), "exclude");
+    must(msy_writeset_flush(&machine->set), "flush");
+    must(msy_store_commit(machine->txn), "commit");
+    machine->txn = NULL;
+}
+
+/* Whatever was marked in between, where the same changes count all is the same. */
+static void check_marks(void)
+{
+    struct msy_buf first;
+    struct msy_buf shown;
+    meshsync_digest digests[2] = {{.size = sizeof digests[0]}, {.size = sizeof digests[0]}};
+    msy_buf_init(&first, &run.sim->alloc, MOMENT_BYTES_MAX);
+    msy_buf_init(&shown, &run.sim->alloc, MOMENT_BYTES_MAX);
+    for (uint32_t i = 0; i < NODES; i++) {
+        meshsync_verify_report report = {.size = sizeof report};
+        meshsync_error error = {0};
+        mark_some(i, run.seed + 1 + i);
+        mark_some(i, run.seed);
+        msy_buf_reset(&shown);
+        show_all_of(i, i == 0 ? &first : &shown);
+        must(meshsync_sim_digest(run.sim, i, &digests[i == 0 ? 0 : 1]), "digest");
+        if (i > 0 && (!msy_bytes_equal(msy_buf_bytes(&first), msy_buf_bytes(&shown)) ||
+                      memcmp(digests[0].digest, digests[1].digest, MESHSYNC_DIGEST_BYTES) != 0)) {
+            char words[1600];
+            model_explain(msy_buf_bytes(&first), msy_buf_bytes(&shown), words, sizeof words);
+            fail_msg("seed %" PRIu64 ": the same changes count at node %u: %s", run.seed, i, words);
+        }
+        must(meshsync_sim_verify(run.sim, i, &report, &error), error.message);
+    }
+    msy_buf_fini(&first);
+    msy_buf_fini(&shown);
+}
+
 /* --- a run ------------------------------------------------------------------------------------ */
 
 static void begin(uint64_t seed)
@@ -398,11 +645,13 @@ static void begin(uint64_t seed)
     meshsync_error error = {0};
     meshsync_sim_options_init(&options, sizeof options);
     run.seed = seed;
+    run.lies_allowed = seed % 2 == 0;
     options.seed = seed;
     options.nodes_count = NODES;
     must(meshsync_sim_new(&options, &run.sim, &error), "new");
     must(meshsync_sim_begin(run.sim, collections, sizeof collections / sizeof *collections, &error),
          "begin");
+    run.first_count = changes_at(0);
     for (uint32_t i = 0; i < NODES; i++) {
         for (uint32_t k = 0; k < i; k++) {
             meshsync_sim_pair pair = {i, k};
@@ -442,6 +691,9 @@ static void work(uint32_t steps)
             break;
         default: honest(node); break;
         }
+        if (i % MOMENT_STEPS == 0) {
+            remember(i / MOMENT_STEPS % HONEST);
+        }
     }
 }
 
@@ -454,9 +706,7 @@ static void by_hand(void)
             show(draw(HONEST), key, i);
         }
     }
-    for (uint32_t i = 0; i < 3 * HONEST; i++) { /* What waited at one may come free late. */
-        pass(i % HONEST, (i + 1) % HONEST);
-    }
+    pass_all_round();
     read_log(0);
     for (uint32_t i = 0; i < FRESH; i++) {
         give_shuffled(HONEST + KEYS + i);
@@ -527,6 +777,8 @@ static void test_any_order_ends_the_same(void **state)
         by_hand();
         work(STEPS / 2);
         by_mesh();
+        check_moments(!run.lies_allowed);
+        check_marks();
         for (uint32_t k = 0; k < KEYS; k++) {
             forge_fini(&run.forge[k]);
         }
@@ -534,12 +786,12 @@ static void test_any_order_ends_the_same(void **state)
     }
     print_message("%" PRIu64 " histories from seed %" PRIu64 ": %" PRIu64 " changes, %" PRIu64
                   " forks made, %" PRIu64 " siblings accepted, %" PRIu64 " range removals, %" PRIu64
-                  " passes in disorder, %" PRIu64 " restarts; the slowest mesh took %" PRIu64
-                  " ms\n",
-                  count, base, run.changes, run.forks, run.branches, run.clears, run.passes,
-                  run.restarts, run.longest_ms);
+                  " by number alone, %" PRIu64 " passes in disorder, %" PRIu64
+                  " restarts; the slowest mesh took %" PRIu64 " ms\n",
+                  count, base, run.changes, run.forks, run.branches, run.clears, run.lies,
+                  run.passes, run.restarts, run.longest_ms);
     if (count >= SEEDS_DEFAULT) {
-        assert_true(run.branches > 100 && run.clears > 0 && run.restarts > 0);
+        assert_true(run.branches > 100 && run.clears > 0 && run.lies > 0 && run.restarts > 0);
     }
 }
 

@@ -2,7 +2,7 @@
 /*
  * Shows that a state which differs from its log is rebuilt from the log (docs/architecture.md,
  * "What is always true", 2), whatever random histories made it: leaves are taken away, changed and
- * made up, and digests spoilt, below their checksums; the repair goes in steps of any size, in
+ * made up, and digests damaged, below their checksums; the repair goes in steps of any size, in
  * several passes, while changes come. MESHSYNC_REPAIRS says how many histories, MESHSYNC_SEED the
  * first.
  */
@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "laws/schedule.h"
+#include "laws/spent.h"
 #include "replica/machine.h"
 #include "replica/verify.h"
 #include "state/control.h"
@@ -22,9 +23,10 @@
 enum { REPAIRS_DEFAULT = 300, SEED_BASE = 70000, TICKS_MAX = 100000, ROUNDS_MAX = 4 };
 
 static struct msy_prng prng;
-static uint64_t spoilt, rounds, ticks_most;
+static uint64_t damaged, rounds, ticks_most;
 /* Changes cannot be taken before it is mended: a member may be forgotten, or a path be none. */
 static bool holds_up;
+static bool forgets; /* What is spent, before the damage. */
 
 static uint32_t draw(uint32_t bound)
 {
@@ -69,7 +71,7 @@ static void put(struct msy_store_txn *txn, enum msy_table table, const struct ro
 }
 
 /* Spoils one leaf so that its checksum says nothing of it. */
-static void spoil_leaf(struct msy_store_txn *txn, uint32_t entries)
+static void damage_leaf(struct msy_store_txn *txn, uint32_t entries)
 {
     static struct row row;
     struct msy_leaf leaf;
@@ -103,22 +105,22 @@ static void spoil_leaf(struct msy_store_txn *txn, uint32_t entries)
                          MESHSYNC_OK);
         put(txn, MSY_TABLE_STATE, &row, msy_buf_bytes(&value));
     }
-    spoilt += 1;
+    damaged += 1;
     msy_buf_fini(&value);
     msy_leaf_fini(&leaf);
 }
 
-static void spoil_digest(struct msy_store_txn *txn, uint32_t entries)
+static void damage_digest(struct msy_store_txn *txn, uint32_t entries)
 {
     static struct row row;
     if (row_at(txn, MSY_TABLE_DIGEST, draw(entries), &row)) {
         row.value[draw((uint32_t)row.value_len)] ^= (uint8_t)(1 + draw(255));
         put(txn, MSY_TABLE_DIGEST, &row, msy_bytes(row.value, row.value_len));
-        spoilt += 1;
+        damaged += 1;
     }
 }
 
-static void spoil(struct lab_replica *replica)
+static void damage(struct lab_replica *replica)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_store_stats stats;
@@ -127,12 +129,24 @@ static void spoil(struct lab_replica *replica)
     assert_int_equal(msy_store_get_stats(replica->store, &stats), MESHSYNC_OK);
     assert_int_equal(msy_store_begin(replica->store, MSY_TXN_WRITE, &txn), MESHSYNC_OK);
     for (uint32_t i = 0; i < count; i++) {
-        spoil_leaf(txn, (uint32_t)stats.entries[MSY_TABLE_STATE]);
+        damage_leaf(txn, (uint32_t)stats.entries[MSY_TABLE_STATE]);
     }
     if (draw(2) == 0) {
-        spoil_digest(txn, (uint32_t)stats.entries[MSY_TABLE_DIGEST]);
+        damage_digest(txn, (uint32_t)stats.entries[MSY_TABLE_DIGEST]);
     }
     assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
+}
+
+static uint32_t forget(const struct lab_replica *replica)
+{
+    const uint64_t last = replica->machine->lsn_last;
+    const struct spent_job job = {.alloc = &schedule_lab.alloc,
+                                  .store = replica->store,
+                                  .space = replica->space,
+                                  .until = 1 + draw((uint32_t)last + 1),
+                                  .prng = &prng,
+                                  .percent = 100};
+    return spent_forget(&job);
 }
 
 static bool is_sound(struct lab_replica *replica)
@@ -182,9 +196,13 @@ static void test_a_wrong_state_becomes_right(void **state)
         for (uint32_t k = draw(2) * 5; k > 0; k--) {
             schedule_commit((index + 1) % schedule_lab.count);
         }
-        spoil(replica);
+        if (forgets) {
+            spent_write_over(&schedule_lab, index, &prng);
+            (void)forget(replica);
+        }
+        damage(replica);
         uint32_t round = 0;
-        do { /* What was written upon a wrong leaf may have spoilt its digest: found anew. */
+        do { /* What was written upon a wrong leaf may have damaged its digest: found anew. */
             assert_true(round < ROUNDS_MAX);
             repair(replica, index, round == 0 && !holds_up);
             round += 1;
@@ -200,11 +218,59 @@ static void test_a_wrong_state_becomes_right(void **state)
         lab_end(&schedule_lab);
     }
     print_message(
-        "%llu histories from seed %llu: %llu leaves and digests were spoilt, and right again "
+        "%llu histories from seed %llu: %llu leaves and digests were damaged, and right again "
         "after %llu repairs of at most %llu ticks\n",
-        (unsigned long long)count, (unsigned long long)base, (unsigned long long)spoilt,
+        (unsigned long long)count, (unsigned long long)base, (unsigned long long)damaged,
         (unsigned long long)rounds, (unsigned long long)ticks_most);
-    assert_true(spoilt >= count);
+    assert_true(damaged >= count);
+}
+
+/* The log says what the state is, also where some of its changes do not count. */
+static void test_with_changes_that_do_not_count(void **state)
+{
+    schedule_excludes = 15;
+    test_a_wrong_state_becomes_right(state);
+    schedule_excludes = 0;
+}
+
+/* Also where some of them are forgotten: nothing that they had killed comes back. */
+static void test_with_forgotten_changes(void **state)
+{
+    forgets = true;
+    test_a_wrong_state_becomes_right(state);
+    forgets = false;
+}
+
+/* What was replayed before a change was forgotten does not bring back what it had killed. */
+static void test_forgetting_during_a_repair(void **state)
+{
+    const struct msy_replica_event tick = {.type = MSY_REPLICA_TICK};
+    uint64_t count = number_of("MESHSYNC_REPAIRS", REPAIRS_DEFAULT);
+    const uint64_t base = number_of("MESHSYNC_SEED", SEED_BASE);
+    uint64_t forgotten = 0;
+    (void)state;
+    for (uint64_t i = 0; tries_go_on(i, &count); i++) {
+        schedule_play(base + i);
+        msy_prng_init(&prng, base + i);
+        const uint32_t index = draw(schedule_lab.count);
+        struct lab_replica *replica = &schedule_lab.replicas[index];
+        spent_write_over(&schedule_lab, index, &prng);
+        replica->machine->repair_turn_max = 1 + draw(40);
+        replica->machine->repair_pass_max = 1 + draw(60);
+        msy_store_doubt(replica->store, replica->space);
+        for (uint32_t ticks = 0; msy_store_doubted(replica->store) != 0; ticks++) {
+            assert_int_equal(msy_replica_step(replica->machine, &tick, 1, schedule_lab.now_ms, NULL,
+                                              NULL, &schedule_lab.effects),
+                             MESHSYNC_OK);
+            assert_true(ticks < TICKS_MAX);
+            forgotten += ticks < 100 && draw(10) == 0 ? forget(replica) : 0;
+        }
+        assert_int_equal(replica->machine->stats.state_mended, 0);
+        lab_check(&schedule_lab, index);
+        lab_check_verify(&schedule_lab, index);
+        lab_end(&schedule_lab);
+    }
+    assert_true(forgotten > count / 2);
 }
 
 static int setup(void **state)
@@ -223,6 +289,9 @@ static int teardown(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_wrong_state_becomes_right)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_wrong_state_becomes_right),
+                                       cmocka_unit_test(test_with_changes_that_do_not_count),
+                                       cmocka_unit_test(test_with_forgotten_changes),
+                                       cmocka_unit_test(test_forgetting_during_a_repair)};
     return cmocka_run_group_tests(tests, setup, teardown);
 }

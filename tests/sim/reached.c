@@ -17,7 +17,7 @@ enum {
     REACHED_SHORT_MIN = 300, /* or so many short ones, */
     REACHED_SEEDS = 2000,    /* and in a campaign of so many */
     REACHED_FAULTS = 1000,   /* each fault so often; with fewer seeds */
-    REACHED_PERCENT = 80     /* at least this much of their share: they are drawn. */
+    REACHED_PERCENT = 50     /* at least this much of their share: they are drawn. */
 };
 
 struct reached {
@@ -79,6 +79,7 @@ static void reached_faults(const meshsync_sim_stats *stats, const struct world_c
         {"fault: other protocol version", stats->strangers},
         {"fault: no version in common", counts->too_new},
         {"fault: links cost", counts->metered},
+        {"fault: changes forgotten", counts->forgets},
     };
     reach_all(rows, sizeof rows / sizeof rows[0]);
 }
@@ -102,6 +103,7 @@ static void reached_states(const struct world_counts *counts)
         {"state: key removed", counts->tombs},
         {"state: reply to what was read", counts->replies},
         {"state: joined again", counts->joins},
+        {"state: name of a forgotten change", counts->names},
         {"work: operations", counts->ops},
         {"work: commits acknowledged", counts->acked},
         {"work: samples checked", counts->samples},

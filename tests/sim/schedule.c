@@ -19,7 +19,8 @@ enum {
     LONG_SAMPLES = 16,
     LONG_LULL_MS = 45000, /* Something may happen so often where nothing is written. */
     LONG_MENDS_MS = 4000,
-    LONG_RATE_PERCENT = 30
+    LONG_RATE_PERCENT = 30,
+    FORGETS_MAX = 20
 };
 
 /* Name, and how often at most, in per mille of a slice of a short run. */
@@ -59,6 +60,7 @@ static const struct {
     [TROUBLE_RETIRE] = {"retire", 24},
     [TROUBLE_LEAVE] = {"leave", 40},
     [TROUBLE_PROTOCOL] = {"protocol", 40},
+    [TROUBLE_FORGET] = {"forget", 0},
     [STEP_ACT] = {"act", 0},
     [STEP_ACT_BESIDE] = {"act-beside", 0},
     [STEP_SAMPLE] = {"sample", 0},
@@ -102,7 +104,7 @@ static void draft_step(struct schedule_draft *draft, uint32_t kind)
 /* How likely each trouble is in this run: most seeds know only some. */
 static void draft_rates(struct schedule_draft *draft, uint32_t percent)
 {
-    for (uint32_t i = 0; i < TROUBLE_COUNT; i++) {
+    for (uint32_t i = 0; i < TROUBLE_FORGET; i++) {
         bool always = i == TROUBLE_HEAL || i == TROUBLE_RESTART || i == TROUBLE_GOOD;
         bool known = always || draft_below(draft, 100) < 45;
         uint32_t rate = 1 + draft_below(draft, schedule_kinds[i].most);
@@ -120,7 +122,7 @@ static bool draft_storms(uint32_t kind)
 
 static void draft_troubles(struct schedule_draft *draft)
 {
-    for (uint32_t i = 0; i < TROUBLE_COUNT; i++) {
+    for (uint32_t i = 0; i < TROUBLE_FORGET; i++) {
         if (draft_below(draft, 1000) >= draft->rates[i]) {
             continue;
         }
@@ -205,6 +207,22 @@ static void draft_long(struct schedule_draft *draft)
     schedule_sort(draft->schedule);
 }
 
+/* Nodes forget in every other seed. It has draws of its own: what else a seed means stays. */
+static void draft_forgets(struct schedule *schedule)
+{
+    struct msy_prng prng;
+    const uint64_t end_ms = schedule->steps[schedule->count - 1].at_ms;
+    msy_prng_init(&prng, schedule->seed ^ UINT64_C(0x666f7267657473));
+    for (uint64_t i = schedule->seed % 2 * (1 + msy_prng_below(&prng, FORGETS_MAX)); i > 0; i--) {
+        const struct step step = {.at_ms = msy_prng_below(&prng, end_ms + 1),
+                                  .kind = TROUBLE_FORGET,
+                                  .node = (uint32_t)msy_prng_below(&prng, 1000),
+                                  .random = msy_prng_next(&prng)};
+        *schedule_room(schedule) = step;
+    }
+    schedule_sort(schedule);
+}
+
 void schedule_draw(struct schedule *schedule, uint64_t seed, enum schedule_profile profile)
 {
     static const uint64_t keepalives_ms[] = {10000, 20000, 30000, 60000};
@@ -220,11 +238,13 @@ void schedule_draw(struct schedule *schedule, uint64_t seed, enum schedule_profi
         schedule->keepalive_ms =
             draft_below(&draft, 20) == 0 ? 2000 : keepalives_ms[draft_below(&draft, 4)];
         draft_long(&draft);
+        draft_forgets(schedule);
         return;
     }
     schedule->nodes = 3 + draft_below(&draft, draft_below(&draft, 100) < LARGE_PERCENT ? 23 : 6);
     schedule->keepalive_ms = draft_below(&draft, 4) == 0 ? 500 + draft_below(&draft, 9500) : 2000;
     draft_short(&draft);
+    draft_forgets(schedule);
 }
 
 void schedule_fini(struct schedule *schedule)

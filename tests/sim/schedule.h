@@ -43,6 +43,7 @@ enum trouble {
     TROUBLE_RETIRE,
     TROUBLE_LEAVE,
     TROUBLE_PROTOCOL,
+    TROUBLE_FORGET, /* In every other seed, beside all that the seed draws. */
     TROUBLE_COUNT,
     STEP_ACT = TROUBLE_COUNT, /* A client does something in the first space. */
     STEP_ACT_BESIDE,          /* In the second. */

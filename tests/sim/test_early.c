@@ -14,10 +14,11 @@
 #include <cmocka.h>
 
 #include "sim/forge.h"
+#include "sync/compare.h"
 #include "sync/compare_early.h"
 #include "sync/compare_holds.h"
 
-enum { SYNC_US_MAX = 2000000, CHAIN = 8, EARLY_MS_MAX = 200, LATE_MS = 10000 };
+enum { SYNC_US_MAX = 2000000, CHAIN = 8, EARLY_MS_MAX = 200, LATE_MS = 10000, LINK_TRIES = 6 };
 
 static const meshsync_sim_collection collection = {"reg", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW};
 
@@ -93,9 +94,9 @@ static void settle(void)
 static uint32_t holders_of(uint32_t node, const struct msy_tip *tip)
 {
     uint32_t count = 0;
-    assert_int_equal(msy_mesh_holders(sim->nodes[node]->mesh, sim->nodes[node]->space, &tip->actor,
-                                      tip->seq, &count),
-                     MESHSYNC_OK);
+    assert_int_equal(
+        msy_mesh_holders(sim->nodes[node]->mesh, sim->nodes[node]->space, tip, NULL, &count),
+        MESHSYNC_OK);
     return count;
 }
 
@@ -183,7 +184,9 @@ static void a_relay_crashes_after_it_passed_on(void **state)
     run(1000);
     assert_int_equal(holders_of(2, &tip), 1);
     settle();
-    run(LATE_MS);
+    for (uint32_t i = 0; i < LINK_TRIES && holders_of(0, &tip) < 2; i++) {
+        run(LATE_MS); /* The ends of the chain look for a second neighbour now and then. */
+    }
     assert_int_equal(holders_of(0, &tip), 2);
     meshsync_sim_free(sim);
 }
@@ -236,31 +239,32 @@ static struct msy_tip tip_of(uint8_t number, uint64_t seq)
 static void what_is_remembered_is_bounded(void **state)
 {
     struct msy_alloc alloc;
-    struct msy_channel channel = {0};
+    struct msy_compare_channel compare = {0};
+    struct msy_channel channel = {.compare = &compare};
     struct msy_tip tip = tip_of(0, 7);
     (void)state;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_vector_init(&channel.durable, &alloc);
     msy_vector_init(&channel.sent, &alloc);
-    msy_vector_init(&channel.early, &alloc);
+    msy_vector_init(&channel.compare->early, &alloc);
     for (uint32_t i = 0; i < MSY_EARLY_TIPS_MAX + 10; i++) {
         tip.actor.id[0] = (uint8_t)(i >> 8);
         tip.actor.id[1] = (uint8_t)i;
         msy_early_add(&channel, &tip);
     }
-    assert_int_equal(channel.early.count, MSY_EARLY_TIPS_MAX);
+    assert_int_equal(channel.compare->early.count, MSY_EARLY_TIPS_MAX);
     assert_false(msy_early_room(&channel, &tip.actor));
     assert_int_equal(msy_early_knows(&channel, &tip.actor), 0);
-    tip = channel.early.tips[3];
+    tip = channel.compare->early.tips[3];
     assert_true(msy_early_room(&channel, &tip.actor)); /* It has its place. */
     assert_int_equal(msy_early_knows(&channel, &tip.actor), 7);
     assert_int_equal(msy_vector_raise(&channel.durable, &tip), MESHSYNC_OK);
     const struct msy_tip other = tip_of(0xff, 1);
     assert_true(msy_early_room(&channel, &other.actor));
-    assert_int_equal(channel.early.count, MSY_EARLY_TIPS_MAX - 1);
+    assert_int_equal(channel.compare->early.count, MSY_EARLY_TIPS_MAX - 1);
     msy_vector_fini(&channel.durable);
     msy_vector_fini(&channel.sent);
-    msy_vector_fini(&channel.early);
+    msy_vector_fini(&channel.compare->early);
 }
 
 int main(void)

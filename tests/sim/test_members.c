@@ -18,6 +18,7 @@
 
 #include "peer/machine.h"
 #include "plain.h"
+#include "presence/state.h"
 #include "sim/cluster.h"
 #include "watchers.h"
 
@@ -262,8 +263,8 @@ static uint64_t dialled_after_ms(uint32_t node)
     assert_int_equal(meshsync_sim_node_id(sim, node, id), MESHSYNC_OK);
     for (uint32_t i = 0; i < sim->nodes_count; i++) {
         const struct msy_mesh *mesh = sim->nodes[i]->mesh;
-        for (uint32_t k = 0; mesh != NULL && k < mesh->addresses_count; k++) {
-            const struct msy_mesh_address *address = mesh->addresses[k];
+        for (uint32_t k = 0; mesh != NULL && k < mesh->presence->addresses_count; k++) {
+            const struct msy_mesh_address *address = mesh->presence->addresses[k];
             if (address->has_device && address->link == 0 &&
                 memcmp(address->device, id, sizeof id) == 0) {
                 uint64_t after_ms = address->retry_at_ms - mesh->now_ms;

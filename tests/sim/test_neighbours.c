@@ -19,6 +19,7 @@
 
 #include "peer/machine.h"
 #include "presence/neighbours.h"
+#include "presence/state.h"
 #include "sim/cluster.h"
 
 enum { SEEDS = 2, SETTLE_MS = 120000, CALM_MS = 60000, WRITERS = 10, ROUNDS = 20 };
@@ -209,7 +210,8 @@ static uint32_t views_with(uint32_t node)
     assert_int_equal(meshsync_sim_node_id(sim, node, device.key), MESHSYNC_OK);
     for (uint32_t i = 0; i < sim->nodes_count; i++) {
         const struct msy_mesh *mesh = sim->nodes[i]->up ? sim->nodes[i]->mesh : NULL;
-        count += mesh != NULL && msy_neighbours_knows(&mesh->neighbours.near, &device) ? 1 : 0;
+        count +=
+            mesh != NULL && msy_neighbours_knows(&mesh->presence->neighbours.near, &device) ? 1 : 0;
     }
     return count;
 }

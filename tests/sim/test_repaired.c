@@ -71,7 +71,7 @@ static void verify_all(void)
 }
 
 /* Takes the last leaf away, or makes a digest another, below all checksums. */
-static void spoil(uint32_t node, enum msy_table table)
+static void damage(uint32_t node, enum msy_table table)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_store_iter *iter = NULL;
@@ -112,8 +112,8 @@ static void test_state_is_repaired(void **state)
         add(i % 3, "sum", 1);
     }
     settle();
-    spoil(1, MSY_TABLE_STATE);
-    spoil(1, MSY_TABLE_DIGEST);
+    damage(1, MSY_TABLE_STATE);
+    damage(1, MSY_TABLE_DIGEST);
     for (uint32_t i = 0; i < 30; i++) {
         add(i % 3, "sum", 1);
     }

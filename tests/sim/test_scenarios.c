@@ -169,9 +169,9 @@ static uint64_t changes_at(uint32_t node)
 static uint32_t holders_of(uint32_t node, const struct msy_tip *tip)
 {
     uint32_t count = 0;
-    assert_int_equal(msy_mesh_holders(sim->nodes[node]->mesh, sim->nodes[node]->space, &tip->actor,
-                                      tip->seq, &count),
-                     MESHSYNC_OK);
+    assert_int_equal(
+        msy_mesh_holders(sim->nodes[node]->mesh, sim->nodes[node]->space, tip, NULL, &count),
+        MESHSYNC_OK);
     return count;
 }
 

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "sim/swarm.h"
+#include "wire/message.h"
 
 enum {
     TROUBLE_MEMBERS_MIN = 3, /* So many must stay when one goes for ever. */
@@ -394,6 +395,17 @@ static void trouble_mend(struct swarm *swarm, uint32_t node)
     }
 }
 
+static void trouble_forget(struct swarm *swarm, uint32_t node)
+{
+    for (uint32_t i = 0; i < swarm->worlds_count; i++) {
+        struct world *world = &swarm->worlds[i];
+        const meshsync_status status = world_forget(world, node);
+        if (status != MESHSYNC_OK && !trouble_excuses(status)) {
+            world_fail(world, "node %u forgets: %s", node, meshsync_status_name(status));
+        }
+    }
+}
+
 static void trouble_node(struct swarm *swarm, uint32_t node, uint32_t what)
 {
     struct world *world = trouble_world(swarm);
@@ -424,6 +436,7 @@ static void trouble_node(struct swarm *swarm, uint32_t node, uint32_t what)
     case TROUBLE_NEWCOMER: trouble_newcomer(swarm, node); return;
     case TROUBLE_RETIRE: trouble_retire(swarm, node); return;
     case TROUBLE_LEAVE: trouble_leave(swarm, node); return;
+    case TROUBLE_FORGET: trouble_forget(swarm, node); return;
     default: trouble_protocol(swarm, node); return; /* The last that is left. */
     }
 }
@@ -483,6 +496,17 @@ void trouble_make(struct swarm *swarm, const struct step *step)
     }
 }
 
+/* Who knows no names of forgotten changes cannot get what came behind them. */
+static void trouble_update(struct swarm *swarm, uint32_t node)
+{
+    struct world *world = trouble_world(swarm);
+    const meshsync_sim_protocol ours = {.size = sizeof ours};
+    if (world->counts.forgets > 0 &&
+        (world->sim->nodes[node]->protocol.lacks & MSY_FEATURE_NAMES) != 0) {
+        trouble_speaks(world, node, &ours);
+    }
+}
+
 void trouble_end(struct swarm *swarm)
 {
     struct world *world = trouble_world(swarm);
@@ -492,6 +516,7 @@ void trouble_end(struct swarm *swarm)
             continue;
         }
         trouble_mend(swarm, i);
+        trouble_update(swarm, i);
         if (meshsync_sim_node_is_up(world->sim, i) != 0) {
             world_must(world, meshsync_sim_crash_at(world->sim, i, 0), "no crash");
         }

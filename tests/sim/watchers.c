@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
+#include "presence/swim_table.h"
 
 enum {
     RECORD_BYTES = 18, /* Length and seal. */
@@ -123,7 +124,7 @@ static void perform_send(struct watchers *all, uint32_t at, const struct msy_swi
 static void count_turn(struct watchers *all, const struct msy_swim_turn *turn, uint32_t viewer)
 {
     struct watcher *node = &all->nodes[node_of(turn->device)];
-    const struct msy_swim_member *member = msy_swim_find(&all->nodes[viewer].swim, turn->device);
+    const struct msy_swim_member *member = msy_swim_get(&all->nodes[viewer].swim, turn->device);
     if (!node->alive || member == NULL) {
         return;
     }
@@ -467,7 +468,7 @@ uint32_t watchers_count(const struct watchers *all, uint32_t node, enum msy_word
     device_of(node, device);
     for (uint32_t i = 0; i < all->count; i++) {
         const struct msy_swim_member *member =
-            all->nodes[i].alive && i != node ? msy_swim_find(&all->nodes[i].swim, device) : NULL;
+            all->nodes[i].alive && i != node ? msy_swim_get(&all->nodes[i].swim, device) : NULL;
         count += member != NULL && member->shown == state ? 1 : 0;
     }
     return count;

@@ -87,10 +87,11 @@ static void world_follow_node(struct world *world, uint32_t node);
  * malicious. */
 static void world_alarm(void *user, uint32_t node, const char *words)
 {
-    if (strncmp(words, MSY_PEER_TIME_WORDS, strlen(MSY_PEER_TIME_WORDS)) == 0) {
+    struct world *world = user;
+    if (world->damaged || strncmp(words, MSY_PEER_TIME_WORDS, strlen(MSY_PEER_TIME_WORDS)) == 0) {
         return;
     }
-    world_fail(user, "alarm at node %u: %s", node, words);
+    world_fail(world, "alarm at node %u: %s", node, words);
 }
 
 /* Whatever a node commits is looked at right then: causes first, nothing twice, stamps in order. */
@@ -273,7 +274,10 @@ static void world_take(struct world *world, uint32_t node, uint64_t lsn,
 {
     struct world_node *known = &world->nodes[node];
     uint32_t before = world->model.count;
-    int32_t index = model_add(&world->model, record->change);
+    const bool name = msy_record_forgotten(record); /* It was seen whole when it was new. */
+    int32_t index = name ? model_find_hash(&world->model, record->hash)
+                         : model_add(&world->model, record->change);
+    world->counts.names += name ? 1 : 0;
     if (index < 0) {
         world_fail(world, "record %llu of node %u does not parse", (unsigned long long)lsn, node);
     }
@@ -281,7 +285,8 @@ static void world_take(struct world *world, uint32_t node, uint64_t lsn,
     if (world->model.count > before) {
         world_count_change(world, change);
     }
-    for (uint32_t i = 0; i < change->causes_count; i++) {
+    /* A name does not tell what its change built on. Who owes for it lacks that, perhaps. */
+    for (uint32_t i = 0; i < change->causes_count && !name; i++) {
         if (change->causes[i] < 0 ||
             !model_set_has(&known->accepted, (uint32_t)change->causes[i])) {
             world_fail(world, "node %u took change %d before its cause %d", node, index,
@@ -354,6 +359,7 @@ void world_forsake(struct world *world, uint32_t node)
     struct model_set elsewhere;
     model_set_clear(&elsewhere);
     world_follow(world);
+    world->untold = world->untold || world->counts.forgets > 0;
     for (uint32_t i = 0; i < world->sim->nodes_count; i++) {
         for (uint32_t k = 0; i != node && k < MODEL_SET_WORDS; k++) {
             elsewhere.words[k] |= world->nodes[i].accepted.words[k];
@@ -378,4 +384,76 @@ void world_renew(struct world *world, uint32_t node)
     for (uint32_t i = 0; i < MODEL_SET_WORDS; i++) {
         world->may_be_lost.words[i] &= ~world->nodes[node].accepted.words[i];
     }
+}
+
+/* --- forgetting */
+
+bool world_owes(const struct world *world, uint32_t node)
+{
+    const struct msy_sim_node *at = msy_sim_node(world->sim, node);
+    struct msy_store_txn *txn = NULL;
+    struct msy_actor actor = {{0}};
+    uint64_t seq = 0;
+    if (at->spaces[world->space] == 0 ||
+        msy_store_begin(at->store, MSY_TXN_READ, &txn) != MESHSYNC_OK) {
+        return false;
+    }
+    const bool owes =
+        msy_history_next_owed(txn, at->spaces[world->space], &actor, &seq) == MESHSYNC_OK;
+    msy_store_abort(txn);
+    return owes;
+}
+
+bool world_complete(const struct world *world, uint32_t node)
+{
+    const struct msy_sim_node *at = msy_sim_node(world->sim, node);
+    struct msy_store_txn *txn = NULL;
+    bool complete = false;
+    const bool read = msy_store_begin(at->store, MSY_TXN_READ, &txn) == MESHSYNC_OK &&
+                      msy_history_complete(txn, at->spaces[world->space], &complete) == MESHSYNC_OK;
+    msy_store_abort(txn);
+    return read && complete;
+}
+
+/* The first change in a node's log that another one lacks. The product forgets nothing from there
+ * on while it has met that node in the last days (state/keep.h), as all here have. */
+static uint64_t world_held(const struct world *world, uint32_t node)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    uint64_t lsn = 1;
+    bool held = false;
+    const struct msy_sim_node *at = msy_sim_node(world->sim, node);
+    meshsync_status status = msy_store_begin(at->store, MSY_TXN_READ, &txn);
+    while (status == MESHSYNC_OK && !held) {
+        status = msy_history_record_from(txn, &lsn, &record);
+        const int32_t index = status == MESHSYNC_OK && record.space == at->spaces[world->space]
+                                  ? model_find_hash(&world->model, record.hash)
+                                  : -1;
+        for (uint32_t i = 0; index >= 0 && i < world->sim->nodes_count; i++) {
+            held = held || (world_holds(world, i) &&
+                            !model_set_has(&world->nodes[i].accepted, (uint32_t)index));
+        }
+        lsn += held ? 0 : 1;
+    }
+    msy_store_abort(txn);
+    return held ? lsn : UINT64_MAX;
+}
+
+meshsync_status world_forget(struct world *world, uint32_t node)
+{
+    meshsync_error error = {0};
+    msy_sim_writer_land(msy_sim_node(world->sim, node));
+    world_follow(world); /* What is forgotten was seen whole before. */
+    if (meshsync_sim_node_is_up(world->sim, node) == 0 || !world_holds(world, node)) {
+        return MESHSYNC_OK;
+    }
+    const uint64_t held = world_held(world, node);
+    const uint64_t drawn = world_chance(world, 60)
+                               ? UINT64_MAX
+                               : 1 + world_draw(world, (uint32_t)world->nodes[node].lsn + 1);
+    const uint64_t lsn = drawn < held ? drawn : held;
+    world->counts.forgets += 1;
+    world_note(world, "node %u forgets what is dead before %llu", node, (unsigned long long)lsn);
+    return msy_sim_forget(world->sim, node, lsn, &error);
 }

@@ -68,7 +68,7 @@ struct world_counts {
     uint64_t acked, unknown, refused, refused_condition, unknown_kept, unknown_gone, lost_allowed;
     uint64_t siblings, merges, epochs, roots, clears, resets, explicit_changes, merged_changes;
     uint64_t samples, replies, tombs, one_way, flaps, slow, skews, joins, ops, too_new;
-    uint64_t metered;
+    uint64_t metered, forgets, names;
 };
 
 enum world_failing { FAILED_CAUGHT = 0, FAILED_TOLD = 1 };
@@ -91,11 +91,13 @@ struct world {
     uint32_t space;        /* Of the simulation. */
     struct world *beside;  /* That of the other space; may be NULL. */
     bool followed;         /* The beginning is over. */
+    bool damaged;          /* Some node's state is: it must be noticed, and mended in the end. */
     uint64_t members;      /* Bits: nodes that are to be in it. */
     struct msy_prng draws; /* Of the step at hand. */
     struct world_node nodes[WORLD_NODES_MAX];
     uint32_t base_count;          /* Changes of the beginning. */
     struct model_set may_be_lost; /* Changes whose only copies were on a disk that was lost. */
+    bool untold; /* So may be what only such a disk knew of forgotten changes: what they killed. */
     struct world_write writes[WORLD_WRITES_MAX];
     uint32_t writes_count;
     struct world_tomb tombs[WORLD_TOMBS_MAX];
@@ -143,6 +145,13 @@ const meshsync_path *world_path(struct world_path *path, uint32_t count);
 
 /* One client does one thing at a node that is up, this one or the next; false: there is none. */
 bool world_act(struct world *world, uint32_t node);
+/* A node forgets changes of which nothing lives any more: all, or some. Its peers, and how long ago
+ * that was, do not hold it. */
+meshsync_status world_forget(struct world *world, uint32_t node);
+/* Has a node taken names of changes whose effect it was not told yet? It may show too much. */
+bool world_owes(const struct world *world, uint32_t node);
+/* Has it all changes that it was told of with these names? */
+bool world_complete(const struct world *world, uint32_t node);
 
 /* Takes what is new in the nodes' logs; each change must come after its causes. */
 void world_follow(struct world *world);

@@ -147,7 +147,7 @@ void world_sample(struct world *world)
     world->counts.samples += 1;
     world_follow(world); /* Enters its space. */
     check_acked(world);
-    if (!at->up || at->space == 0) {
+    if (!at->up || at->space == 0 || world->damaged || world_owes(world, node)) {
         return;
     }
     check_pairs(world, node);
@@ -305,12 +305,52 @@ void world_settle(struct world *world, uint64_t ms_max)
     finish_silence(world);
 }
 
+/* How many nodes were not told yet what lives. *known: some node need not be told. *stuck: one does
+ * that lacks nothing itself. */
+static uint32_t finish_owing(const struct world *world, bool *known, bool *stuck)
+{
+    uint32_t owing = 0;
+    *known = false;
+    *stuck = false;
+    for (uint32_t i = 0; i < world->sim->nodes_count; i++) {
+        const bool owes = world_holds(world, i) && world_owes(world, i);
+        owing += owes ? 1 : 0;
+        *known = *known || (world_holds(world, i) && !owes);
+        *stuck = *stuck || (owes && world_complete(world, i));
+    }
+    return owing;
+}
+
+/* Who took names asks what lives until a node tells it. That ends, unless a store was lost or set
+ * back that alone knew, or alone had a change that it had told of. Then nodes are in doubt for
+ * ever: they may show what is dead, and must not call that settled. */
+static void finish_doubts(struct world *world)
+{
+    bool known = false;
+    bool stuck = false;
+    uint32_t owing = finish_owing(world, &known, &stuck);
+    for (uint32_t i = 0; i < WORLD_HELD_WAITS_MAX && owing > 0; i++) {
+        world_run(world, WORLD_QUIET_MS); /* A peer that is gone may have been asked. */
+        owing = finish_owing(world, &known, &stuck);
+    }
+    if (owing > 0 && (!world->untold || (known && stuck))) {
+        world_fail(world, "%u nodes were never told what lives", owing);
+    }
+    if (owing > 0) {
+        print_message("seed %llu, space %u: %u nodes are in doubt for ever, %s\n",
+                      (unsigned long long)world->seed, world->space, owing,
+                      known ? "others know" : "nobody knows");
+    }
+}
+
 void world_finish(struct world *world)
 {
     meshsync_error error = {0};
     meshsync_verify_report report = {.size = sizeof report};
     uint32_t nodes_count = world->sim->nodes_count;
     uint32_t first = 0;
+    bool anew = true;
+    finish_doubts(world);
     world_follow(world);
     while (first < nodes_count && !world_holds(world, first)) {
         first += 1;
@@ -323,11 +363,12 @@ void world_finish(struct world *world)
     finish_writes(world, first);
     finish_counters(world, first);
     for (uint32_t i = first; i < nodes_count; i++) {
-        if (world_holds(world, i)) {
+        if (world_holds(world, i) && !world_owes(world, i)) {
             check_pairs(world, i);
             check_tombs(world, i);
             check_replies(world, i);
-            check_model(world, i, i == first);
+            check_model(world, i, anew);
+            anew = false;
         }
     }
     uint32_t one = first;

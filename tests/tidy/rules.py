@@ -2,12 +2,11 @@
 """The tables that tidy.py holds the tree to."""
 
 CORE = ("base", "clock", "wire", "secure", "store", "log", "state", "replica", "peer", "presence",
-        "sync", "mesh")
-EVENTS = ("replica/replica.h", "state/request.h", "state/state.h", "replica/verify.h",
-          "mesh/mesh.h")
+        "sync", "mesh", "couple")
 TOOLS = ("base", "clock", "wire", "secure")
-# The four rooms of the mesh machine share its inside, peer/machine.h.
-MESH = (*TOOLS, "store/store.h", "log", "peer", "presence", "sync", "mesh")
+# From outside, a room is known by its door. Only the tools are open.
+DATA = (*TOOLS, "store/store.h", "log/log.h")
+STATE = (*DATA, "state/state.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own.
 MAY_INCLUDE = {
@@ -17,21 +16,35 @@ MAY_INCLUDE = {
     "secure": ("base", "clock", "wire"),
     "store": ("base", "clock"),
     "log": (*TOOLS, "store/store.h"),
-    "state": (*TOOLS, "store/store.h", "log"),
-    "replica": (*TOOLS, "store/store.h", "log", "state"),
-    "peer": MESH,
-    "presence": MESH,
-    "sync": MESH,
-    "mesh": MESH,
-    "net": (*CORE, "node"),
-    "node": (*CORE, "net"),
-    "api": ("base", "node", "net") + EVENTS,
-    "sim": CORE,
-    "ext": CORE,
+    "state": DATA,
+    "replica": STATE,
+    "peer": DATA,
+    "presence": (*DATA, "peer/peer.h"),
+    "sync": (*DATA, "peer/peer.h"),
+    # mesh.h is a door itself: it shows three headers of plain data, not the machine's inside.
+    "mesh": (*DATA, "peer/peer.h", "peer/events.h", "presence/presence.h", "presence/peer_time.h",
+             "sync/sync.h", "sync/pace_metered.h"),
+    "couple": (*STATE, "replica/replica.h", "mesh/mesh.h"),
+    "system": ("base",),
+    "net": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system"),
+    "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h"),
+    "api": ("base", "system", "state/state.h", "replica/replica.h", "mesh/mesh.h", "net/net.h",
+            "node/node.h"),
+    "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h"),
 }
 
-# The rooms of the mesh machine, in order: each calls only those in front of it.
-MESH_ROOMS = ("peer", "presence", "sync", "mesh")
+# The state of a subject of the mesh machine, and the files that look into it: others ask by
+# function.
+OWNERS = {
+    "compare": ("lib/sync/compare_", "lib/sync/sync.c", "lib/sync/progress.c"),
+    "fetch": ("lib/sync/fetch_", "lib/sync/sync.c", "lib/sync/progress.c"),
+    "serve": ("lib/sync/serve_", "lib/sync/sync.c", "lib/sync/progress.c"),
+    "pace": ("lib/sync/pace_", "lib/sync/sync.c", "lib/sync/progress.c"),
+    "presence": ("lib/presence/",),
+}
+
+# More files than this do not call each other in a circle.
+CIRCLE_FILES_MAX = 3
 
 # Headers of other libraries, and the folders that know each.
 FOREIGN = {
@@ -41,7 +54,7 @@ FOREIGN = {
     "sodium.h": "secure", "sodium": "secure",
     # Both are loaded, not linked: see net/gateway.h.
     "natpmp.h": "net", "miniupnpc": "net", "dlfcn.h": "net",
-    "signal.h": "node",  # To keep the host's signals out of our own threads.
+    "signal.h": "system",  # To keep the host's signals out of our own threads.
 }
 # What is never included in lib/ at all, and what is only below the core.
 FOREIGN_NEVER = ("jansson.h", "cmocka.h", "assert.h", "locale.h", "alloca.h")
@@ -112,8 +125,8 @@ MAY_CALL = {
 # Variables that outlive a call, in the core; each is said to be harmless.
 MAY_KEEP = {
     "lib/base/error.c": ("assert_failures",),
-    # LMDB may be opened once per process and file: this is where it is known what is open.
-    "lib/store/lmdb_open.c": ("registry_lock", "registry_first"),
+    # A forked child has nothing else by which it could find what to close.
+    "lib/base/inherit.c": ("inherit_noted", "inherit_pid"),
 }
 # Names of the implementation that the language or the compilers give us.
 RESERVED_OK = (r"__(atomic|builtin|sync)_\w+", r"__attribute__", r"__FILE__", r"__LINE__",

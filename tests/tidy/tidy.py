@@ -60,7 +60,7 @@ def foreign(source, paths):
     for number, _, header in source.includes():
         home = rules.FOREIGN.get(header) or rules.FOREIGN.get(header.split("/")[0])
         homes = (home,) if isinstance(home, str) else home
-        if homes is not None and folder not in homes and folder != "ext":
+        if homes is not None and folder not in homes:
             yield number, f"only lib/{' and lib/'.join(homes)} may include {header}"
         if header in rules.FOREIGN_NEVER:
             yield number, f"nothing in lib/ may include {header}"
@@ -97,33 +97,102 @@ def public_includes(source, paths):
             yield number, f"a public header may not include {header}"
 
 
-# Who calls whom.
+# Who looks into whose state.
+
+@gate
+def owners(source, paths):
+    del paths
+    if source.folder() is None:
+        return
+    for number, line in enumerate(source.code, 1):
+        for subject in re.findall(r"(?:->|\.)(\w+)->", line):
+            homes = rules.OWNERS.get(subject)
+            if homes is not None and not source.path.startswith(homes):
+                yield number, f"the state of {subject} belongs to {homes[0]}*: ask by function"
+
+
+# Where a function is declared.
 
 @functools.lru_cache(maxsize=None)
-def rooms_of_functions():
-    """The room of the mesh machine that each of its functions stands in, by name."""
-    rooms = {}
-    for room in rules.MESH_ROOMS:
-        for path in glob.glob(f"lib/{room}/*.c"):
-            with open(path, encoding="utf-8") as file:
-                functions = Source(path, file.read()).functions()
-            rooms.update({function.name(): room for function in functions
-                          if not function.signature.startswith("static ")})
-    return rooms
+def headers_of_functions():
+    """The headers of lib/ that declare each function, by name."""
+    headers = {}
+    for path in glob.glob("lib/*/*.h"):
+        with open(path, encoding="utf-8") as file:
+            code = Source(path, file.read()).code
+        for line in code:
+            match = re.match(r"(?!static|typedef|#)[\w ]+[ *](msy_\w+)\(", line)
+            if match:
+                headers.setdefault(match.group(1), set()).add(path)
+    return headers
 
 
 @gate
-def mesh_rooms(source, paths):
-    del paths
+def declared_in_own_header(source, paths):
+    """A function is declared in the header of its own file, or in the door of its room. A file
+    without a header shares one with others of its subject."""
     folder = source.folder()
-    if folder not in rules.MESH_ROOMS:
+    if folder is None or not source.path.endswith(".c"):
         return
-    later = rules.MESH_ROOMS[rules.MESH_ROOMS.index(folder) + 1:]
-    for number, line in enumerate(source.code, 1):
-        for name in re.findall(r"(?<!struct )\bmsy_\w+", line):
-            room = rooms_of_functions().get(name)
-            if room in later:
-                yield number, f"{name}() stands in lib/{room}, which lib/{folder} may not call"
+    own = source.path[:-2] + ".h"
+    door = f"lib/{folder}/{folder}.h"
+    shared = None
+    for function in source.functions():
+        found = headers_of_functions().get(function.name(), set())
+        if function.signature.startswith("static ") or not found or {own, door} & found:
+            continue
+        header = sorted(found)[0]
+        shared = shared or header
+        if own in paths or header != shared or not header.startswith(f"lib/{folder}/"):
+            yield function.line, f"{function.name()}() is declared in {header[4:]}"
+
+
+# Who calls whom.
+
+NAMES = re.compile(r"\b(?:msy|meshsync)_\w+")
+
+
+@functools.lru_cache(maxsize=None)
+def files_called():
+    """The file of lib/ that defines each function, and the files that each file calls."""
+    homes = {}
+    sources = []
+    for path in glob.glob("lib/*/*.c"):
+        with open(path, encoding="utf-8") as file:
+            sources.append(Source(path, file.read()))
+        for function in sources[-1].functions():
+            if not function.signature.startswith("static "):
+                homes[function.name()] = path
+    return homes, {source.path: called_from(source, homes) for source in sources}
+
+
+def called_from(source, homes):
+    names = set(NAMES.findall("\n".join(source.code)))
+    return {homes[name] for name in names if name in homes} - {source.path}
+
+
+def reached(calls, start):
+    """The files that are called from start, or from a file that is."""
+    found = set()
+    todo = [start]
+    while todo:
+        fresh = calls.get(todo.pop(), set()) - found
+        found |= fresh
+        todo.extend(fresh)
+    return found
+
+
+@gate
+def circle(source, paths):
+    """Files that call each other, directly or through others, are read as one: at most three."""
+    del paths
+    if source.folder() is None or not source.path.endswith(".c"):
+        return
+    homes, calls = files_called()
+    calls = {**calls, source.path: called_from(source, homes)}
+    both = {path for path in reached(calls, source.path) if source.path in reached(calls, path)}
+    if len(both) > rules.CIRCLE_FILES_MAX:
+        yield 1, "these files call each other in a circle: " + " ".join(sorted(both))
 
 
 # Size and shape.

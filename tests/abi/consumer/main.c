@@ -5,6 +5,12 @@
 
 #include <meshsync/meshsync.h>
 
+/* [version] */
+#if MESHSYNC_VERSION_NUMBER < 100 /* 10203 is 1.2.3. */
+#error "this program needs meshsync 0.1"
+#endif
+/* [version end] */
+
 static int show(meshsync_status status, const meshsync_error *error)
 {
     fprintf(stderr, "%s: %s\n", meshsync_status_name(status), error->message);
@@ -25,8 +31,14 @@ int main(int argc, char **argv)
     if (status != MESHSYNC_OK) {
         return show(status, &error);
     }
-    if (strcmp(meshsync_version(), MESHSYNC_VERSION_STRING) != 0) {
-        fprintf(stderr, "library %s, header %s\n", meshsync_version(), MESHSYNC_VERSION_STRING);
+    char numbers[32];
+    const int32_t number = meshsync_version_number();
+    snprintf(numbers, sizeof numbers, "%d.%d.%d", (int)(number / 10000), (int)(number / 100 % 100),
+             (int)(number % 100));
+    if (strcmp(meshsync_version(), MESHSYNC_VERSION_STRING) != 0 ||
+        strcmp(meshsync_version(), numbers) != 0) {
+        fprintf(stderr, "library %s (%s), header %s\n", meshsync_version(), numbers,
+                MESHSYNC_VERSION_STRING);
         return 1;
     }
     printf("%s\n", meshsync_build_info());

@@ -66,6 +66,56 @@ static void test_there_and_back(void **state)
     api_remove(folder);
 }
 
+/* A store that forgot changes is copied as it is: the copy opens, forgets on, and is whole. */
+static void test_forgotten(void **state)
+{
+    meshsync_error error = {0};
+    char folder[API_PATH_BYTES_MAX];
+    char home[API_PATH_BYTES_MAX];
+    char file[API_PATH_BYTES_MAX];
+    char copy[API_PATH_BYTES_MAX];
+    char text[64];
+    meshsync_compact_report compacted = {.size = sizeof compacted};
+    meshsync_verify_report report = {.size = sizeof report};
+    meshsync_digest before = {.size = sizeof before};
+    meshsync_digest after = {.size = sizeof after};
+    (void)state;
+    api_folder(folder);
+    api_join(home, folder, "home");
+    api_join(file, folder, "backup");
+    api_join(copy, folder, "copy");
+    meshsync_node *node = api_open(home);
+    meshsync_space *space = api_space(node);
+    for (int i = 0; i < 100; i++) {
+        (void)snprintf(text, sizeof text, "%d", i);
+        api_put(space, i % 2 == 0 ? "even" : "odd", text);
+    }
+    API_OK(meshsync_space_compact(space, NULL, &compacted, &error));
+    assert_true(compacted.changes >= 90);
+    API_OK(meshsync_space_digest(space, &before, &error));
+    API_OK(meshsync_node_backup(node, file, &error));
+    API_OK(meshsync_node_close(node));
+
+    API_OK(meshsync_restore(file, copy, &error));
+    node = api_open(copy);
+    API_OK(meshsync_space_find(node, "s", &space, &error));
+    API_OK(meshsync_space_verify(space, &report, &error));
+    API_OK(meshsync_space_digest(space, &after, &error));
+    assert_memory_equal(before.digest, after.digest, sizeof before.digest);
+    api_get(space, "even", text);
+    assert_string_equal(text, "98");
+    for (int i = 0; i < 20; i++) {
+        api_put(space, "even", "anew");
+    }
+    API_OK(meshsync_space_compact(space, NULL, &compacted, &error));
+    assert_true(compacted.changes >= 18);
+    API_OK(meshsync_space_verify(space, &report, &error));
+    api_get(space, "odd", text);
+    assert_string_equal(text, "99");
+    API_OK(meshsync_node_close(node));
+    api_remove(folder);
+}
+
 static void backup_break(const char *file, off_t at, bool cut)
 {
     int fd = open(file, O_RDWR);
@@ -180,6 +230,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_there_and_back),
+        cmocka_unit_test(test_forgotten),
         cmocka_unit_test(test_damaged),
         cmocka_unit_test(test_beginning_anew_from_peers),
     };

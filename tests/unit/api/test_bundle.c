@@ -156,6 +156,43 @@ static void test_request(void **state)
     pair_close(&pair);
 }
 
+/* A bundle cannot hold what its maker forgot. Who has those changes gets the rest. */
+static void test_forgotten(void **state)
+{
+    struct pair pair;
+    meshsync_error error = {0};
+    meshsync_compact_report report = {.size = sizeof report};
+    char text[64];
+    (void)state;
+    pair_open(&pair);
+    for (uint32_t i = 0; i < 20; i++) {
+        (void)snprintf(text, sizeof text, "%u", (unsigned)i);
+        api_put(pair.in_a, "k", text);
+    }
+    (void)create(pair.in_a, pair.file, NULL);
+    (void)apply(pair.b, pair.file);
+    API_OK(meshsync_bundle_request(pair.in_b, pair.back, &error));
+    API_OK(meshsync_space_compact(pair.in_a, NULL, &report, &error));
+    assert_true(report.changes >= 18);
+
+    assert_int_equal(meshsync_bundle_create(pair.in_a, pair.third, NULL, NULL, &error),
+                     MESHSYNC_E_FORGOTTEN);
+    assert_non_null(strstr(error.message, "connect the two nodes once"));
+    assert_int_equal(access(pair.third, F_OK), -1);
+    api_put(pair.in_a, "k", "after");
+    assert_int_equal(create(pair.in_a, pair.third, pair.back).changes, 1);
+    assert_int_equal(apply(pair.b, pair.third).accepted, 1);
+    api_get(pair.in_b, "k", text);
+    assert_string_equal(text, "after");
+
+    /* The other way: the node that forgot takes in what others send. */
+    api_put(pair.in_b, "k", "back");
+    assert_true(create_anew(pair.in_b, pair.back, pair.third).changes >= 1);
+    (void)apply(pair.a, pair.back);
+    same_digest(&pair);
+    pair_close(&pair);
+}
+
 /* More than fits one message, and more than is handed to the writer at once. */
 static void test_many(void **state)
 {
@@ -353,7 +390,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_there_and_back), cmocka_unit_test(test_request),
-        cmocka_unit_test(test_many),           cmocka_unit_test(test_damaged),
-        cmocka_unit_test(test_malicious),      cmocka_unit_test(test_refused)};
+        cmocka_unit_test(test_forgotten),      cmocka_unit_test(test_many),
+        cmocka_unit_test(test_damaged),        cmocka_unit_test(test_malicious),
+        cmocka_unit_test(test_refused)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -153,11 +153,36 @@ static void test_a_view_changed_back(void **state)
     two_close(&two);
 }
 
+/* What a program calls at each start does not undo what a newer one has changed. */
+static void test_ensuring_changes_nothing(void **state)
+{
+    meshsync_error error = {0};
+    char folder[API_PATH_BYTES_MAX];
+    meshsync_collection_info info = {.size = sizeof info};
+    (void)state;
+    api_folder(folder);
+    meshsync_node *node = api_open(folder);
+    meshsync_space *space = api_space(node);
+    API_OK(meshsync_collection_ensure(space, "new", MESHSYNC_REGISTER, MESHSYNC_VIEW_MAX, NULL, 0,
+                                      &error));
+    API_OK(meshsync_collection_ensure(space, "new", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL, 0,
+                                      &error));
+    API_OK(meshsync_collection_find(space, "new", &info, &error));
+    assert_int_equal(info.view, MESHSYNC_VIEW_MAX);
+    API_FAILS(MESHSYNC_E_TYPE, meshsync_collection_ensure(space, "new", MESHSYNC_SET,
+                                                          MESHSYNC_VIEW_LWW, NULL, 0, &error));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_collection_ensure(space, "", MESHSYNC_SET,
+                                                             MESHSYNC_VIEW_LWW, NULL, 0, &error));
+    API_OK(meshsync_node_close(node));
+    api_remove(folder);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_two_types),
         cmocka_unit_test(test_a_view_changed_back),
+        cmocka_unit_test(test_ensuring_changes_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

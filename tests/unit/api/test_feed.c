@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The change feed resumes where it was left, and watches and queues end as they should. */
+/* The change feed resumes where it was left, shows only what was asked for, and watches end as
+ * they should. */
 #include "unit/api/api_kit.h"
 
 #include <poll.h>
@@ -9,7 +10,28 @@
 
 #include <uv.h>
 
+#include "log/log.h"
+#include "node/common.h"
 #include "node/node.h"
+
+struct watching {
+    uv_sem_t came;
+    _Atomic int puts;
+    _Atomic int overflows;
+    _Atomic int ends;
+    _Atomic int after_end;
+};
+
+static void watched(void *user, meshsync_node *node, const meshsync_event *event)
+{
+    struct watching *watching = user;
+    (void)node;
+    watching->after_end += watching->ends;
+    watching->puts += event->type == MESHSYNC_EVENT_PUT;
+    watching->overflows += event->type == MESHSYNC_EVENT_OVERFLOW;
+    watching->ends += event->type == MESHSYNC_EVENT_END;
+    uv_sem_post(&watching->came);
+}
 
 static void feed_expect(meshsync_feed *feed, const char *key, meshsync_cursor *cursor)
 {
@@ -66,6 +88,101 @@ static void test_resumes(void **state)
     api_remove(folder);
 }
 
+static void test_prefix(void **state)
+{
+    meshsync_error error = {0};
+    char folder[API_PATH_BYTES_MAX];
+    static uint8_t wide[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_feed *feed = NULL;
+    meshsync_event event;
+    meshsync_feed_options options = {.size = sizeof options, .prefix = meshsync_bytes_of("b/")};
+    (void)state;
+    api_folder(folder);
+    meshsync_node *node = api_open(folder);
+    meshsync_space *space = api_space(node);
+    static const char *const keys[] = {"a", "b", "b/1", "b0", "b/", "c/b/"};
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        api_put(space, keys[i], "v");
+    }
+    API_OK(meshsync_add(space, "c", meshsync_bytes_of("b/sum"), 1, NULL, &error));
+    API_OK(meshsync_feed_open(space, &options, &feed, &error));
+    feed_expect(feed, "b/1", NULL);
+    feed_expect(feed, "b/", NULL);
+    API_OK(meshsync_feed_next(feed, 0, &event, &error)); /* The prefix is not of one collection. */
+    assert_int_equal(event.type, MESHSYNC_EVENT_ADD);
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_feed_next(feed, 0, &event, &error));
+    options.prefix = (meshsync_bytes){wide, sizeof wide};
+    API_FAILS(MESHSYNC_E_LIMIT, meshsync_feed_open(space, &options, &feed, &error));
+    options.prefix = (meshsync_bytes){NULL, 1};
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_feed_open(space, &options, &feed, &error));
+    API_OK(meshsync_node_close(node));
+    api_remove(folder);
+}
+
+/* The state of a snapshot and the events after its cursor are everything, once. */
+static void test_state_and_then_changes(void **state)
+{
+    meshsync_error error = {0};
+    char folder[API_PATH_BYTES_MAX];
+    meshsync_feed *feed = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_event event;
+    meshsync_feed_options options = {.size = sizeof options};
+    (void)state;
+    api_folder(folder);
+    meshsync_node *node = api_open(folder);
+    meshsync_space *space = api_space(node);
+    api_put(space, "a", "1");
+    API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+    api_put(space, "b", "2");
+    API_OK(meshsync_snapshot_cursor(snapshot, &options.from, &error));
+    meshsync_snapshot_close(snapshot);
+    API_OK(meshsync_feed_open(space, &options, &feed, &error));
+    feed_expect(feed, "b", NULL);
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_feed_next(feed, 0, &event, &error));
+    meshsync_feed_close(feed);
+    API_OK(meshsync_space_cursor(space, &options.from, &error));
+    api_put(space, "c", "3");
+    API_OK(meshsync_feed_open(space, &options, &feed, &error));
+    feed_expect(feed, "c", NULL);
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_feed_next(feed, 0, &event, &error));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_space_cursor(space, NULL, &error));
+    API_FAILS(MESHSYNC_E_CANCELLED, meshsync_snapshot_cursor(snapshot, &options.from, &error));
+    API_OK(meshsync_node_close(node));
+    api_remove(folder);
+}
+
+static void test_a_collection_that_must_exist(void **state)
+{
+    meshsync_error error = {0};
+    char folder[API_PATH_BYTES_MAX];
+    meshsync_feed *feed = NULL;
+    meshsync_watch *watch = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_feed_options options = {.size = sizeof options, .collection = "typo"};
+    (void)state;
+    api_folder(folder);
+    meshsync_node *node = api_open(folder);
+    meshsync_space *space = api_space(node);
+    API_OK(meshsync_feed_open(space, &options, &feed, &error)); /* Somebody may create it. */
+    options.must_exist = 1;
+    assert_int_equal(meshsync_feed_open(space, &options, &feed, &error), MESHSYNC_E_NOT_FOUND);
+    assert_non_null(strstr(error.message, "typo"));
+    API_FAILS(MESHSYNC_E_NOT_FOUND,
+              meshsync_watch_start(space, &options, watched, NULL, &watch, &error));
+    options.collection = NULL;
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_feed_open(space, &options, &feed, &error));
+    options.collection = "r";
+    API_OK(meshsync_feed_open(space, &options, &feed, &error));
+    API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+    assert_int_equal(meshsync_scan_open(snapshot, "typo", NULL, &scan, &error),
+                     MESHSYNC_E_NOT_FOUND);
+    assert_non_null(strstr(error.message, "typo"));
+    API_OK(meshsync_node_close(node));
+    api_remove(folder);
+}
+
 struct waiting {
     meshsync_feed *feed;
     meshsync_status status;
@@ -97,31 +214,14 @@ static void test_closing_wakes_up(void **state)
     bool inside = false;
     while (!inside) {
         api_let_on();
-        pthread_mutex_lock(&api_own(node)->board.lock);
-        inside = api_own(node)->board.inside > 0;
-        pthread_mutex_unlock(&api_own(node)->board.lock);
+        pthread_mutex_lock(&api_own(node)->news.lock);
+        inside = api_own(node)->news.inside > 0;
+        pthread_mutex_unlock(&api_own(node)->news.lock);
     }
     API_OK(meshsync_node_close(node));
     assert_int_equal(uv_thread_join(&thread), 0);
     assert_int_equal(waiting.status, MESHSYNC_E_CANCELLED);
     api_remove(folder);
-}
-
-struct watching {
-    uv_sem_t came;
-    _Atomic int puts;
-    _Atomic int ends;
-    _Atomic int after_end;
-};
-
-static void watched(void *user, meshsync_node *node, const meshsync_event *event)
-{
-    struct watching *watching = user;
-    (void)node;
-    watching->after_end += watching->ends;
-    watching->puts += event->type == MESHSYNC_EVENT_PUT;
-    watching->ends += event->type == MESHSYNC_EVENT_END;
-    uv_sem_post(&watching->came);
 }
 
 static void test_watches_end(void **state)
@@ -176,75 +276,98 @@ static void test_watches_end(void **state)
     api_remove(folder);
 }
 
-static bool queue_readable(const meshsync_queue *queue)
+/* Does what a roll call does when a peer has deleted the value of an event, and has forgotten the
+ * change that did. No record comes of it. */
+static void remove_as_dead(meshsync_node *node, const meshsync_event *event)
 {
-    struct pollfd polled = {.fd = meshsync_queue_fd(queue), .events = POLLIN};
-    return poll(&polled, 1, 0) == 1;
+    struct meshsync_node *own = api_own(node);
+    struct msy_store_txn *txn = NULL;
+    struct msy_answer answer = {.space = 0};
+    struct msy_work *work = msy_work_new(own);
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    uint32_t collection = 0;
+    assert_non_null(work);
+    work->event.type = MSY_REPLICA_DEAD;
+    work->event.space = msy_get_be32(event->cursor.bytes + 8);
+    assert_int_equal(msy_store_begin(own->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(
+        msy_control_number(txn, work->event.space, msy_key_name(event->collection), &collection),
+        MESHSYNC_OK);
+    msy_store_abort(txn);
+    const meshsync_bytes row = msy_key_state(key, work->event.space, collection, event->key);
+    (void)msy_buf_append_be64(&work->bytes, event->lsn);
+    (void)msy_buf_append_be32(&work->bytes, event->op_index);
+    (void)msy_buf_append_be16(&work->bytes, (uint16_t)row.len);
+    (void)msy_buf_append(&work->bytes, row.data, row.len);
+    work->event.bytes = msy_buf_bytes(&work->bytes);
+    assert_int_equal(msy_writer_call(&own->writer, work, &answer), MESHSYNC_OK);
+    assert_int_equal(answer.received.accepted, 1);
 }
 
-static void test_queue(void **state)
+static void feed_expect_overflow(meshsync_feed *feed)
+{
+    meshsync_error error = {0};
+    meshsync_event event;
+    API_OK(meshsync_feed_next(feed, API_WAIT_MS, &event, &error));
+    assert_int_equal(event.type, MESHSYNC_EVENT_OVERFLOW);
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_feed_next(feed, 0, &event, &error));
+}
+
+/* Whoever has seen a value hears that it is gone, also when only peers knew that: a watch, which
+ * waits, a feed, and one that goes on from a cursor. Whoever comes later need not hear it. */
+static void test_what_only_peers_knew_to_be_dead(void **state)
 {
     meshsync_error error = {0};
     char folder[API_PATH_BYTES_MAX];
-    meshsync_queue *queue = NULL;
+    char text[64];
+    struct watching watching = {0};
+    meshsync_feed *feeds[3] = {NULL};
+    meshsync_watch *watch = NULL;
+    meshsync_feed_options options = {.size = sizeof options};
     meshsync_event event;
     (void)state;
+    assert_int_equal(uv_sem_init(&watching.came, 0), 0);
     api_folder(folder);
     meshsync_node *node = api_open(folder);
     meshsync_space *space = api_space(node);
-    meshsync_feed_options options = {.size = sizeof options, .from_now = 1};
-    API_OK(meshsync_queue_open(node, space, &options, &queue, &error));
-    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_queue_next(queue, 0, &event, &error));
-    assert_false(queue_readable(queue));
-    api_put(space, "k", "v");
-    API_OK(meshsync_queue_next(queue, API_WAIT_MS, &event, &error));
-    assert_int_equal(event.type, MESHSYNC_EVENT_PUT);
-    assert_ptr_equal(event.space, space);
-    api_put(space, "k", "w");
-    struct pollfd polled = {.fd = meshsync_queue_fd(queue), .events = POLLIN};
-    assert_int_equal(poll(&polled, 1, API_WAIT_MS), 1);
-    API_OK(meshsync_queue_next(queue, 0, &event, &error));
-    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_queue_next(queue, 1, &event, &error));
-    assert_false(queue_readable(queue));
-    meshsync_queue_close(queue);
-    API_OK(meshsync_node_close(node));
-    api_remove(folder);
-}
+    api_put(space, "a", "1");
+    api_put(space, "b", "2");
+    API_OK(meshsync_node_start(node, &error));
+    API_OK(meshsync_watch_start(space, NULL, watched, &watching, &watch, &error));
+    API_OK(meshsync_feed_open(space, NULL, &feeds[0], &error));
+    feed_expect(feeds[0], "a", NULL);
+    API_OK(meshsync_feed_next(feeds[0], 0, &event, &error));
+    options.from = event.cursor;
+    uv_sem_wait(&watching.came);
+    uv_sem_wait(&watching.came);
+    assert_int_equal(watching.puts, 2);
 
-static void test_queue_overflow(void **state)
-{
-    meshsync_error error = {0};
-    char folder[API_PATH_BYTES_MAX];
-    meshsync_queue *queue = NULL;
-    meshsync_event event;
-    (void)state;
-    api_folder(folder);
-    meshsync_node *node = api_open(folder);
-    API_OK(meshsync_queue_open(node, NULL, NULL, &queue, &error));
-    for (uint32_t i = 0; i < MESHSYNC_QUEUE_EVENTS_MAX + 10; i++) {
-        msy_node_notice(api_own(node), MESHSYNC_EVENT_ALARM, 0, NULL, "words");
-    }
-    for (uint32_t i = 0; i < MESHSYNC_QUEUE_EVENTS_MAX; i++) {
-        API_OK(meshsync_queue_next(queue, 0, &event, &error));
-        assert_int_equal(event.type, MESHSYNC_EVENT_ALARM);
-        assert_memory_equal(event.value.bytes.data, "words", 5);
-    }
-    API_OK(meshsync_queue_next(queue, 0, &event, &error));
-    assert_int_equal(event.type, MESHSYNC_EVENT_OVERFLOW);
-    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_queue_next(queue, 0, &event, &error));
-    msy_node_notice(api_own(node), MESHSYNC_EVENT_ALARM, 0, NULL, "anew");
-    API_OK(meshsync_queue_next(queue, 0, &event, &error));
-    assert_memory_equal(event.value.bytes.data, "anew", 4);
-    API_OK(meshsync_node_close(node)); /* And the queue with it. */
+    remove_as_dead(node, &event);
+    api_get(space, "b", text);
+    assert_string_equal(text, "");
+    uv_sem_wait(&watching.came);
+    assert_int_equal(watching.overflows, 1);
+    feed_expect_overflow(feeds[0]);
+    API_OK(meshsync_feed_open(space, &options, &feeds[1], &error));
+    feed_expect_overflow(feeds[1]);
+    API_OK(meshsync_space_cursor(space, &options.from, &error));
+    API_OK(meshsync_feed_open(space, &options, &feeds[2], &error));
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_feed_next(feeds[2], 0, &event, &error));
+    API_OK(meshsync_node_close(node));
+    uv_sem_destroy(&watching.came);
     api_remove(folder);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_resumes),        cmocka_unit_test(test_closing_wakes_up),
-        cmocka_unit_test(test_watches_end),    cmocka_unit_test(test_queue),
-        cmocka_unit_test(test_queue_overflow),
+        cmocka_unit_test(test_resumes),
+        cmocka_unit_test(test_closing_wakes_up),
+        cmocka_unit_test(test_watches_end),
+        cmocka_unit_test(test_what_only_peers_knew_to_be_dead),
+        cmocka_unit_test(test_prefix),
+        cmocka_unit_test(test_state_and_then_changes),
+        cmocka_unit_test(test_a_collection_that_must_exist),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

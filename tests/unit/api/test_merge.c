@@ -19,6 +19,15 @@ static int32_t longest(void *user, const meshsync_sibling *siblings, uint32_t co
     return 0;
 }
 
+/* As "longest", and notes that it was called. */
+static int32_t noted(void *user, const meshsync_sibling *siblings, uint32_t count,
+                     meshsync_merge_out *out)
+{
+    uint32_t *calls = user;
+    *calls += 1;
+    return longest(NULL, siblings, count, out);
+}
+
 static int32_t by_lsn(void *user, const meshsync_sibling *siblings, uint32_t count,
                       meshsync_merge_out *out)
 {
@@ -116,6 +125,7 @@ static void test_custom_view(void **state)
     meshsync_path path = api_path(&part, "k", NULL);
     meshsync_condition nothing = {.kind = MESHSYNC_WITH_CONTEXT};
     uint8_t context[64];
+    uint32_t calls = 0;
     (void)state;
     api_folder(folder);
     meshsync_node *node = api_open(folder);
@@ -123,7 +133,7 @@ static void test_custom_view(void **state)
     API_OK(meshsync_merge_register(node, "longest", 1, longest, NULL, &error));
     API_FAILS(MESHSYNC_E_EXISTS,
               meshsync_merge_register(node, "longest", 1, longest, NULL, &error));
-    API_OK(meshsync_merge_register(node, "longest", 2, longest, NULL, &error));
+    API_OK(meshsync_merge_register(node, "longest", 2, noted, &calls, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_merge_register(node, "", 1, longest, NULL, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_merge_register(node, "x", 1, NULL, NULL, &error));
     API_OK(meshsync_collection_create(space, "r", MESHSYNC_REGISTER, MESHSYNC_VIEW_CUSTOM,
@@ -147,7 +157,26 @@ static void test_custom_view(void **state)
     assert_int_equal(entry.siblings_count, 2);
     assert_int_equal(entry.value.bytes.len, strlen(texts[0]));
     assert_memory_equal(entry.value.bytes.data, texts[0], entry.value.bytes.len);
+    assert_int_equal(entry.value.reserved, MESHSYNC_MERGE_DONE);
     meshsync_snapshot_close(snapshot);
+    /* A single value needs no function, and none is missed for it. */
+    api_put(space, "single", "v");
+    meshsync_bytes single_part;
+    const meshsync_path single = api_path(&single_part, "single", NULL);
+    for (uint32_t version = 2; version < 4; version++) {
+        API_OK(meshsync_collection_create(space, "r", MESHSYNC_REGISTER, MESHSYNC_VIEW_CUSTOM,
+                                          "longest", version, &error));
+        API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+        API_OK(meshsync_get(snapshot, "r", &single, &entry, &error));
+        assert_int_equal(entry.value.reserved, MESHSYNC_MERGE_DONE);
+        assert_int_equal(calls, version - 2);
+        API_OK(meshsync_get(snapshot, "r", &path, &entry, &error));
+        assert_int_equal(entry.value.reserved,
+                         version == 2 ? MESHSYNC_MERGE_DONE : MESHSYNC_MERGE_MISSING);
+        assert_memory_equal(entry.value.bytes.data, texts[version - 2], entry.value.bytes.len);
+        meshsync_snapshot_close(snapshot);
+    }
+    assert_int_equal(calls, 1);
     API_OK(meshsync_node_close(node));
     api_remove(folder);
 }

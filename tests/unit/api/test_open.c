@@ -11,7 +11,7 @@
 
 #include <uv.h>
 
-#include "log/schema.h"
+#include "log/log.h"
 
 enum { OPEN_TIMES = 200 };
 
@@ -298,8 +298,8 @@ static void test_nothing_made(void **state)
     api_remove(folder);
 }
 
-/* Writes what a later version would: a higher number of the format, and a record unknown here. */
-static void open_as_of_later(const char *folder)
+/* Writes a number of the meta table, as a later version might. */
+static void open_as_of_later(const char *folder, const char *row, uint32_t number)
 {
     struct msy_alloc alloc;
     struct msy_store *store = NULL;
@@ -309,11 +309,11 @@ static void open_as_of_later(const char *folder)
     msy_alloc_init(&alloc, NULL, NULL, 0);
     const struct msy_store_options options = {
         .alloc = &alloc, .path = folder, .map_bytes = 64 << 20, .readers_max = 8};
-    msy_put_be32(version, MSY_SCHEMA_VERSION + 1);
+    msy_put_be32(version, number);
     API_OK(msy_store_open_lmdb(&options, &store, &error));
     API_OK(msy_store_begin(store, MSY_TXN_WRITE, &txn));
-    API_OK(msy_store_put(txn, MSY_TABLE_META, msy_key_name(MSY_META_FORMAT),
-                         msy_bytes(version, sizeof version), MSY_PUT_ANY));
+    API_OK(msy_store_put(txn, MSY_TABLE_META, msy_key_name(row), msy_bytes(version, sizeof version),
+                         MSY_PUT_ANY));
     API_OK(msy_store_commit(txn));
     msy_store_close(store);
 }
@@ -330,7 +330,7 @@ static void open_read_file(const char *folder, const char *name, uint8_t *bytes,
     assert_int_equal(fclose(file), 0);
 }
 
-static void test_a_later_version_is_left_alone(void **state)
+static void open_is_left_alone(const char *row, uint32_t number)
 {
     enum { FILE_BYTES_MAX = 4 << 20 };
     static uint8_t before[FILE_BYTES_MAX];
@@ -340,10 +340,9 @@ static void test_a_later_version_is_left_alone(void **state)
     meshsync_node *node = NULL;
     size_t len = 0;
     size_t len_after = 0;
-    (void)state;
     api_folder(folder);
     API_OK(meshsync_node_close(api_open(folder)));
-    open_as_of_later(folder);
+    open_as_of_later(folder, row, number);
     open_read_file(folder, "data.mdb", before, sizeof before, &len);
     meshsync_options options = api_options(folder);
     API_FAILS(MESHSYNC_E_STORE_VERSION, meshsync_node_open(&options, &node, &error));
@@ -352,6 +351,31 @@ static void test_a_later_version_is_left_alone(void **state)
     open_read_file(folder, "data.mdb", after, sizeof after, &len_after);
     assert_int_equal(len, len_after);
     assert_memory_equal(before, after, len);
+    api_remove(folder);
+}
+
+static void test_a_later_version_is_left_alone(void **state)
+{
+    (void)state;
+    open_is_left_alone(MSY_META_FORMAT, MSY_SCHEMA_VERSION_MAX + 1);
+    open_is_left_alone(MSY_META_NEEDS, (uint32_t)MSY_NEED_ALL + 1);
+}
+
+/* The highest format is that of stores that need it; all others keep the one that earlier versions
+ * read, too. */
+static void test_a_store_that_needs_more_opens(void **state)
+{
+    char folder[API_PATH_BYTES_MAX];
+    meshsync_error error = {0};
+    (void)state;
+    api_folder(folder);
+    API_OK(meshsync_node_close(api_open(folder)));
+    open_as_of_later(folder, MSY_META_FORMAT, MSY_SCHEMA_VERSION_MAX);
+    open_as_of_later(folder, MSY_META_NEEDS, MSY_NEED_ALL);
+    meshsync_node *node = api_open(folder);
+    api_put(api_space(node), "k", "v");
+    API_OK(meshsync_node_close(node));
+    API_OK(meshsync_node_close(api_open(folder)));
     api_remove(folder);
 }
 
@@ -366,6 +390,12 @@ static void test_forked(void **state)
     meshsync_txn *txn = NULL;
     meshsync_snapshot *snapshot = NULL;
     meshsync_feed *feed = NULL;
+    meshsync_history *history = NULL;
+    const meshsync_bytes key = meshsync_bytes_of("k");
+    const meshsync_path at = {&key, 1};
+    API_OK(meshsync_history_open(space, "r", &at, &history, &error));
+    meshsync_diff *diff = NULL;
+    API_OK(meshsync_diff_open(space, NULL, NULL, NULL, &diff, &error));
     API_OK(meshsync_txn_begin(space, &txn, &error));
     API_OK(meshsync_snapshot_open(space, &snapshot, &error));
     API_OK(meshsync_feed_open(space, NULL, &feed, &error));
@@ -387,6 +417,12 @@ static void test_forked(void **state)
         wrong += meshsync_txn_commit(txn, NULL, NULL, NULL) != MESHSYNC_E_FORKED;
         wrong += meshsync_get(snapshot, "r", &path, &entry, NULL) != MESHSYNC_E_FORKED;
         wrong += meshsync_feed_next(feed, 0, &event, NULL) != MESHSYNC_E_FORKED;
+        meshsync_history_change change = {.size = sizeof change};
+        wrong += meshsync_history_next(history, &change, NULL) != MESHSYNC_E_FORKED;
+        meshsync_history_close(history);
+        meshsync_difference difference = {.size = sizeof difference};
+        wrong += meshsync_diff_next(diff, &difference, NULL) != MESHSYNC_E_FORKED;
+        meshsync_diff_close(diff);
         wrong += meshsync_node_id(node, (uint8_t *)&entry) != MESHSYNC_E_FORKED;
         meshsync_txn_abort(txn);
         meshsync_snapshot_close(snapshot);
@@ -442,6 +478,7 @@ int main(void)
         cmocka_unit_test(test_same_process),
         cmocka_unit_test(test_nothing_made),
         cmocka_unit_test(test_a_later_version_is_left_alone),
+        cmocka_unit_test(test_a_store_that_needs_more_opens),
         cmocka_unit_test(test_forked),
         cmocka_unit_test(test_async_close),
     };

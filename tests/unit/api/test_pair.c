@@ -188,6 +188,9 @@ static void test_peers_are_shown(void **state)
     API_OK(meshsync_node_stats(pair.nodes[1], &stats));
     assert_int_equal(stats.sessions, 1);
     assert_true(stats.bytes_in > 0 && stats.bytes_out > 0 && stats.changes_in > 0);
+    uint64_t changes = stats.changes_local + stats.changes_in;
+    API_OK(meshsync_node_stats(pair.nodes[1], &stats));
+    assert_true(changes <= stats.lsn); /* Each is counted by one machine only. */
 
     API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_peer_remove(pair.nodes[1], "127.0.0.1:1", &error));
     API_OK(meshsync_peer_remove(pair.nodes[1], pair.address, &error));
@@ -234,6 +237,13 @@ static void test_what_both_had_is_written_down(void **state)
     pair_same(&pair);
     API_OK(meshsync_space_version(pair.spaces[1], &token, &error));
     API_OK(meshsync_wait(pair.spaces[1], &token, 1, API_WAIT_MS, &error));
+    /* That the peer has the newest change is known before that it has all. */
+    meshsync_peer_info info = {.size = sizeof info, .lag_changes = 1};
+    for (int i = 0; i < API_WAIT_MS && info.lag_changes != 0; i++) {
+        API_OK(meshsync_peer_at(pair.nodes[1], 0, &info));
+        (void)usleep(1000);
+    }
+    assert_int_equal(info.lag_changes, 0);
     assert_int_equal(meshsync_node_close(pair.nodes[1]), MESHSYNC_OK);
     pair.nodes[1] = api_open(pair.folders[1]);
     assert_int_equal(msy_store_get_stats(api_own(pair.nodes[1])->store, &stats), MESHSYNC_OK);
@@ -254,6 +264,162 @@ static meshsync_status member_of(const struct pair *pair, const uint8_t id[MESHS
         }
     }
     return status;
+}
+
+/* Who joins waits once, and then finds the collections. */
+static void test_the_first_data_can_be_waited_for(void **state)
+{
+    meshsync_error error = {0};
+    char folders[2][API_PATH_BYTES_MAX];
+    char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
+    meshsync_node *nodes[2];
+    meshsync_space *spaces[2];
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        api_folder(folders[i]);
+        nodes[i] = api_open(folders[i]);
+    }
+    spaces[0] = api_space(nodes[0]);
+    API_OK(meshsync_space_wait_synced(spaces[0], 0, &error)); /* It was created here. */
+    API_OK(meshsync_node_start(nodes[0], &error));
+    API_OK(meshsync_node_listen(nodes[0], "127.0.0.1:0", NULL, &error));
+    API_OK(meshsync_space_invite(spaces[0], 0, ticket, &error));
+    API_OK(meshsync_space_join(nodes[1], ticket, NULL, &spaces[1], &error));
+    API_FAILS(MESHSYNC_E_UNREACHABLE, meshsync_space_wait_synced(spaces[1], 0, &error));
+    API_OK(meshsync_node_start(nodes[1], &error));
+    API_OK(meshsync_space_wait_synced(spaces[1], API_WAIT_MS, &error));
+    api_put(spaces[1], "k", "v");
+    API_OK(meshsync_node_close(nodes[0]));
+    API_OK(meshsync_node_close(nodes[1]));
+    nodes[1] = api_open(folders[1]); /* And never again, also without a network. */
+    API_OK(meshsync_space_find(nodes[1], "s", &spaces[1], &error));
+    API_OK(meshsync_space_wait_synced(spaces[1], 0, &error));
+    API_OK(meshsync_node_close(nodes[1]));
+    api_remove(folders[0]);
+    api_remove(folders[1]);
+}
+
+static void expect_reached(meshsync_queue *queue, uint64_t number, meshsync_status status)
+{
+    meshsync_error error = {0};
+    meshsync_event event = {.type = 0};
+    while (event.type != MESHSYNC_EVENT_REACHED) { /* Others tell of peers. */
+        API_OK(meshsync_queue_next(queue, API_WAIT_MS, &event, &error));
+    }
+    assert_int_equal(event.lsn, number);
+    assert_int_equal(event.value.integer, status);
+    assert_int_equal(event.value.bytes.len > 0, status != MESHSYNC_OK);
+}
+
+/* A loop can wait for versions, too: until they come, and until peers have them. */
+static void test_versions_are_reached(void **state)
+{
+    enum { COMES = 1, HELD = 2, LATE = 3, NEVER = 4 };
+    struct pair pair;
+    meshsync_error error = {0};
+    meshsync_queue *queues[2];
+    meshsync_token token;
+    const meshsync_value value = meshsync_value_int(1);
+    (void)state;
+    pair_open(&pair);
+    for (int i = 0; i < 2; i++) {
+        API_OK(meshsync_queue_open(pair.nodes[i], NULL, NULL, &queues[i], &error));
+    }
+    API_OK(meshsync_space_wait_synced(pair.spaces[1], API_WAIT_MS, &error));
+    for (int i = 0; i < 20; i++) {
+        API_OK(meshsync_put(pair.spaces[0], "r", meshsync_bytes_of("k"), &value, &token, &error));
+        API_OK(
+            meshsync_wait_queued(pair.spaces[1], &token, 0, API_WAIT_MS, queues[1], COMES, &error));
+        API_OK(meshsync_wait_queued(pair.spaces[0], NULL, 1, API_WAIT_MS, queues[0], HELD, &error));
+        expect_reached(queues[1], COMES, MESHSYNC_OK);
+        expect_reached(queues[0], HELD, MESHSYNC_OK);
+    }
+    API_OK(meshsync_wait_queued(pair.spaces[0], &token, 5, 1, queues[0], LATE, &error));
+    expect_reached(queues[0], LATE, MESHSYNC_E_TIMEOUT);
+    API_FAILS(MESHSYNC_E_INVALID,
+              meshsync_wait_queued(pair.spaces[0], &token, 5, 1, queues[1], NEVER, &error));
+    token.bytes[0] = 99;
+    API_FAILS(MESHSYNC_E_INVALID,
+              meshsync_wait_queued(pair.spaces[0], &token, 5, 1, queues[0], NEVER, &error));
+    /* What still waits ends with its queue, or with the node. */
+    for (int i = 0; i < 2; i++) {
+        API_OK(
+            meshsync_wait_queued(pair.spaces[i], NULL, 5, API_WAIT_MS, queues[i], NEVER, &error));
+    }
+    meshsync_queue_close(queues[0]);
+    pair_close(&pair);
+}
+
+struct asked {
+    meshsync_space *space;
+    const uint8_t *peer;
+    uv_sem_t done;
+};
+
+/* Called on the thread of the network, where only the answer at once is allowed. */
+static void asked_in_callback(void *user, meshsync_status status, const meshsync_token *token,
+                              const meshsync_error *failure)
+{
+    struct asked *asked = user;
+    meshsync_error error = {0};
+    assert_int_equal(status, MESHSYNC_OK);
+    assert_null(failure);
+    API_OK(meshsync_wait_peer(asked->space, token, asked->peer, 0, &error));
+    API_OK(meshsync_wait(asked->space, token, 1, 0, &error));
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_wait(asked->space, token, 2, 0, &error));
+    API_FAILS(MESHSYNC_E_IN_CALLBACK,
+              meshsync_wait_peer(asked->space, token, asked->peer, 10, &error));
+    uv_sem_post(&asked->done);
+}
+
+/* One particular peer: in a call, as an event, and at once. */
+static void test_one_peer_is_asked(void **state)
+{
+    enum { HELD = 1, OTHER = 2, NEVER = 3 };
+    struct pair pair;
+    meshsync_error error = {0};
+    meshsync_queue *queue = NULL;
+    meshsync_txn *txn = NULL;
+    meshsync_commit_options one = {.size = sizeof one, .ack = 1, .timeout_ms = API_WAIT_MS};
+    uint8_t ids[2][MESHSYNC_NODE_ID_BYTES];
+    uint8_t other[MESHSYNC_NODE_ID_BYTES];
+    (void)state;
+    pair_open(&pair);
+    API_OK(meshsync_node_id(pair.nodes[0], ids[0]));
+    API_OK(meshsync_node_id(pair.nodes[1], ids[1]));
+    memcpy(other, ids[1], sizeof other);
+    other[31] ^= 1;
+    API_OK(meshsync_queue_open(pair.nodes[0], NULL, NULL, &queue, &error));
+    meshsync_token token = pair_put(pair.spaces[0], "k", "v");
+    API_OK(meshsync_wait_peer_queued(pair.spaces[0], &token, ids[1], API_WAIT_MS, queue, HELD,
+                                     &error));
+    expect_reached(queue, HELD, MESHSYNC_OK);
+    API_OK(meshsync_wait_peer(pair.spaces[0], &token, ids[1], 0, &error));
+    API_OK(meshsync_wait_peer(pair.spaces[0], &token, ids[0], 0, &error)); /* It is here, too. */
+    /* Somebody has it, and the one that is asked about does not. */
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_wait_peer(pair.spaces[0], &token, other, 0, &error));
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_wait_peer(pair.spaces[0], &token, other, 10, &error));
+    API_OK(meshsync_wait_peer_queued(pair.spaces[0], &token, other, 1, queue, OTHER, &error));
+    expect_reached(queue, OTHER, MESHSYNC_E_TIMEOUT);
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_wait_peer(pair.spaces[0], &token, NULL, 0, &error));
+    API_FAILS(MESHSYNC_E_INVALID,
+              meshsync_wait_peer_queued(pair.spaces[0], &token, NULL, 0, queue, NEVER, &error));
+
+    struct asked asked = {.space = pair.spaces[0], .peer = ids[1]};
+    assert_int_equal(uv_sem_init(&asked.done, 0), 0);
+    API_OK(meshsync_txn_begin(pair.spaces[0], &txn, &error));
+    api_put_in(txn, "k", "w");
+    API_OK(meshsync_txn_commit_async(txn, &one, asked_in_callback, &asked, &error));
+    uv_sem_wait(&asked.done);
+    uv_sem_destroy(&asked.done);
+
+    /* What a peer said stays true while it is away. */
+    API_OK(meshsync_node_close(pair.nodes[1]));
+    pair.nodes[1] = NULL;
+    API_OK(meshsync_wait_peer(pair.spaces[0], &token, ids[1], API_WAIT_MS, &error));
+    token = pair_put(pair.spaces[0], "k", "alone");
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_wait_peer(pair.spaces[0], &token, ids[1], 0, &error));
+    pair_close(&pair);
 }
 
 static void test_members_are_shown(void **state)
@@ -458,7 +624,7 @@ static void test_beginning_anew(void **state)
     for (int i = 0; i < 10; i++) {
         meshsync_commit_options held = {.size = sizeof held, .ack = 1, .timeout_ms = API_WAIT_MS};
         meshsync_txn *txn = NULL;
-        msy_network_restart(&api_own(pair.nodes[i % 2])->network);
+        msy_network_restart(api_own(pair.nodes[i % 2])->network);
         API_OK(meshsync_txn_begin(pair.spaces[i % 2], &txn, &error));
         api_put_in(txn, "k", "v");
         API_OK(meshsync_txn_commit(txn, &held, NULL, &error));
@@ -476,6 +642,9 @@ int main(void)
         cmocka_unit_test(test_peers_are_shown),
         cmocka_unit_test(test_no_lag_is_no_guess),
         cmocka_unit_test(test_what_both_had_is_written_down),
+        cmocka_unit_test(test_the_first_data_can_be_waited_for),
+        cmocka_unit_test(test_versions_are_reached),
+        cmocka_unit_test(test_one_peer_is_asked),
         cmocka_unit_test(test_members_are_shown),
         cmocka_unit_test(test_a_restart_finds_its_mesh),
         cmocka_unit_test(test_a_socket_of_the_file_system),

@@ -15,6 +15,34 @@ static meshsync_bytes text(const char *words)
     return (meshsync_bytes){(const uint8_t *)words, strlen(words)};
 }
 
+static void a_record_is_appended_whole_or_not_at_all(void **state)
+{
+    (void)state;
+    struct msy_alloc alloc;
+    struct msy_buf buf;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&buf, &alloc, 8);
+    for (uint32_t len = 0; len < 12; len++) {
+        msy_buf_reset(&buf);
+        (void)msy_buf_append_u8(&buf, 1);
+        size_t start = msy_buf_begin(&buf);
+        for (uint32_t i = 0; i < len; i += 4) {
+            (void)msy_buf_append_be32(&buf, i);
+        }
+        (void)msy_buf_append_u8(&buf, 2); /* This one fits after one that did not. */
+        assert_int_equal(msy_buf_end(&buf, start), len > 4 ? MESHSYNC_E_LIMIT : MESHSYNC_OK);
+        assert_int_equal(buf.len, len > 4 ? 1 : len == 0 ? 2 : 6);
+    }
+    msy_buf_fini(&buf);
+    alloc.fail_at = 1;
+    size_t start = msy_buf_begin(&buf);
+    (void)msy_buf_append_u8(&buf, 1);
+    (void)msy_buf_append_u8(&buf, 1);
+    assert_int_equal(msy_buf_end(&buf, start), MESHSYNC_E_NO_MEMORY);
+    assert_int_equal(buf.len, 0);
+    msy_buf_fini(&buf);
+}
+
 static void a_buffer_grows_up_to_its_maximum(void **state)
 {
     (void)state;
@@ -229,6 +257,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_buffer_grows_up_to_its_maximum),
+        cmocka_unit_test(a_record_is_appended_whole_or_not_at_all),
         cmocka_unit_test(a_buffer_without_memory_stays_as_it_was),
         cmocka_unit_test(numbers_come_back_through_a_cursor),
         cmocka_unit_test(a_failed_cursor_stays_failed_and_gives_zeros),

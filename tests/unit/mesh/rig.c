@@ -10,8 +10,9 @@
 #include <cmocka.h>
 
 #include "base/path.h"
-#include "log/history.h"
-#include "state/members.h"
+#include "couple/couple.h"
+#include "log/log.h"
+#include "state/access.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
@@ -35,15 +36,18 @@ static void rig_print(void *user, int32_t level, const char *component, const ch
 static meshsync_status rig_is_member(void *user, struct msy_store_txn *txn, uint32_t space,
                                      const uint8_t device[32], bool *has)
 {
+    struct msy_access access;
     (void)user;
-    return msy_members_has(txn, space, device, NULL, has);
+    meshsync_status status = msy_access_may(txn, space, device, NULL, &access);
+    *has = access.actions != 0;
+    return status;
 }
 
 static meshsync_status rig_may_join(void *user, struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_join_claim *claim, bool *may)
 {
     (void)user;
-    return msy_members_may_join(txn, space, claim, NULL, may);
+    return msy_access_may_join(txn, space, claim, NULL, may);
 }
 
 static meshsync_status rig_digest(void *user, struct msy_store_txn *txn, uint32_t space,
@@ -105,7 +109,11 @@ static void node_machines(struct rig_node *node)
                                     .keepalive_ms = 2000,
                                     .exchange = node->exchange,
                                     .retry_ms_max = 2000};
+    const struct msy_mesh_ports couple = msy_couple_ports(NULL);
     mesh.ports.user = node;
+    mesh.ports.living_owed = couple.living_owed;
+    mesh.ports.living_write = couple.living_write;
+    mesh.ports.living_compare = couple.living_compare;
     assert_int_equal(msy_replica_open(&replica, rig_unix_ms(rig), &node->replica, NULL),
                      MESHSYNC_OK);
     assert_int_equal(msy_mesh_open(&mesh, rig->now_ms, &node->mesh, NULL), MESHSYNC_OK);
@@ -287,10 +295,10 @@ static void node_hang_up(struct rig_node *node, uint32_t number)
 
 static void node_submit(struct rig_node *node, const struct msy_mesh_effect *effect)
 {
-    struct msy_replica_event event = {.type = MSY_REPLICA_CHANGES,
-                                      .space = effect->space,
-                                      .id = effect->id,
-                                      .bytes = effect->bytes};
+    struct msy_replica_event event;
+    (void)msy_couple_to_replica(effect, &event);
+    event.id = effect->id;
+    event.early = 0;
     if (node->busy) {
         uint8_t *bytes = malloc(event.bytes.len);
         assert_non_null(bytes);
@@ -508,44 +516,28 @@ bool rig_settle(struct rig *rig, uint64_t ms)
 
 /* --- the replica ----------------------------------------------------------------------------- */
 
-static void node_tell(struct rig_node *node, const struct msy_replica_effect *effect)
+static void node_tell(struct rig_node *node, const struct msy_replica_effect *effect,
+                      const struct msy_replica_event *cause)
 {
-    struct msy_mesh_event event = {.id = effect->id,
-                                   .space = effect->space,
-                                   .tip = effect->tip,
-                                   .status = effect->status,
-                                   .lsn_first = effect->lsn_first,
-                                   .lsn_last = effect->lsn_last,
-                                   .accepted_count = effect->accepted,
-                                   .duplicate_count = effect->duplicate,
-                                   .rejected_count = effect->rejected};
+    struct msy_mesh_event event;
+    node->alarms += effect->type == MSY_REPLICA_ALARM ? 1 : 0;
     if (effect->type == MSY_REPLICA_LATER && node->hasty) {
         return;
     }
-    switch (effect->type) {
-    case MSY_REPLICA_RECEIVED: event.type = MSY_MESH_RECEIVED; break;
-    case MSY_REPLICA_COMMITTED: event.type = MSY_MESH_COMMITTED; break;
-    case MSY_REPLICA_SPACES: event.type = MSY_MESH_SPACES; break;
-    case MSY_REPLICA_MISSING: event.type = MSY_MESH_MISSING; break;
-    case MSY_REPLICA_LATER: event.type = MSY_MESH_LATER; break;
-    case MSY_REPLICA_ALARM: node->alarms += 1; return;
-    case MSY_REPLICA_AHEAD:
-    case MSY_REPLICA_DONE:
-    case MSY_REPLICA_VERIFIED:
-    case MSY_REPLICA_QUEUED: return;
+    if (msy_couple_to_mesh(effect, cause, effect->id, &event)) {
+        rig_event(node->rig, node->index, &event);
     }
-    rig_event(node->rig, node->index, &event);
 }
 
 static void node_commit(struct rig_node *node, struct msy_replica_event *event)
 {
-    struct msy_replica_effect copies[64];
     assert_int_equal(msy_replica_step(node->replica, event, 1,
                                       rig_unix_ms(node->rig) + node->ahead_ms, NULL, NULL,
                                       &node->replica_effects),
                      MESHSYNC_OK);
     uint32_t count = node->replica_effects.count;
-    assert_true(count <= 64);
+    struct msy_replica_effect *copies = calloc(count + 1, sizeof *copies);
+    assert_non_null(copies);
     if (count > 0) {
         memcpy(copies, node->replica_effects.items, count * sizeof copies[0]);
     }
@@ -556,8 +548,9 @@ static void node_commit(struct rig_node *node, struct msy_replica_event *event)
                 node->space = copies[i].space;
             }
         }
-        node_tell(node, &copies[i]);
+        node_tell(node, &copies[i], event);
     }
+    free(copies);
 }
 
 void rig_seconds(struct rig *rig, uint32_t seconds)
@@ -571,18 +564,23 @@ void rig_seconds(struct rig *rig, uint32_t seconds)
     }
 }
 
-static void node_put(struct rig_node *node, meshsync_bytes collection, meshsync_bytes path,
-                     meshsync_bytes payload)
+static void node_write(struct rig_node *node, const struct msy_intent *intent)
 {
     struct msy_request request;
-    struct msy_intent intent = {
-        .type = MSY_INTENT_PUT, .collection = collection, .path = path, .payload = payload};
     struct msy_replica_event event = {
         .type = MSY_REPLICA_COMMIT, .space = node->space, .id = 1, .request = &request};
     msy_request_init(&request, &node->rig->alloc);
-    assert_int_equal(msy_request_add(&request, &intent), MESHSYNC_OK);
+    assert_int_equal(msy_request_add(&request, intent), MESHSYNC_OK);
     node_commit(node, &event);
     msy_request_fini(&request);
+}
+
+static void node_put(struct rig_node *node, meshsync_bytes collection, meshsync_bytes path,
+                     meshsync_bytes payload)
+{
+    const struct msy_intent intent = {
+        .type = MSY_INTENT_PUT, .collection = collection, .path = path, .payload = payload};
+    node_write(node, &intent);
 }
 
 static void node_put_record(struct rig_node *node, const char *word, meshsync_bytes name,
@@ -663,6 +661,13 @@ void rig_leave(struct rig *rig, uint32_t node)
     node_commit(&rig->nodes[node], &event);
 }
 
+void rig_erase(struct rig *rig, uint32_t node)
+{
+    struct msy_replica_event event = {
+        .type = MSY_REPLICA_LEAVE, .id = 1, .space = rig->nodes[node].space, .erase = 1};
+    node_commit(&rig->nodes[node], &event);
+}
+
 void rig_dial(struct rig *rig, uint32_t from, uint32_t to)
 {
     char address[64];
@@ -705,13 +710,106 @@ void rig_put_in(struct rig *rig, uint32_t node, const char *collection, const ch
     free(value);
 }
 
+void rig_delete(struct rig *rig, uint32_t node, const char *key)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    assert_true(msy_path_append(path, &len, sizeof path, msy_key_name(key)));
+    const struct msy_intent intent = {
+        .type = MSY_INTENT_DELETE, .collection = msy_key_name("c"), .path = msy_bytes(path, len)};
+    node_write(&rig->nodes[node], &intent);
+}
+
+/* --- forgetting ------------------------------------------------------------------------------ */
+
+static bool node_goes_on(struct msy_replica_brake *brake)
+{
+    (void)brake;
+    return false; /* A step has bounds of its own. */
+}
+
+void rig_forget(struct rig *rig, uint32_t index)
+{
+    struct rig_node *node = &rig->nodes[index];
+    struct msy_replica_brake brake = {.enough = node_goes_on};
+    struct msy_floor floor = {.lsn = 0};
+    uint64_t before = 0;
+    do {
+        struct msy_replica_event event = {.type = MSY_REPLICA_FORGET,
+                                          .space = node->space,
+                                          .id = 1,
+                                          .lsn = UINT64_MAX,
+                                          .brake = &brake};
+        struct msy_store_txn *txn = NULL;
+        before = floor.lsn;
+        node_commit(node, &event);
+        assert_int_equal(msy_store_begin(node->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+        assert_int_equal(msy_floor_read(txn, node->space, &floor), MESHSYNC_OK);
+        msy_store_abort(txn);
+    } while (floor.lsn != before);
+}
+
+/* Records in the log; those that are only names are counted in *names, too. */
+static uint64_t rig_records(struct rig *rig, uint32_t node, uint64_t *names)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    uint64_t records = 0;
+    *names = 0;
+    assert_int_equal(msy_store_begin(rig->nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    for (uint64_t lsn = 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn++) {
+        records += 1;
+        *names += msy_record_forgotten(&record) ? 1 : 0;
+    }
+    msy_store_abort(txn);
+    return records;
+}
+
+uint64_t rig_names(struct rig *rig, uint32_t node)
+{
+    uint64_t names = 0;
+    (void)rig_records(rig, node, &names);
+    return names;
+}
+
+bool rig_owes(struct rig *rig, uint32_t node)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_actor actor = {{0}};
+    uint64_t seq = 0;
+    assert_int_equal(msy_store_begin(rig->nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    meshsync_status status = msy_history_next_owed(txn, rig->nodes[node].space, &actor, &seq);
+    msy_store_abort(txn);
+    assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_END);
+    return status == MESHSYNC_OK;
+}
+
 /* --- looking --------------------------------------------------------------------------------- */
+
+bool rig_lives(struct rig *rig, uint32_t node, const char *key)
+{
+    const struct msy_merge_port merge = {NULL, NULL};
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    struct msy_store_txn *txn = NULL;
+    struct msy_view view;
+    meshsync_entry entry;
+    assert_true(msy_path_append(path, &len, sizeof path, msy_key_name(key)));
+    assert_int_equal(msy_store_begin(rig->nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_view_init(&view, &rig->alloc, txn, NULL, rig->nodes[node].space, &merge),
+                     MESHSYNC_OK);
+    meshsync_status status =
+        msy_view_get(&view, msy_key_name("c"), msy_bytes(path, len), &entry, NULL);
+    msy_view_fini(&view);
+    msy_store_abort(txn);
+    assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND);
+    return status == MESHSYNC_OK;
+}
 
 uint64_t rig_changes(struct rig *rig, uint32_t node)
 {
-    struct msy_store_stats stats;
-    assert_int_equal(msy_store_get_stats(rig->nodes[node].store, &stats), MESHSYNC_OK);
-    return stats.entries[MSY_TABLE_LOG];
+    uint64_t names = 0;
+    return rig_records(rig, node, &names);
 }
 
 bool rig_same(struct rig *rig, uint32_t a, uint32_t b)

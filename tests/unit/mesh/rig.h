@@ -111,6 +111,7 @@ uint32_t rig_clone(struct rig *rig, uint32_t node);
 void rig_found(struct rig *rig);
 void rig_join(struct rig *rig, uint32_t node);
 void rig_leave(struct rig *rig, uint32_t node);
+void rig_erase(struct rig *rig, uint32_t node);
 void rig_dial(struct rig *rig, uint32_t from, uint32_t to);
 void rig_event(struct rig *rig, uint32_t node, struct msy_mesh_event *event);
 void rig_run(struct rig *rig, uint64_t ms);
@@ -129,6 +130,14 @@ void rig_prioritize(struct rig *rig, uint32_t node, const char *collection,
                     meshsync_priority priority);
 /* Hands the last change that a node wrote to another's replica, as if a bundle had brought it. */
 void rig_give(struct rig *rig, uint32_t from, uint32_t to);
+void rig_delete(struct rig *rig, uint32_t node, const char *key);
+bool rig_lives(struct rig *rig, uint32_t node, const char *key);
+/* A node forgets all that it may. */
+void rig_forget(struct rig *rig, uint32_t node);
+/* How many changes are only names at a node. */
+uint64_t rig_names(struct rig *rig, uint32_t node);
+/* Does it owe answers for names that it took? */
+bool rig_owes(struct rig *rig, uint32_t node);
 /* How many changes a node holds. */
 uint64_t rig_changes(struct rig *rig, uint32_t node);
 bool rig_same(struct rig *rig, uint32_t a, uint32_t b);

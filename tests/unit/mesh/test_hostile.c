@@ -12,6 +12,8 @@
 
 #include "peer/machine.h"
 #include "peer/write.h"
+#include "sync/compare.h"
+#include "sync/fetch.h"
 #include "unit/mesh/rig.h"
 #include "wire/msgpack_check.h"
 
@@ -132,7 +134,7 @@ static void harmless_messages_do_not(void **state)
     say_message(MSY_MESSAGE_PING, more, sizeof more);
     say_message(MSY_MESSAGE_NEAR, nobody, sizeof nobody);
     say_message(MSY_MESSAGE_LEAN, spare, sizeof spare);
-    rig_run(&rig, 60000); /* It may say so; we lean on it. */
+    rig_run(&rig, 60000); /* it may say so; we need it. */
     assert_int_equal(rig.nodes[0].went, 0);
     rig_put(&rig, 0, "still", "there");
     assert_true(rig_settle(&rig, 1000));
@@ -385,9 +387,9 @@ static void rejected_changes_end_the_session(void **state)
     rig.nodes[0].deaf = true;
     rig_put(&rig, 1, "k", "v");
     rig_run(&rig, 5);
-    assert_int_equal(rig.nodes[0].mesh->submits_count, 1);
+    assert_int_equal(rig.nodes[0].mesh->fetch->submits_count, 1);
     struct msy_mesh_event received = {.type = MSY_MESH_RECEIVED,
-                                      .id = rig.nodes[0].mesh->submits[0].id,
+                                      .id = rig.nodes[0].mesh->fetch->submits[0].id,
                                       .status = MESHSYNC_E_PROTOCOL,
                                       .rejected_count = 1};
     rig_event(&rig, 0, &received);
@@ -404,7 +406,7 @@ static void different_content_is_an_alarm(void **state)
     assert_int_equal(rig.nodes[0].alarms, 0);
     struct msy_channel *channel = link_at(1)->channels[0];
     uint8_t hashes[2][32];
-    memcpy(hashes[0], channel->digest_sent, 32);
+    memcpy(hashes[0], channel->compare->digest_sent, 32);
     memset(hashes[1], 1, 32);
     struct msy_buf buf;
     msy_buf_init(&buf, &rig.alloc, 1000);

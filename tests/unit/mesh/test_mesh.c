@@ -11,7 +11,9 @@
 
 #include "peer/effect.h"
 #include "peer/machine.h"
+#include "sync/compare.h"
 #include "sync/compare_holds.h"
+#include "sync/fetch.h"
 #include "unit/mesh/rig.h"
 
 static struct rig rig;
@@ -57,16 +59,14 @@ static void two_nodes_catch_up_and_then_push(void **state)
     uint32_t holders = 9;
     rig_put(&rig, 0, "live", "yes");
     tip = rig_tip(&rig, 0);
-    assert_int_equal(
-        msy_mesh_holders(rig.nodes[0].mesh, rig.nodes[0].space, &tip.actor, tip.seq, &holders),
-        MESHSYNC_OK);
+    assert_int_equal(msy_mesh_holders(rig.nodes[0].mesh, rig.nodes[0].space, &tip, NULL, &holders),
+                     MESHSYNC_OK);
     assert_int_equal(holders, 0);
     rig_run(&rig, rig.latency_ms);
     assert_true(rig_same(&rig, 0, 1));
     rig_run(&rig, 5 + rig.latency_ms);
-    assert_int_equal(
-        msy_mesh_holders(rig.nodes[0].mesh, rig.nodes[0].space, &tip.actor, tip.seq, &holders),
-        MESHSYNC_OK);
+    assert_int_equal(msy_mesh_holders(rig.nodes[0].mesh, rig.nodes[0].space, &tip, NULL, &holders),
+                     MESHSYNC_OK);
     assert_int_equal(holders, 1);
 
     /* And the other way. */
@@ -587,13 +587,12 @@ static void holders_are_remembered(void **state)
     rig_break(&rig, 0, 1, true);
     rig_break(&rig, 0, 2, true);
     rig_run(&rig, 100);
-    assert_int_equal(
-        msy_mesh_holders(rig.nodes[0].mesh, rig.nodes[0].space, &tip.actor, tip.seq, &holders),
-        MESHSYNC_OK);
+    assert_int_equal(msy_mesh_holders(rig.nodes[0].mesh, rig.nodes[0].space, &tip, NULL, &holders),
+                     MESHSYNC_OK);
     assert_int_equal(holders, 2);
-    assert_int_equal(
-        msy_mesh_holders(rig.nodes[0].mesh, rig.nodes[0].space, &tip.actor, tip.seq + 1, &holders),
-        MESHSYNC_OK);
+    const struct msy_tip next = {.actor = tip.actor, .seq = tip.seq + 1};
+    assert_int_equal(msy_mesh_holders(rig.nodes[0].mesh, rig.nodes[0].space, &next, NULL, &holders),
+                     MESHSYNC_OK);
     assert_int_equal(holders, 0);
     rig_close(&rig);
 }
@@ -695,8 +694,9 @@ static void causes_are_asked_for(void **state)
     node->deaf = true; /* A push is taken, and lost. */
     rig_put(&rig, 0, "k", "lost");
     rig_run(&rig, 5);
-    assert_int_equal(node->mesh->submits_count, 1);
-    struct msy_mesh_event received = {.type = MSY_MESH_RECEIVED, .id = node->mesh->submits[0].id};
+    assert_int_equal(node->mesh->fetch->submits_count, 1);
+    struct msy_mesh_event received = {.type = MSY_MESH_RECEIVED,
+                                      .id = node->mesh->fetch->submits[0].id};
     rig_event(&rig, 1, &received);
     node->deaf = false;
     struct msy_mesh_event missing = {
@@ -755,12 +755,11 @@ static void memory_of_peers_is_bounded(void **state)
     for (uint32_t i = 0; i < MSY_KNOWN_MAX + 10; i++) {
         msy_put_be32(link->device, i); /* As if others had been here. */
         mesh->now_ms += 1;
-        msy_ack_keep(mesh, link, link->channels[0]);
+        msy_holds_keep(mesh, link, link->channels[0]);
     }
     memcpy(link->device, device, sizeof device);
-    assert_int_equal(mesh->known_count, MSY_KNOWN_MAX);
-    assert_int_equal(msy_mesh_holders(mesh, rig.nodes[0].space, &tip.actor, tip.seq, &holders),
-                     MESHSYNC_OK);
+    assert_int_equal(mesh->compare->known_count, MSY_KNOWN_MAX);
+    assert_int_equal(msy_mesh_holders(mesh, rig.nodes[0].space, &tip, NULL, &holders), MESHSYNC_OK);
     assert_int_equal(holders, MSY_KNOWN_MAX + 1);
     rig_close(&rig);
 }
@@ -812,6 +811,55 @@ static void the_rest_comes_of_others(void **state)
     rig_close(&rig);
 }
 
+/* Bytes sent while so many spaces are made beside a peer, one a millisecond. */
+static uint64_t bytes_for_spaces(uint32_t count)
+{
+    struct msy_mesh_stats before;
+    struct msy_mesh_stats after;
+    rig_open(&rig, 2);
+    rig_found(&rig);
+    rig_join(&rig, 1);
+    rig_dial(&rig, 1, 0);
+    assert_true(rig_settle(&rig, 5000));
+    msy_mesh_get_stats(rig.nodes[0].mesh, &before);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct msy_space_row_descriptor row = {
+            .id = {(uint8_t)i, (uint8_t)(i >> 8), 1},
+            .discovery = {(uint8_t)i, (uint8_t)(i >> 8), 2}};
+        const uint32_t number = 1000 + i;
+        struct msy_mesh_event event = {.type = MSY_MESH_SPACES, .lsn_first = number};
+        struct msy_store_txn *txn = NULL;
+        struct msy_buf value;
+        uint8_t key[5];
+        msy_buf_init(&value, &rig.alloc, 4096);
+        msy_space_row_write(&row, &value);
+        assert_int_equal(msy_store_begin(rig.nodes[0].store, MSY_TXN_WRITE, &txn), MESHSYNC_OK);
+        assert_int_equal(msy_store_put(txn, MSY_TABLE_SPACES,
+                                       msy_key_space(key, number, MSY_SPACE_ROW_DESCRIPTOR),
+                                       msy_buf_bytes(&value), MSY_PUT_ANY),
+                         MESHSYNC_OK);
+        assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
+        msy_buf_fini(&value);
+        rig_event(&rig, 0, &event);
+        rig_run(&rig, 1);
+    }
+    rig_run(&rig, 1 + count); /* In the end the peer is told all. */
+    assert_int_equal(rig.nodes[0].mesh->spaces_count, count + 1);
+    assert_int_equal(rig.nodes[0].mesh->links[0]->expected_count, count + 1);
+    msy_mesh_get_stats(rig.nodes[0].mesh, &after);
+    rig_close(&rig);
+    return after.bytes_out - before.bytes_out;
+}
+
+/* Each space that is made changes the list, which is not sent whole for each. */
+static void many_spaces_cost_little(void **state)
+{
+    (void)state;
+    uint64_t few = bytes_for_spaces(100);
+    uint64_t many = bytes_for_spaces(1000);
+    assert_in_range(many, 1, 20 * few);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -849,6 +897,7 @@ int main(void)
         cmocka_unit_test(a_left_space_is_shut),
         cmocka_unit_test(silence_when_there_is_nothing_to_say),
         cmocka_unit_test(the_rest_comes_of_others),
+        cmocka_unit_test(many_spaces_cost_little),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -39,16 +39,16 @@ static void job_check(const struct msy_helper *port, uint32_t chunks)
 static void test_once(void **state)
 {
     (void)state;
-    struct msy_helper_thread crew;
+    struct msy_helper_thread helper;
     meshsync_error error = {0};
-    API_OK(msy_helper_init(&crew, &error));
+    API_OK(msy_helper_init(&helper, &error));
     for (uint32_t i = 0; i < JOBS; i++) {
-        job_check(&crew.port, i % (CHUNKS_MAX + 1));
+        job_check(&helper.port, i % (CHUNKS_MAX + 1));
         job_check(NULL, i % (CHUNKS_MAX + 1));
     }
-    (void)printf("%u jobs, the helper %s\n", JOBS, crew.running ? "ran" : "was not to be had");
-    msy_helper_fini(&crew);
-    msy_helper_fini(&crew); /* Harmless. */
+    (void)printf("%u jobs, the helper %s\n", JOBS, helper.running ? "ran" : "was not to be had");
+    msy_helper_fini(&helper);
+    msy_helper_fini(&helper); /* Harmless. */
 }
 
 /* Sizes around the chunks' own, one and two collections, and values that are overwritten. */

@@ -14,8 +14,9 @@
 #include <string.h>
 #include <sys/resource.h>
 
-#include "node/clock.h"
+#include "net/network.h"
 #include "node/node.h"
+#include "system/clock.h"
 
 enum {
     VALUE_BYTES_MIN = 1 << 10,
@@ -271,7 +272,7 @@ static void test_closing(void **state)
     meshsync_node *node = api_open(folder);
     meshsync_space *space = api_space(node);
     wait_turn(node); /* The writer's own turn asks for the time, too, and would hold up all. */
-    (void)pthread_mutex_lock(&api_own(node)->network.lock);
+    (void)pthread_mutex_lock(&api_own(node)->network->lock);
     for (uint32_t i = 0; i < CALLERS; i++) {
         callers[i] = (struct caller){.space = space, .number = i, .ops = 1 + i};
         assert_int_equal(pthread_create(&callers[i].thread, NULL, commit_once, &callers[i]), 0);
@@ -280,7 +281,7 @@ static void test_closing(void **state)
         }
     }
     wait_led(node, CALLERS - 1);
-    (void)pthread_mutex_unlock(&api_own(node)->network.lock);
+    (void)pthread_mutex_unlock(&api_own(node)->network->lock);
     assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
     for (uint32_t i = 0; i < CALLERS; i++) {
         assert_int_equal(pthread_join(callers[i].thread, NULL), 0);

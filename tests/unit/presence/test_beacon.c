@@ -10,6 +10,7 @@
 
 #include "peer/machine.h"
 #include "presence/address.h"
+#include "presence/state.h"
 #include "unit/mesh/rig.h"
 
 static struct rig rig;
@@ -140,16 +141,16 @@ static void only_whole_and_from_where_it_says(void **state)
     const struct msy_mesh *mesh = rig.nodes[1].mesh;
     uint32_t accepted = 0;
     for (size_t at = 0; at < len; at++) {
-        uint32_t before = mesh->addresses_count;
+        uint32_t before = mesh->presence->addresses_count;
         bytes[at] ^= 0x40;
         rig_run(&rig, 1000); /* Not more at once than are looked at. */
         hear(1, "10.0.0.0", bytes, len);
         bytes[at] ^= 0x40;
-        accepted += mesh->addresses_count - before;
+        accepted += mesh->presence->addresses_count - before;
     }
     /* Seven of eight marks are chance: without them it says the same. */
     assert_int_equal(accepted, 1);
-    assert_int_equal(mesh->addresses[0]->seed, false);
+    assert_int_equal(mesh->presence->addresses[0]->seed, false);
     rig_close(&rig);
 
     open_two(2);
@@ -163,11 +164,11 @@ static void only_whole_and_from_where_it_says(void **state)
         hear(1, "10.0.0.0", bytes, cut);
     }
     hear(0, "10.0.0.0", bytes, len); /* It hears itself. */
-    assert_int_equal(mesh->addresses_count, 0);
-    assert_int_equal(rig.nodes[0].mesh->addresses_count, 0);
+    assert_int_equal(mesh->presence->addresses_count, 0);
+    assert_int_equal(rig.nodes[0].mesh->presence->addresses_count, 0);
     hear(1, "10.0.0.0", bytes, len);
-    assert_int_equal(mesh->addresses_count, 1);
-    assert_string_equal(mesh->addresses[0]->text, "10.0.0.0:7001");
+    assert_int_equal(mesh->presence->addresses_count, 1);
+    assert_string_equal(mesh->presence->addresses[0]->text, "10.0.0.0:7001");
     rig_close(&rig);
 }
 
@@ -185,10 +186,11 @@ static void links_of_ipv6_have_two_names(void **state)
     const struct rig_node *sender = &rig.nodes[0];
     assert_true(sender->beacon_len > 0);
     hear(1, "[fe80::b%wlan3]", sender->beacon, sender->beacon_len);
-    assert_int_equal(rig.nodes[1].mesh->addresses_count, 0); /* Somebody else sent it again. */
+    assert_int_equal(rig.nodes[1].mesh->presence->addresses_count,
+                     0); /* Somebody else sent it again. */
     hear(1, "[fe80::a%wlan3]", sender->beacon, sender->beacon_len);
-    assert_int_equal(rig.nodes[1].mesh->addresses_count, 1);
-    assert_string_equal(rig.nodes[1].mesh->addresses[0]->text, "[fe80::a%wlan3]:7001");
+    assert_int_equal(rig.nodes[1].mesh->presence->addresses_count, 1);
+    assert_string_equal(rig.nodes[1].mesh->presence->addresses[0]->text, "[fe80::a%wlan3]:7001");
 
     /* Nobody else could use such an address: it is not told. */
     listen_at(0, "[fe80::a%eth0]:7001");
@@ -216,10 +218,10 @@ static void floods_are_bounded(void **state)
     }
     bytes[4] ^= 1;
     hear(1, "10.0.0.0", bytes, len);
-    assert_int_equal(rig.nodes[1].mesh->addresses_count, 0); /* It came at a bad time. */
+    assert_int_equal(rig.nodes[1].mesh->presence->addresses_count, 0); /* It came at a bad time. */
     rig_run(&rig, 1000);
     hear(1, "10.0.0.0", bytes, len);
-    assert_int_equal(rig.nodes[1].mesh->addresses_count, 1);
+    assert_int_equal(rig.nodes[1].mesh->presence->addresses_count, 1);
 
     rig_close(&rig);
 }
@@ -239,11 +241,11 @@ static void found_addresses_are_bounded_and_given_up(void **state)
     (void)state;
     open_two(2);
     find_addresses(8);
-    assert_int_equal(rig.nodes[1].mesh->addresses_count, 8);
+    assert_int_equal(rig.nodes[1].mesh->presence->addresses_count, 8);
     rig_run(&rig, 120000); /* Nobody is there. */
-    assert_int_equal(rig.nodes[1].mesh->addresses_count, 0);
+    assert_int_equal(rig.nodes[1].mesh->presence->addresses_count, 0);
     find_addresses(2 * MSY_CANDIDATES_MAX);
-    assert_int_equal(rig.nodes[1].mesh->addresses_count, MSY_CANDIDATES_MAX);
+    assert_int_equal(rig.nodes[1].mesh->presence->addresses_count, MSY_CANDIDATES_MAX);
     rig_close(&rig);
 }
 

@@ -63,7 +63,7 @@ static void keep_effects(void)
     assert_true(effects.turns_count <= MSY_SWIM_TURNS_MAX);
     for (uint32_t i = 0; i < effects.sends_count; i++) {
         const struct msy_swim_send *send = &effects.sends[i];
-        const struct msy_swim_member *to = msy_swim_find(&swim, send->device);
+        const struct msy_swim_member *to = msy_swim_get(&swim, send->device);
         assert_true(to != NULL && to->peer != NULL && to->peer->live);
         asks += send->type == MSY_SWIM_SEND_SIGHT ? 1 : 0;
         tallies += send->type == MSY_SWIM_SEND_TALLY ? 1 : 0;
@@ -173,7 +173,7 @@ static const struct msy_swim_member *member(uint32_t who)
 {
     uint8_t device[MSY_DEVICE_BYTES];
     device_of(who, device);
-    return msy_swim_find(&swim, device);
+    return msy_swim_get(&swim, device);
 }
 
 static enum msy_word_state shown(uint32_t who)

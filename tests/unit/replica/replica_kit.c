@@ -100,6 +100,16 @@ struct msy_replica_effect kit_create(struct kit *kit, meshsync_bytes name)
     return done;
 }
 
+struct msy_replica_effect kit_create_second(struct kit *kit, meshsync_bytes name,
+                                            const uint8_t *recovery)
+{
+    struct msy_replica_event event = {
+        .type = MSY_REPLICA_CREATE, .bytes = name, .version = 2, .recovery = recovery};
+    struct msy_replica_effect done = kit_step(kit, &event);
+    kit->space = done.status == MESHSYNC_OK ? done.space : kit->space;
+    return done;
+}
+
 struct msy_replica_effect kit_put(struct kit *kit, const char *collection, meshsync_bytes first,
                                   meshsync_bytes second, meshsync_bytes payload)
 {
@@ -184,6 +194,7 @@ void kit_ticket(struct kit *kit, struct msy_ticket *ticket)
     assert_int_equal(msy_store_begin(kit->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     assert_int_equal(msy_history_next_space(txn, &space, &row), MESHSYNC_OK);
     msy_store_abort(txn);
+    ticket->version = row.version;
     memcpy(ticket->space, row.id, sizeof ticket->space);
     memcpy(ticket->founder, row.founder, sizeof ticket->founder);
     memcpy(ticket->nonce, row.nonce, sizeof ticket->nonce);

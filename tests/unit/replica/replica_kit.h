@@ -29,6 +29,9 @@ void kit_close(struct kit *kit);
 struct msy_replica_effect kit_step(struct kit *kit, struct msy_replica_event *event);
 /* Creates a space; its answer. */
 struct msy_replica_effect kit_create(struct kit *kit, meshsync_bytes name);
+/* The same of version 2; recovery: a public key, or NULL. */
+struct msy_replica_effect kit_create_second(struct kit *kit, meshsync_bytes name,
+                                            const uint8_t *recovery);
 /* A value at a path of one or two parts (second empty: one), committed alone. collection "" is
  * the control collection. */
 struct msy_replica_effect kit_put(struct kit *kit, const char *collection, meshsync_bytes first,

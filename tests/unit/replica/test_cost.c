@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "base/path.h"
 #include "log/history.h"
 #include "replica/verify.h"
 #include "unit/replica/replica_kit.h"
@@ -98,6 +99,19 @@ static uint64_t rows_left(struct kit *kit, uint32_t space)
     return rows;
 }
 
+/* Lets a step remove so many rows. */
+struct stop {
+    struct msy_replica_brake brake; /* First. */
+    uint32_t rows;
+};
+
+static bool stop_enough(struct msy_replica_brake *brake)
+{
+    struct stop *stop = (struct stop *)brake;
+    stop->rows--;
+    return stop->rows == 0;
+}
+
 /* Beside another space that has ten times as much. */
 static uint64_t erase(uint32_t count)
 {
@@ -123,11 +137,13 @@ static uint64_t erase(uint32_t count)
     uint64_t counted = 0;
     (void)spent(&plan);
     struct msy_replica_effect done = kit_step(&kit, &event);
-    while (done.space != 0) { /* Each step is short: others go in between. */
+    while (done.space != 0) { /* Each step ends when it is told to: others go in between. */
+        struct stop stop = {{stop_enough}, 50};
         assert_true(plan.counted < 5000);
         counted += spent(&plan);
-        event = (struct msy_replica_event){.type = MSY_REPLICA_SWEEP};
+        event = (struct msy_replica_event){.type = MSY_REPLICA_SWEEP, .brake = &stop.brake};
         done = kit_step(&kit, &event);
+        assert_true(stop.rows == 0 || done.space == 0);
     }
     counted += spent(&plan);
     assert_int_equal(rows_left(&kit, space), 0);
@@ -276,12 +292,56 @@ static void test_peers(void **state)
     kit_close(&kit);
 }
 
+/* What a get of a map's field costs in operations of the store. */
+static uint64_t get(struct msy_view *view, struct fail_plan *plan, const char *key,
+                    meshsync_status expected)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    meshsync_entry entry;
+    meshsync_error error;
+    assert_true(msy_path_append(path, &len, sizeof path, msy_key_name(key)));
+    (void)spent(plan);
+    assert_int_equal(msy_view_get(view, msy_key_name("m"), msy_bytes(path, len), &entry, &error),
+                     expected);
+    return spent(plan);
+}
+
+/* The tree is gone down once, whether there is something or not. */
+static void test_missing(void **state)
+{
+    struct kit kit;
+    struct fail_plan plan;
+    struct msy_view view;
+    struct msy_store_txn *txn = NULL;
+    (void)state;
+    open_counting(&kit, &plan);
+    assert_int_equal(kit_schema(&kit, "m", MESHSYNC_MAP, MESHSYNC_VIEW_LWW).status, MESHSYNC_OK);
+    for (char key[] = "a"; key[0] <= 'i'; key[0] += 2) {
+        assert_int_equal(kit_put(&kit, "m", msy_bytes((const uint8_t *)key, 1), msy_bytes(NULL, 0),
+                                 msy_bytes(text_a, sizeof text_a))
+                             .status,
+                         MESHSYNC_OK);
+    }
+    assert_int_equal(msy_store_begin(kit.store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_view_init(&view, &kit.alloc, txn, NULL, kit.space, NULL), MESHSYNC_OK);
+    (void)get(&view, &plan, "c", MESHSYNC_OK); /* Reads the schema, too. */
+    uint64_t found = get(&view, &plan, "c", MESHSYNC_OK);
+    assert_int_equal(found, 1);
+    assert_int_equal(get(&view, &plan, "d", MESHSYNC_E_NOT_FOUND), found);
+    assert_int_equal(get(&view, &plan, "zz", MESHSYNC_E_NOT_FOUND), found);
+    msy_view_fini(&view);
+    msy_store_abort(txn);
+    kit_close(&kit);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_collections), cmocka_unit_test(test_erasing),
         cmocka_unit_test(test_verifying),   cmocka_unit_test(test_verifying_damage),
         cmocka_unit_test(test_opening),     cmocka_unit_test(test_peers),
+        cmocka_unit_test(test_missing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

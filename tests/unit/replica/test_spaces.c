@@ -341,6 +341,61 @@ static void test_strange_schemas(void **state)
     kit_close(&kit);
 }
 
+/* Columns of a form that this version does not know are none; the rest of the record counts. */
+static void test_strange_columns(void **state)
+{
+    static const struct {
+        const char *name, *bytes;
+        uint32_t fields;
+    } records[] = {
+        {"two",
+         "\x94\xa1"
+         "a"
+         "\xa2"
+         "f4"
+         "\xa1"
+         "b"
+         "\xa0",
+         2},
+        {"none", "\x90", 0},
+        {"a number", "\x07", 0},
+        {"a name without a type",
+         "\x93\xa1"
+         "a"
+         "\xa0\xa1"
+         "b",
+         0},
+        {"a number as name", "\x92\x01\xa0", 0},
+        {"no name", "\x92\xa0\xa0", 0},
+    };
+    struct kit kit;
+    struct msy_store_txn *txn = NULL;
+    (void)state;
+    kit_open(&kit, 1, NULL);
+    assert_int_equal(kit_create(&kit, msy_key_name("s")).status, MESHSYNC_OK);
+    for (uint32_t i = 0; i < sizeof records / sizeof records[0]; i++) {
+        uint8_t bytes[64] = {0xc7, 0, 2, 0x99, 1, 1, 1, 0xa0, 0, 1, 5, 0};
+        size_t len = strlen(records[i].bytes);
+        memcpy(bytes + 12, records[i].bytes, len);
+        bytes[1] = (uint8_t)(9 + len);
+        assert_int_equal(kit_put(&kit, "", msy_key_name("schema"), msy_key_name(records[i].name),
+                                 msy_bytes(bytes, 12 + len))
+                             .status,
+                         MESHSYNC_OK);
+    }
+    assert_int_equal(msy_store_begin(kit.store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    for (uint32_t i = 0; i < sizeof records / sizeof records[0]; i++) {
+        struct msy_schema schema;
+        assert_int_equal(msy_schema_find(txn, kit.space, msy_key_name(records[i].name), &schema),
+                         MESHSYNC_OK);
+        assert_int_equal(schema.priority, MESHSYNC_PRIORITY_CRITICAL);
+        assert_int_equal(schema.born, 5);
+        assert_int_equal(schema.fields_count, records[i].fields);
+    }
+    msy_store_abort(txn);
+    kit_close(&kit);
+}
+
 /* ---- Every operation of the store fails once ---- */
 
 static struct fail_plan plan;
@@ -455,6 +510,7 @@ int main(void)
         cmocka_unit_test(test_joining_again),
         cmocka_unit_test(test_concurrent_schemas),
         cmocka_unit_test(test_strange_schemas),
+        cmocka_unit_test(test_strange_columns),
         cmocka_unit_test(test_every_operation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

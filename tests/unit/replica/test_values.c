@@ -16,6 +16,7 @@
 
 #include "log/schema.h"
 #include "state/order.h"
+#include "wire/array.h"
 #include "wire/value.h"
 
 enum { VALUES_MAX = 64 };
@@ -208,6 +209,72 @@ static void test_opaque(void **state)
     }
 }
 
+/* Nodes of versions that know no arrays and rows have them as OPAQUE. The views max and min must
+ * show the same winner there. */
+static void test_order_of_versions(void **state)
+{
+    enum { LENS = 12 };
+    static const size_t lens[LENS] = {0, 1, 2, 4, 6, 8, 14, 250, 254, 300, 65530, 65600};
+    static uint8_t data[65600 + 10];
+    static uint8_t packed[4 * LENS + 1][65600 + 32];
+    size_t packed_len[4 * LENS + 1];
+    struct msy_alloc alloc;
+    struct msy_buf out;
+    unsigned known = 0;
+    (void)state;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&out, &alloc, 1u << 20);
+    /* For each length ext types 4 to 7: of them 5 is an array of one byte, 6 a row of texts. */
+    for (size_t i = 0; i < 4 * LENS; i++) {
+        const int8_t type = (int8_t)(4 + i % 4);
+        const size_t len = lens[i / 4];
+        msy_buf_reset(&out);
+        memset(data, 0, sizeof data);
+        if (type == 5) {
+            const meshsync_array array = {.size = sizeof array,
+                                          .data = {data, len},
+                                          .shape = {len},
+                                          .dims_count = 1,
+                                          .dtype = MESHSYNC_DTYPE_U1};
+            size_t head_len = msy_array_head(&array, data);
+            assert_int_equal(head_len, 10);
+            assert_int_equal(msy_mp_put_ext(&out, type, msy_bytes(data, head_len + len)),
+                             MESHSYNC_OK);
+        } else if (type == 6) {
+            struct msy_buf row;
+            msy_buf_init(&row, &alloc, 1u << 20);
+            assert_int_equal(msy_mp_put_array(&row, 2), MESHSYNC_OK);
+            assert_int_equal(msy_mp_put_uint(&row, 1), MESHSYNC_OK);
+            assert_int_equal(msy_mp_put_bin(&row, msy_bytes(data, len)), MESHSYNC_OK);
+            assert_int_equal(msy_mp_put_ext(&out, type, msy_buf_bytes(&row)), MESHSYNC_OK);
+            msy_buf_fini(&row);
+        } else {
+            assert_int_equal(msy_mp_put_ext(&out, type, msy_bytes(data, len)), MESHSYNC_OK);
+        }
+        memcpy(packed[i], out.data, out.len);
+        packed_len[i] = out.len;
+    }
+    memcpy(packed[4 * LENS], "\x91\x01", 2); /* An array of msgpack, which is no value yet. */
+    packed_len[4 * LENS] = 2;
+    for (size_t i = 0; i <= 4 * LENS; i++) {
+        for (size_t k = 0; k <= 4 * LENS; k++) {
+            const meshsync_bytes stored[] = {msy_bytes(packed[i], packed_len[i]),
+                                             msy_bytes(packed[k], packed_len[k])};
+            const meshsync_value old[] = {{.bytes = stored[0], .type = MESHSYNC_VALUE_OPAQUE},
+                                          {.bytes = stored[1], .type = MESHSYNC_VALUE_OPAQUE}};
+            meshsync_value new[2];
+            msy_value_decode(stored[0], &new[0]);
+            msy_value_decode(stored[1], &new[1]);
+            known += new[0].type != MESHSYNC_VALUE_OPAQUE ? 1 : 0;
+            int expected = msy_value_compare(&old[0], &old[1]);
+            int found = msy_value_compare(&new[0], &new[1]);
+            assert_true((expected < 0) == (found < 0) && (expected > 0) == (found > 0));
+        }
+    }
+    assert_true(known > LENS * LENS);
+    msy_buf_fini(&out);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -216,6 +283,7 @@ int main(void)
         cmocka_unit_test(test_back_from_msgpack),
         cmocka_unit_test(test_refusals),
         cmocka_unit_test(test_opaque),
+        cmocka_unit_test(test_order_of_versions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -30,6 +30,7 @@ static void fill(uint8_t *out, size_t n, uint8_t first)
 static void ticket_make(struct msy_ticket *ticket)
 {
     memset(ticket, 0, sizeof *ticket);
+    ticket->version = 1;
     fill(ticket->founder, sizeof ticket->founder, 0x10);
     fill(ticket->nonce, sizeof ticket->nonce, 0x40);
     fill(ticket->discovery, sizeof ticket->discovery, 0x60);
@@ -262,8 +263,13 @@ static void other_versions_are_told_apart_from_damage(void **state)
     text[3] = '2';
     assert_int_equal(msy_ticket_decode(text, strlen(text), &ticket, &error),
                      MESHSYNC_E_UNSUPPORTED);
-    assert_non_null(strstr(error.message, "mst2"));
-    assert_int_equal(msy_ticket_decode("mst2", 4, &ticket, NULL), MESHSYNC_E_UNSUPPORTED);
+    assert_non_null(strstr(error.message, "version 1, not 2"));
+    text[3] = '3';
+    assert_int_equal(msy_ticket_decode(text, strlen(text), &ticket, &error),
+                     MESHSYNC_E_UNSUPPORTED);
+    assert_non_null(strstr(error.message, "mst3"));
+    assert_int_equal(msy_ticket_decode("mst3", 4, &ticket, NULL), MESHSYNC_E_UNSUPPORTED);
+    assert_int_equal(msy_ticket_decode("mst0", 4, &ticket, NULL), MESHSYNC_E_UNSUPPORTED);
     assert_int_equal(msy_ticket_decode("http://x", 8, &ticket, &error), MESHSYNC_E_INVALID);
     assert_non_null(strstr(error.message, "mst1"));
     assert_int_equal(msy_ticket_decode("mst1", 4, &ticket, NULL), MESHSYNC_E_INVALID);
@@ -272,6 +278,32 @@ static void other_versions_are_told_apart_from_damage(void **state)
     memcpy(most, "mst1", PREFIX_BYTES);
     assert_int_equal(msy_ticket_decode(most, sizeof most, &ticket, &error), MESHSYNC_E_INVALID);
     assert_non_null(strstr(error.message, "too long"));
+}
+
+/* The same bytes but for the version, which the text says, too: libraries that know no such space
+ * refuse the ticket before anything else. */
+static void a_space_of_version_2_has_tickets_of_its_own(void **state)
+{
+    (void)state;
+    struct msy_ticket ticket;
+    uint8_t first[BYTES_MAX];
+    uint8_t second[BYTES_MAX];
+    char text[MSY_TICKET_TEXT_BYTES_MAX];
+    size_t len = 0;
+    ticket_make(&ticket);
+    const size_t first_len = ticket_bytes(&ticket, first);
+    ticket.version = 0; /* Of a caller that knows of no other. */
+    assert_int_equal(ticket_bytes(&ticket, second), first_len);
+    assert_memory_equal(first, second, first_len);
+    ticket.version = 2;
+    assert_round_trip(&ticket);
+    assert_int_equal(msy_ticket_encode(&ticket, text, NULL), MESHSYNC_OK);
+    assert_memory_equal(text, "mst2", PREFIX_BYTES);
+    assert_true(msy_base64url_decode(text + PREFIX_BYTES, strlen(text) - PREFIX_BYTES, second,
+                                     sizeof second, &len));
+    assert_int_equal(len, first_len);
+    assert_int_equal(second[0], 2);
+    assert_memory_equal(first + 1, second + 1, len - 1 - CHECK_BYTES);
 }
 
 /* Content that only somebody who can compute a checksum makes. */
@@ -352,6 +384,9 @@ static void what_could_not_be_read_is_not_written(void **state)
     ticket.addresses_count = MSY_TICKET_ADDRESSES_MAX + 1;
     assert_not_encoded(&ticket, MESHSYNC_E_LIMIT);
     ticket_make(&ticket);
+    ticket.version = 3;
+    assert_not_encoded(&ticket, MESHSYNC_E_INVALID);
+    ticket_make(&ticket);
     ticket.space[0] ^= 1u;
     assert_not_encoded(&ticket, MESHSYNC_E_INVALID);
     ticket_make(&ticket);
@@ -417,6 +452,7 @@ int main(void)
         cmocka_unit_test(every_flipped_bit_is_found),
         cmocka_unit_test(a_ticket_that_is_cut_short_says_so),
         cmocka_unit_test(other_versions_are_told_apart_from_damage),
+        cmocka_unit_test(a_space_of_version_2_has_tickets_of_its_own),
         cmocka_unit_test(fields_that_make_no_sense_are_refused),
         cmocka_unit_test(texts_of_wrong_lengths_are_refused),
         cmocka_unit_test(what_could_not_be_read_is_not_written),

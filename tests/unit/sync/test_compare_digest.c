@@ -11,6 +11,7 @@
 
 #include "peer/channel.h"
 #include "peer/machine.h"
+#include "sync/compare.h"
 #include "sync/compare_holds.h"
 #include "unit/mesh/rig.h"
 
@@ -104,9 +105,8 @@ static void equal_replicas_need_a_digest(void **state)
     /* What the digest made known counts as if it had been told: who holds what, and pushes. */
     struct msy_tip tip = rig_tip(&rig, 0);
     uint32_t holders = 0;
-    assert_int_equal(
-        msy_mesh_holders(rig.nodes[0].mesh, rig.nodes[0].space, &tip.actor, tip.seq, &holders),
-        MESHSYNC_OK);
+    assert_int_equal(msy_mesh_holders(rig.nodes[0].mesh, rig.nodes[0].space, &tip, NULL, &holders),
+                     MESHSYNC_OK);
     assert_int_equal(holders, 1);
     uint64_t pushed = stats_of(0).changes_out;
     rig_put(&rig, 0, "c", "2");
@@ -183,17 +183,19 @@ static void notes_may_come_before_the_vector(void **state)
     rig.latency_ms = 20;
     rig_heal(&rig, 0, 1);
     const struct msy_channel *channel = NULL;
-    for (uint32_t i = 0; i < 5000 && (channel == NULL || !channel->asking); i++) {
+    for (uint32_t i = 0;
+         i < 5000 && (channel == NULL || channel->compare->learn.state != MSY_LEARN_ASKED); i++) {
         rig_run(&rig, 1);
         const struct msy_mesh *mesh = rig.nodes[0].mesh;
         channel =
             mesh->links_count > 0 ? msy_channel_find(mesh->links[0], rig.nodes[0].space) : NULL;
     }
-    assert_true(channel != NULL && channel->asking && channel->durable.count == 0);
+    assert_true(channel != NULL && channel->compare->learn.state == MSY_LEARN_ASKED &&
+                channel->durable.count == 0);
     rig_put(&rig, 1, "d", "noted");
     struct msy_tip tip = rig_tip(&rig, 1);
     rig_run(&rig, 30);
-    assert_true(channel->asking && channel->durable.count == 1);
+    assert_true(channel->compare->learn.state == MSY_LEARN_ASKED && channel->durable.count == 1);
     assert_int_equal(channel->durable.tips[0].seq, tip.seq);
     rig_run(&rig, 30);
     assert_true(channel->told && channel->durable.count == 2);

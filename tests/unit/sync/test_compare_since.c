@@ -14,7 +14,11 @@
 
 #include "peer/channel.h"
 #include "peer/space.h"
+#include "presence/state.h"
+#include "sync/compare.h"
+#include "sync/compare_holds.h"
 #include "sync/compare_since.h"
+#include "sync/fetch.h"
 #include "tries.h"
 #include "unit/mesh/rig.h"
 
@@ -120,7 +124,7 @@ static void check_known(void)
             msy_space_find(rig.nodes[1 - i].mesh, rig.nodes[1 - i].space);
         assert_int_equal(msy_space_vector(rig.nodes[1 - i].mesh, NULL, space), MESHSYNC_OK);
         assert_true(channel->told);
-        assert_false(channel->asking || channel->waiting || channel->since_due);
+        assert_int_equal(channel->compare->learn.state, MSY_LEARN_KNOWN);
         assert_int_equal(channel->durable.count, space->vector.count);
         for (uint32_t t = 0; t < space->vector.count; t++) {
             const struct msy_tip *told = &channel->durable.tips[t];
@@ -286,7 +290,7 @@ static void another_change_of_that_number_is_found(void **state)
     struct msy_store_txn *txn = NULL;
     assert_true(msy_actor_equal(&channel->durable.tips[0].actor, &tip->actor));
     memset(channel->durable.tips[0].hash, 0, sizeof tip->hash);
-    channel->assumed = true;
+    channel->compare->learn.assumed = true;
     memset(tip->hash, 0x77, sizeof tip->hash);
     msy_tip_value(value, tip);
     assert_int_equal(msy_store_begin(rig.nodes[1].store, MSY_TXN_WRITE, &txn), MESHSYNC_OK);
@@ -299,7 +303,7 @@ static void another_change_of_that_number_is_found(void **state)
     memset(channel_of(1)->durable.tips[0].hash, 0, sizeof tip->hash);
     write_for(0, 1);
     rig_run(&rig, REST_MS);
-    assert_true(channel->told && !channel->assumed);
+    assert_true(channel->told && !channel->compare->learn.assumed);
     assert_int_equal(channel->durable.tips[0].hash[0], 0x77);
     assert_int_equal(rig_sessions(&rig, 0), 1);
     rig_close(&rig);
@@ -382,7 +386,7 @@ static void nonsense_leads_to_the_next_rung(void **state)
         if (lie == 2) { /* A new entry that ends too soon. */
             since.all.len += 8;
         }
-        channel->told = false;
+        msy_learn_move(channel, MSY_LEARN_NEW);
         say_since(1, &since);
         rig_run(&rig, 10);
         if (lie == 0) { /* No vector that we know: it is asked for, and told. */
@@ -430,12 +434,13 @@ static void a_glimpse_is_cheap(void **state)
     uint64_t nothing = glimpse();
     assert_true(nothing < GLIMPSE_BYTES_MAX);
     rig_run(&rig, REST_MS); /* Now they tell the rest. */
-    assert_true(rig.nodes[0].mesh->links[0]->rtt_us > 0 && rig.nodes[0].mesh->links[0]->met);
+    assert_true(rig.nodes[0].mesh->links[0]->rtt_us > 0 &&
+                rig.nodes[0].mesh->links[0]->presence->met);
     part();
     rig_put(&rig, 0, "new", "while it was away");
     uint64_t one = glimpse();
     assert_true(rig_same(&rig, 0, 1));
-    assert_int_equal(channel_of(1)->asked, 0); /* It did not have to ask. */
+    assert_int_equal(channel_of(1)->fetch->asked, 0); /* It did not have to ask. */
     print_message("nothing new: %llu bytes of a session; one change: %llu\n",
                   (unsigned long long)nothing, (unsigned long long)one);
     rig_close(&rig);

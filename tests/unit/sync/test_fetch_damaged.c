@@ -12,6 +12,8 @@
 
 #include "peer/machine.h"
 #include "replica/machine.h"
+#include "replica/verify.h"
+#include "sync/fetch.h"
 #include "unit/mesh/rig.h"
 
 enum { SETTLE_MS = 120000, WAIT_MS = 20000, RECORD_BYTES_MAX = 4096, LSNS_MAX = 64 };
@@ -64,10 +66,10 @@ static meshsync_status read_record(uint32_t node, uint64_t lsn)
     return status;
 }
 
-static uint64_t spoilt_count(uint32_t node)
+static uint64_t damaged_count(uint32_t node)
 {
-    uint64_t lsns[MSY_STORE_SPOILT_MAX];
-    return msy_store_spoilt(rig.nodes[node].store, lsns);
+    uint64_t lsns[MSY_STORE_DAMAGED_MAX];
+    return msy_store_damaged(rig.nodes[node].store, lsns);
 }
 
 static uint64_t mended(uint32_t node)
@@ -126,13 +128,13 @@ static void any_record_comes_back(void **state)
             /* That it was committed here is told by nothing else. */
             spoil(0, lsn, places[i], places[i] == 1 ? 0x80 : 0x04);
             assert_int_equal(read_record(0, lsn), MESHSYNC_E_STORE_CORRUPT);
-            assert_int_equal(spoilt_count(0), 1);
+            assert_int_equal(damaged_count(0), 1);
             rig_run(&rig, WAIT_MS);
             struct copy after = record_of(0, lsn);
             assert_true(is_same(&before, &after));
             assert_int_equal(mended(0), had + 1);
             assert_int_equal(read_record(0, lsn), MESHSYNC_OK);
-            assert_int_equal(spoilt_count(0), 0);
+            assert_int_equal(damaged_count(0), 0);
         }
     }
     assert_int_equal(rig_changes(&rig, 0), last);
@@ -147,7 +149,7 @@ static void all_records_come_back(void **state)
     (void)state;
     begin(3);
     uint64_t last = rig_changes(&rig, 0);
-    assert_in_range(last, MSY_STORE_SPOILT_MAX, LSNS_MAX - 1);
+    assert_in_range(last, MSY_STORE_DAMAGED_MAX, LSNS_MAX - 1);
     for (uint64_t lsn = 1; lsn <= last; lsn++) {
         before[lsn] = record_of(0, lsn);
         spoil(0, lsn, 70 + (size_t)lsn, 0x10);
@@ -162,7 +164,7 @@ static void all_records_come_back(void **state)
         struct copy after = record_of(0, lsn);
         assert_true(is_same(&before[lsn], &after));
     }
-    assert_int_equal(spoilt_count(0), 0);
+    assert_int_equal(damaged_count(0), 0);
     assert_int_equal(mended(0), last);
     rig_close(&rig);
 }
@@ -269,12 +271,12 @@ static void who_breaks_the_rules_is_sent_away(void **state)
             MESHSYNC_OK);
         uint32_t went = rig.nodes[0].went;
         if (which == 0) { /* The answer must have been asked for, too. */
-            rig.nodes[1].mesh->links[0]->mending = true;
+            rig.nodes[1].mesh->links[0]->fetch->mending = true;
         }
         say(1, &buf);
         assert_int_equal(rig.nodes[0].went, which == 0 ? went : went + 1);
         if (which == 0) {
-            assert_false(rig.nodes[1].mesh->links[0]->mending);
+            assert_false(rig.nodes[1].mesh->links[0]->fetch->mending);
         } else {
             assert_int_equal(rig.nodes[0].went_status, MESHSYNC_E_PROTOCOL);
         }
@@ -376,6 +378,74 @@ static void only_the_very_change_is_written(void **state)
     rig_close(&rig);
 }
 
+/* ---- Names of forgotten changes ---- */
+
+/* Cuts the first row of names. */
+static void spoil_names(uint32_t node)
+{
+    uint8_t prefix[5] = {0, 0, 0, 0, MSY_NAME_ROW_CALLED};
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    size_t key_len = 0;
+    struct copy copy = {.len = 0};
+    struct msy_store_txn *txn = NULL;
+    assert_int_equal(msy_store_begin(rig.nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    struct msy_store_each row = {
+        .txn = txn, .table = MSY_TABLE_NAMES, .prefix = msy_bytes(prefix, sizeof prefix)};
+    while (msy_store_each(&row)) {
+        memcpy(key, row.key.data, row.key.len);
+        key_len = row.key.len;
+        assert_in_range(row.value.len, 1, sizeof copy.bytes);
+        memcpy(copy.bytes, row.value.data, row.value.len);
+        copy.len = row.value.len;
+        row.status = MESHSYNC_E_END;
+    }
+    msy_store_abort(txn);
+    assert_true(key_len > 0);
+    write_row(node, MSY_TABLE_NAMES, msy_bytes(key, key_len), msy_bytes(copy.bytes, copy.len - 1));
+}
+
+static meshsync_status verify(uint32_t node)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_verify_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    assert_int_equal(msy_store_begin(rig.nodes[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    meshsync_status status =
+        msy_verify_space(&rig.alloc, txn, rig.nodes[node].space, &report, &error);
+    msy_store_abort(txn);
+    return status;
+}
+
+/* They come from a peer that has the changes whole, and stay names: nothing lives again. */
+static void names_come_back(void **state)
+{
+    (void)state;
+    begin(2);
+    for (uint32_t i = 0; i < 8; i++) {
+        rig_put(&rig, i % 2, "often", "again");
+        rig_run(&rig, 50);
+    }
+    assert_true(rig_settle(&rig, SETTLE_MS));
+    rig_forget(&rig, 0);
+    const uint64_t names = rig_names(&rig, 0);
+    const uint64_t last = rig_changes(&rig, 0);
+    assert_true(names >= 5);
+    assert_int_equal(verify(0), MESHSYNC_OK);
+    spoil_names(0);
+    assert_int_equal(verify(0), MESHSYNC_E_STORE_CORRUPT);
+    for (int round = 0; round < 5; round++) {
+        for (uint64_t lsn = 1; lsn <= last; lsn++) {
+            (void)read_record(0, lsn);
+        }
+        rig_run(&rig, WAIT_MS);
+    }
+    assert_int_equal(rig_names(&rig, 0), names);
+    assert_int_equal(damaged_count(0), 0);
+    assert_int_equal(verify(0), MESHSYNC_OK);
+    assert_true(rig_same(&rig, 0, 1));
+    rig_close(&rig);
+}
+
 /* ---- What builds on a damaged record ---- */
 
 /* Whichever record it is, of a key that is no longer known by heart, a member or a cause: the two
@@ -415,6 +485,7 @@ int main(void)
         cmocka_unit_test(an_earlier_version_is_not_asked),
         cmocka_unit_test(who_breaks_the_rules_is_sent_away),
         cmocka_unit_test(another_change_is_a_breach),
+        cmocka_unit_test(names_come_back),
         cmocka_unit_test(only_the_very_change_is_written),
         cmocka_unit_test(whichever_it_is_they_meet_again),
     };

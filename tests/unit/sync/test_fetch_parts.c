@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "peer/machine.h"
+#include "sync/fetch.h"
 #include "unit/mesh/rig.h"
 
 enum { LATE = 3, NODES = 4, CHANGES = 400, SETTLE_MS = 60000 };
@@ -124,7 +125,7 @@ static void who_does_not_know_of_it_is_fetched_from_as_ever(void **state)
 
 static void wait_for_share(void)
 {
-    while (rig.nodes[LATE].mesh->spaces[0]->share == NULL) {
+    while (rig.nodes[LATE].mesh->spaces[0]->fetch->parts == NULL) {
         rig_run(&rig, 1);
         assert_false(rig_same(&rig, 0, LATE));
     }
@@ -185,6 +186,28 @@ static void a_part_that_cannot_be_ends_the_session(void **state)
     close_equal();
 }
 
+/* At once, not only when the peer would have been too slow. */
+static void the_parts_of_a_peer_that_went_come_from_others(void **state)
+{
+    (void)state;
+    rig.shares = true;
+    for (uint32_t gone = 0; gone < LATE; gone++) {
+        open_late(CHANGES, NULL);
+        wait_for_share();
+        while (stats_of(LATE).parts_in < 8) {
+            rig_run(&rig, 1);
+        }
+        rig_break(&rig, LATE, gone, true);
+        uint64_t began_ms = rig.now_ms;
+        while (!rig_same(&rig, gone == 0 ? 1 : 0, LATE)) {
+            rig_run(&rig, 1);
+        }
+        assert_in_range(rig.now_ms - began_ms, 1, MSY_PULL_SLOW_MS - 1);
+        rig_heal(&rig, LATE, gone);
+        close_equal();
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -192,6 +215,7 @@ int main(void)
         cmocka_unit_test(who_does_not_know_of_it_is_fetched_from_as_ever),
         cmocka_unit_test(a_guide_that_lies_costs_time_alone),
         cmocka_unit_test(a_part_that_cannot_be_ends_the_session),
+        cmocka_unit_test(the_parts_of_a_peer_that_went_come_from_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,8 +13,10 @@
 #include <cmocka.h>
 
 #include "peer/machine.h"
+#include "sync/pace.h"
 #include "sync/pace_link.h"
 #include "sync/pace_metered.h"
+#include "sync/pace_round.h"
 #include "unit/mesh/rig.h"
 
 enum { VALUES = 60, VALUE_BYTES = 10000, SETTLE_MS = 60000, HOUR_MS = 3600 * 1000 };
@@ -230,6 +232,30 @@ static void the_most_valuable_comes_first(void **state)
     rig_close(&rig);
 }
 
+/* What a node that pays lacks was forgotten: a round brings the names, and what lives. */
+static void a_round_holds_a_roll_call(void **state)
+{
+    char key[16];
+    (void)state;
+    pair(MESHSYNC_METERED_NOTES, 0);
+    rig_put(&rig, 0, "gone", "soon");
+    assert_false(round_of(1, 1, ROUND_BYTES).more);
+    assert_true(rig_lives(&rig, 1, "gone"));
+    rig_delete(&rig, 0, "gone");
+    for (uint32_t i = 0; i < 200; i++) {
+        (void)snprintf(key, sizeof key, "%u", i % 20);
+        rig_put(&rig, 0, key, "value");
+    }
+    rig_run(&rig, 1000);
+    rig_forget(&rig, 0);
+    assert_true(rig_lives(&rig, 1, "gone"));
+    assert_false(round_of(1, 2, ROUND_BYTES).more);
+    assert_false(rig_owes(&rig, 1));
+    assert_false(rig_lives(&rig, 1, "gone"));
+    assert_true(rig_same(&rig, 0, 1));
+    rig_close(&rig);
+}
+
 /* A round ends in time when nobody is there, or the peer knows nothing of terms. */
 static void rounds_end(void **state)
 {
@@ -365,8 +391,8 @@ static void terms_are_checked(void **state)
                          MESHSYNC_OK);
         const meshsync_bytes content = {buf.data + MSY_MESSAGE_HEAD_BYTES,
                                         buf.len - MSY_MESSAGE_HEAD_BYTES};
-        assert_int_equal(msy_pace_metered_on(mesh, link, content), MESHSYNC_E_PROTOCOL);
-        assert_int_equal(link->terms.ranks, MSY_RANK_COUNT); /* Nothing changed. */
+        assert_int_equal(msy_pace_round_on_terms(mesh, link, content), MESHSYNC_E_PROTOCOL);
+        assert_int_equal(link->pace->terms.ranks, MSY_RANK_COUNT); /* Nothing changed. */
     }
     msy_buf_fini(&buf);
     rig_close(&rig);
@@ -381,6 +407,7 @@ int main(void)
         cmocka_unit_test(rounds_count_what_is_sent),
         cmocka_unit_test(rounds_send_as_well),
         cmocka_unit_test(the_most_valuable_comes_first),
+        cmocka_unit_test(a_round_holds_a_roll_call),
         cmocka_unit_test(rounds_end),
         cmocka_unit_test(a_round_is_cut),
         cmocka_unit_test(who_paid_comes_back),

@@ -14,6 +14,7 @@
 
 #include "peer/machine.h"
 #include "sync/pace_rank.h"
+#include "sync/serve.h"
 #include "unit/mesh/rig.h"
 
 enum { VALUES = 60, VALUE_BYTES = 20000, RATE = 200000, BURST = 50000, SETTLE_MS = 120000 };
@@ -297,22 +298,21 @@ static meshsync_status many_next(void *user, struct msy_store_txn *txn, uint32_t
 static uint64_t reads_for(uint32_t count)
 {
     static struct msy_mesh mesh;
-    static struct msy_mesh_space space;
+    struct msy_ranks ranks = {.stale = true};
     struct many many = {.collections = 0};
     memset(&mesh, 0, sizeof mesh);
-    memset(&space, 0, sizeof space);
     mesh.ports.collection = many_next;
     mesh.ports.user = &many;
     while (many.collections < count) {
         many.collections += 1;
         mesh.now_ms += 1;
-        space.ranks.stale = true;
-        msy_ranks_load(&mesh, NULL, &space);
+        ranks.stale = true;
+        msy_ranks_load(&mesh, NULL, 1, &ranks);
     }
     mesh.now_ms += count; /* In the end it knows all. */
-    space.ranks.stale = true;
-    msy_ranks_load(&mesh, NULL, &space);
-    assert_false(space.ranks.stale);
+    ranks.stale = true;
+    msy_ranks_load(&mesh, NULL, 1, &ranks);
+    assert_false(ranks.stale);
     return many.reads;
 }
 

@@ -15,6 +15,7 @@
 #include "peer/channel.h"
 #include "peer/machine.h"
 #include "peer/space.h"
+#include "sync/compare.h"
 #include "tries.h"
 #include "unit/mesh/rig.h"
 #include "wire/message_sketch.h"
@@ -123,9 +124,9 @@ static void check_known(void)
             msy_space_find(rig.nodes[1 - i].mesh, rig.nodes[1 - i].space);
         assert_int_equal(msy_space_vector(rig.nodes[1 - i].mesh, NULL, space), MESHSYNC_OK);
         assert_true(channel->told);
-        assert_false(channel->asking || channel->waiting);
-        assert_null(channel->seeking);
-        assert_null(channel->sketching);
+        assert_int_equal(channel->compare->learn.state, MSY_LEARN_KNOWN);
+        assert_null(channel->compare->learn.seeking);
+        assert_null(channel->compare->show.sketching);
         assert_int_equal(channel->durable.count, space->vector.count);
         for (uint32_t t = 0; t < space->vector.count; t++) {
             assert_true(same_tip(&channel->durable.tips[t], &space->vector.tips[t]));
@@ -391,7 +392,8 @@ static void until_compares(uint32_t node, bool seeks)
         const struct msy_mesh *mesh = rig.nodes[node].mesh;
         channel =
             mesh->links_count > 0 ? msy_channel_find(mesh->links[0], rig.nodes[node].space) : NULL;
-        if (channel != NULL && (seeks ? channel->seeking : channel->sketching) != NULL) {
+        if (channel != NULL &&
+            (seeks ? channel->compare->learn.seeking : channel->compare->show.sketching) != NULL) {
             return;
         }
         rig_run(&rig, 1);
@@ -479,7 +481,7 @@ static void who_seeks_for_ever_is_told_once(void **state)
     }
     say(1);
     rig_run(&rig, 10);
-    assert_non_null(channel_of(0)->sketching);
+    assert_non_null(channel_of(0)->compare->show.sketching);
     uint64_t sketches = stats_of(0).clock_bytes_out - before;
     assert_true(sketches > 1152 && sketches < 1500);
     assert_int_equal(rig_sessions(&rig, 0), 1);
@@ -488,7 +490,7 @@ static void who_seeks_for_ever_is_told_once(void **state)
     for (uint32_t i = 0; i < 40; i++) {
         rig_run(&rig, 1000);
     }
-    assert_null(channel_of(0)->sketching);
+    assert_null(channel_of(0)->compare->show.sketching);
     before = stats_of(0).clock_bytes_out;
     for (uint32_t i = 0; i < 1000; i++) {
         say_seek(1, 0, 4096);
@@ -510,16 +512,16 @@ static void one_comparison_may_follow_another(void **state)
     say_seek(1, 0, 8);
     say(1);
     rig_run(&rig, 10);
-    channel_of(0)->sought = false;
+    msy_show_move(channel_of(0), MSY_SHOW_DIGEST);
     say_seek(1, 8, 8);
     say(1);
     rig_run(&rig, 10);
-    assert_false(channel_of(0)->sought);
+    assert_int_equal(channel_of(0)->compare->show.state, MSY_SHOW_DIGEST);
     say_seek(1, 0, 8);
     say_seek(1, 8, 8);
     say(1);
     rig_run(&rig, 10);
-    assert_true(channel_of(0)->sought);
+    assert_int_equal(channel_of(0)->compare->show.state, MSY_SHOW_SKETCH);
     assert_int_equal(rig.nodes[0].went, 0);
     close_said();
 }
@@ -608,7 +610,7 @@ static void lies_are_not_taken_for_a_vector(void **state)
         say(0);
         rig_run(&rig, 21);
         assert_false(channel_of(1)->told);
-        assert_true(channel_of(1)->asking);
+        assert_int_equal(channel_of(1)->compare->learn.state, MSY_LEARN_ASKED);
         assert_int_equal(stats_of(1).clocks_asked, 1);
         rig_run(&rig, 200);
         check_known();
@@ -657,9 +659,10 @@ static void nobody_waits_for_ever(void **state)
         channel =
             mesh->links_count > 0 ? msy_channel_find(mesh->links[0], rig.nodes[0].space) : NULL;
     }
-    channel->asking = true; /* So that it takes its peer's digest for an old one. */
+    msy_learn_move(channel,
+                   MSY_LEARN_ASKED); /* So that it takes its peer's digest for an old one. */
     rig_run(&rig, 200);
-    assert_true(channel_of(1)->waiting);
+    assert_int_equal(channel_of(1)->compare->learn.state, MSY_LEARN_WAITS);
     for (uint32_t i = 0; i < 10; i++) {
         rig_run(&rig, 1000);
     }

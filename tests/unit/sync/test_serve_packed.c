@@ -11,7 +11,9 @@
 
 #include "peer/channel.h"
 #include "peer/machine.h"
+#include "sync/serve.h"
 #include "sync/serve_packed.h"
+#include "sync/sync.h"
 #include "unit/mesh/rig.h"
 
 enum { VALUES = 60, VALUE_BYTES = 20000, SETTLE_MS = 20000, REST_MS = 30000 };
@@ -83,16 +85,16 @@ static void streams_are_given_back(void **state)
 {
     (void)state;
     (void)catch_up(0);
-    assert_non_null(channel_of(0)->press);
-    assert_non_null(channel_of(1)->unpress);
-    assert_int_equal(link_of(0)->presses_count, 1);
+    assert_non_null(channel_of(0)->serve->press);
+    assert_non_null(channel_of(1)->serve->unpress);
+    assert_int_equal(link_of(0)->serve->presses_count, 1);
     rig_put(&rig, 0, "small", "change"); /* The same stream. */
     assert_true(rig_settle(&rig, SETTLE_MS));
     rig_run(&rig, REST_MS);
-    assert_null(channel_of(0)->press);
-    assert_null(channel_of(1)->unpress);
-    assert_int_equal(link_of(0)->presses_count, 0);
-    assert_int_equal(link_of(1)->unpresses_count, 0);
+    assert_null(channel_of(0)->serve->press);
+    assert_null(channel_of(1)->serve->unpress);
+    assert_int_equal(link_of(0)->serve->presses_count, 0);
+    assert_int_equal(link_of(1)->serve->unpresses_count, 0);
     uint64_t before = stats_of(0).packed_bytes_in;
     rig_put_large(&rig, 0, "again", VALUE_BYTES);
     assert_true(rig_settle(&rig, SETTLE_MS));
@@ -105,7 +107,8 @@ static void streams_are_given_back(void **state)
 
 static meshsync_status give(const uint8_t *content, size_t len)
 {
-    return msy_pack_on(rig.nodes[1].mesh, link_of(1), (meshsync_bytes){content, len});
+    return msy_sync_subject.message[MSY_MESSAGE_PACKED](rig.nodes[1].mesh, link_of(1),
+                                                        (meshsync_bytes){content, len});
 }
 
 /* The unit of a message of so many bytes, behind the number of a channel. */
@@ -162,10 +165,10 @@ static void hostile_units_are_refused(void **state)
     bytes[5] ^= 0x40; /* It says another length. */
     assert_int_equal(give(bytes, n), MESHSYNC_E_PROTOCOL);
     msy_pack_forget(link_of(1), channel_of(1));
-    link_of(1)->unpresses_count = MSY_PACK_STREAMS_MAX;
+    link_of(1)->serve->unpresses_count = MSY_PACK_STREAMS_MAX;
     n = unit_of(0, number, 1000, bytes, sizeof bytes - 4);
     assert_int_equal(give(bytes, n), MESHSYNC_E_PROTOCOL);
-    link_of(1)->unpresses_count = 0;
+    link_of(1)->serve->unpresses_count = 0;
     rig_close(&rig);
 }
 

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "peer/machine.h"
+#include "sync/compare.h"
 #include "unit/mesh/rig.h"
 
 static struct rig rig;
@@ -114,12 +115,35 @@ static void a_slow_disk_is_waited_for(void **state)
     check_once(before, lacks);
 }
 
+/* Notes that find no room are left out: the whole vector follows when the wire takes more. */
+static void notes_without_room_become_a_vector(void **state)
+{
+    (void)state;
+    open_pair();
+    rig_dial(&rig, 1, 0);
+    assert_true(rig_settle(&rig, SETTLE_MS));
+    const struct msy_mesh_link *link = rig.nodes[0].mesh->links[0];
+    wire(true);
+    put_large(12);
+    for (uint32_t i = 0; i < 1000 && !link->compare->vectors_due; i++) {
+        rig_put(&rig, 0, "small", "a value");
+        rig_run(&rig, 10);
+    }
+    assert_true(link->compare->vectors_due);
+    wire(false);
+    assert_true(rig_settle(&rig, SETTLE_MS));
+    assert_false(link->compare->vectors_due);
+    assert_true(rig_same(&rig, 0, 1));
+    rig_close(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_was_pushed_is_not_fetched),
         cmocka_unit_test(what_was_pushed_is_not_streamed),
         cmocka_unit_test(a_slow_disk_is_waited_for),
+        cmocka_unit_test(notes_without_room_become_a_vector),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

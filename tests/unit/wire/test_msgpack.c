@@ -15,7 +15,7 @@
 #include "base/entropy.h"
 #include "base/limits.h"
 #include "unit/vectors_folder.h"
-#include "wire/msgpack_check.h"
+#include "wire/msgpack_pack.h"
 
 enum { BYTES_MAX = 4096, ROUNDS = 200000 };
 
@@ -90,6 +90,28 @@ static size_t from_hex(const char *text, uint8_t *out)
     return len;
 }
 
+/* Packs bytes; the result is canonical. NULL in place of words: it must work. */
+static size_t pack(const uint8_t *bytes, size_t len, uint8_t *out, const char *words)
+{
+    struct msy_alloc alloc;
+    struct msy_buf packed;
+    meshsync_error error = {0};
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&packed, &alloc, 2 * len);
+    meshsync_status status = msy_msgpack_pack((meshsync_bytes){bytes, len}, &packed, &error);
+    size_t packed_len = packed.len;
+    if (words == NULL) {
+        assert_int_equal(status, MESHSYNC_OK);
+        assert_int_equal(msy_msgpack_check(msy_buf_bytes(&packed)), packed.len);
+        memcpy(out, packed.data, packed.len);
+    } else {
+        assert_int_equal(status, MESHSYNC_E_INVALID);
+        assert_non_null(strstr(error.message, words));
+    }
+    msy_buf_fini(&packed);
+    return packed_len;
+}
+
 static void test_published_suite(void **state)
 {
     const char *folder = vectors_folder();
@@ -124,6 +146,9 @@ static void test_published_suite(void **state)
                     fail_msg("%s: %s is %s", name, json_string_value(form),
                              accepted ? "taken" : "refused");
                 }
+                uint8_t packed[2 * BYTES_MAX];
+                size_t packed_len = pack(bytes, len, packed, NULL);
+                assert_true(!accepted || (packed_len == len && memcmp(packed, bytes, len) == 0));
                 forms += 1;
                 here += accepted ? 1 : 0;
             }
@@ -134,6 +159,42 @@ static void test_published_suite(void **state)
     print_message("%u forms, %u canonical\n", forms, taken);
     assert_true(taken > 50);
     json_decref(suite);
+}
+
+/* What other libraries write gets the one form, or words that say why it has none. */
+static void test_any_msgpack_becomes_canonical(void **state)
+{
+    static const char *const forms[][2] = {
+        {"82-a1-62-01-a1-61-02", "82-a1-61-02-a1-62-01"},
+        {"de-00-02-a1-62-01-d9-01-61-cc-02", "82-a1-61-02-a1-62-01"},
+        {"83-a1-62-82-a1-79-01-a1-78-02-a0-c0-a1-61-91-81-a1-7a-03",
+         "83-a0-c0-a1-61-91-81-a1-7a-03-a1-62-82-a1-78-02-a1-79-01"},
+        {"ca-3f-00-00-00", "cb-3f-e0-00-00-00-00-00-00"},
+        {"ca-7f-c0-00-01", "cb-7f-f8-00-00-00-00-00-00"},
+        {"d3-ff-ff-ff-ff-ff-ff-ff-ff", "ff"},
+        {"d0-05", "05"},
+        {"c7-01-05-09", "d4-05-09"},
+        {"80", "80"},
+    };
+    static const char *const faults[][2] = {
+        {"82-a1-62-01-a1-62-02", "twice"}, {"81-01-02", "no str"}, {"a1-ff", "UTF-8"},
+        {"81-a1-61", "malformed"},         {"c1", "malformed"},    {"01-02", "follow"},
+        {"df-ff-ff-ff-ff-c0", "malformed"}};
+    uint8_t bytes[BYTES_MAX];
+    uint8_t out[2 * BYTES_MAX];
+    uint8_t wanted[BYTES_MAX];
+    (void)state;
+    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
+        size_t len = pack(bytes, from_hex(forms[i][0], bytes), out, NULL);
+        assert_int_equal(len, from_hex(forms[i][1], wanted));
+        assert_memory_equal(out, wanted, len);
+    }
+    for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++) {
+        (void)pack(bytes, from_hex(faults[i][0], bytes), out, faults[i][1]);
+    }
+    memset(bytes, 0x91, MSY_MSGPACK_DEPTH_MAX + 1);
+    bytes[MSY_MSGPACK_DEPTH_MAX + 1] = 0xc0;
+    (void)pack(bytes, MSY_MSGPACK_DEPTH_MAX + 2, out, "deep");
 }
 
 /* A random canonical value. */
@@ -180,6 +241,7 @@ static void test_random_values_and_damage(void **state)
     struct msy_prng prng;
     struct msy_alloc alloc;
     struct msy_buf value;
+    static uint8_t packed[2 << 20];
     unsigned taken = 0;
     (void)state;
     msy_prng_init(&prng, 7);
@@ -190,6 +252,8 @@ static void test_random_values_and_damage(void **state)
         make_value(&prng, &value, 0);
         assert_int_equal(msy_msgpack_check(msy_buf_bytes(&value)), value.len);
         assert_true(judge(value.data, value.len));
+        assert_int_equal(pack(value.data, value.len, packed, NULL), value.len);
+        assert_memory_equal(packed, value.data, value.len);
         for (uint32_t k = 0; k < 10 && value.len > 0; k++) {
             size_t at = (size_t)msy_prng_below(&prng, value.len);
             uint8_t old = value.data[at];
@@ -230,6 +294,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_published_suite),
+        cmocka_unit_test(test_any_msgpack_becomes_canonical),
         cmocka_unit_test(test_random_values_and_damage),
         cmocka_unit_test(test_claims_without_bytes),
     };

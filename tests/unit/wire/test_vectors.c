@@ -244,7 +244,7 @@ static void make_twin(struct author *author, json_t *all)
     author_finish(author);
     tip.actor = author->header.actor;
     memcpy(tip.hash, author->hash, sizeof tip.hash);
-    msy_change_branch_id(&hasher, &tip, &branch);
+    msy_change_fork_line_id(&hasher, &tip, &branch);
     json_t *vector = vector_of("a fork: a second change with number 1, and its branch", author);
     json_object_set_new(vector, "branch", hex(branch.id, sizeof branch.id));
     json_array_append_new(all, vector);

@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What compacting gives back: disk after all keys were written over ten times, or deleted, beside
+ * writing them once; how fast it is; what others who commit feel of it; and what a newcomer pays
+ * for the rest. */
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <uv.h>
+
+#include "mesh.h"
+#include "own.h"
+
+enum { COMPACT_TIMES = 10 };
+
+struct compact {
+    struct kit_options options;
+    struct own_store own;
+};
+
+static double used_mb(meshsync_node *node)
+{
+    meshsync_stats stats = {.size = sizeof stats};
+    kit_ok(meshsync_node_stats(node, &stats), NULL, "stats");
+    return (double)stats.store_used_bytes / 1e6;
+}
+
+static void forget(meshsync_space *space)
+{
+    meshsync_error error = {0};
+    meshsync_compact_report report = {.size = sizeof report};
+    kit_ok(meshsync_space_compact(space, NULL, &report, &error), &error, "compact");
+    if (report.changes == 0) {
+        kit_fail("compacting", "forgot nothing");
+    }
+}
+
+static void write_all(meshsync_space *space, uint64_t keys, uint64_t batch)
+{
+    for (uint64_t first = 0; first < keys; first += batch) {
+        own_commit(space, 0, first, keys - first < batch ? keys - first : batch, NULL);
+    }
+}
+
+static void delete_all(meshsync_space *space, uint64_t keys, uint64_t batch)
+{
+    for (uint64_t first = 0; first < keys; first += batch) {
+        meshsync_error error = {0};
+        meshsync_txn *txn = NULL;
+        kit_ok(meshsync_txn_begin(space, &txn, &error), &error, "begin");
+        for (uint64_t i = first; i < first + batch && i < keys; i++) {
+            char key[KIT_KEY_BYTES + 1];
+            kit_key(0, i, key);
+            const meshsync_bytes part = meshsync_bytes_of(key);
+            const meshsync_path path = {&part, 1};
+            kit_ok(meshsync_txn_delete(txn, "data", &path, NULL, &error), &error, "delete");
+        }
+        kit_ok(meshsync_txn_commit(txn, NULL, NULL, &error), &error, "commit");
+    }
+}
+
+/* ---- Disk and time ---- */
+
+static void print_one(const char *what, const char *unit, uint64_t n, const char *against,
+                      double bare, double meshsync)
+{
+    struct kit_figures figures[2] = {{.count = 0}, {.count = 0}};
+    kit_add(&figures[0], bare);
+    kit_add(&figures[1], meshsync);
+    const struct kit_report report = {.bench = "compact",
+                                      .what = what,
+                                      .unit = unit,
+                                      .against = against,
+                                      .n = n,
+                                      .larger_is_better = strcmp(unit, "MB") != 0,
+                                      .bare = &figures[0],
+                                      .meshsync = &figures[1]};
+    kit_print(&report);
+}
+
+static void print_disk(const char *what, uint64_t n, double once, const struct own_store *own)
+{
+    print_one(what, "MB", n, "written once", once, used_mb(own->node));
+}
+
+/* What is in use counts once the store was closed: before, a part of it waits in the journal. */
+static void disk(struct own_store *own, uint64_t keys, uint64_t batch, const char *const words[4])
+{
+    const double ops = (double)(keys * COMPACT_TIMES);
+    own_open(own);
+    write_all(own->space, keys, batch);
+    own_reopen(own);
+    const double once = used_mb(own->node);
+    double start_s = kit_now_s();
+    for (int i = 0; i < COMPACT_TIMES; i++) {
+        write_all(own->space, keys, batch);
+    }
+    const double write_s = kit_now_s() - start_s;
+    own_reopen(own);
+    print_disk(words[0], keys, once, own);
+    start_s = kit_now_s();
+    forget(own->space);
+    print_one(words[1], "puts/s", keys * COMPACT_TIMES, "writing them", ops / write_s,
+              ops / (kit_now_s() - start_s));
+    own_reopen(own);
+    print_disk(words[2], keys, once, own);
+    delete_all(own->space, keys, batch);
+    forget(own->space);
+    own_reopen(own);
+    print_disk(words[3], keys, once, own);
+    own_close(own);
+}
+
+/* ---- Commits meanwhile ---- */
+
+struct beside {
+    meshsync_space *space;
+    _Atomic bool over;
+};
+
+static void beside_run(void *user)
+{
+    struct beside *beside = user;
+    forget(beside->space);
+    atomic_store(&beside->over, true);
+}
+
+/* ms of one commit. */
+static double timed(meshsync_space *space, uint64_t number)
+{
+    const double start_s = kit_now_s();
+    own_commit(space, 1, number, 1, NULL);
+    return (kit_now_s() - start_s) * 1000;
+}
+
+static int by_size(const void *a, const void *b)
+{
+    const double left = *(const double *)a;
+    const double right = *(const double *)b;
+    return left < right ? -1 : left > right;
+}
+
+static double p99(double *times, uint64_t count)
+{
+    qsort(times, count, sizeof *times, by_size);
+    return times[count * 99 / 100];
+}
+
+/* Commits go on one after the other, some before, and as many as there is time for while the space
+ * is compacted. */
+static void latency(struct compact *compact)
+{
+    const uint64_t keys = compact->options.puts;
+    const uint64_t most = compact->options.single;
+    double *times = calloc(most, sizeof *times);
+    struct kit_figures figures[2] = {{.count = 0}, {.count = 0}};
+    if (times == NULL) {
+        kit_fail("memory", "there is none");
+    }
+    for (uint64_t round = 0; round < compact->options.rounds; round++) {
+        struct beside beside = {.over = false};
+        uv_thread_t thread;
+        uint64_t count = 0;
+        own_open(&compact->own);
+        for (int i = 0; i < COMPACT_TIMES; i++) {
+            write_all(compact->own.space, keys, compact->options.batch);
+        }
+        own_reopen(&compact->own);
+        for (uint64_t i = 0; i < most; i++) {
+            times[i] = timed(compact->own.space, i);
+        }
+        kit_add(&figures[0], p99(times, most));
+        beside.space = compact->own.space;
+        if (uv_thread_create(&thread, beside_run, &beside) != 0) {
+            kit_fail("uv_thread_create", "failed");
+        }
+        while (count < most && (count == 0 || !atomic_load(&beside.over))) {
+            times[count] = timed(compact->own.space, count);
+            count++;
+        }
+        kit_add(&figures[1], p99(times, count));
+        (void)uv_thread_join(&thread);
+        own_close(&compact->own);
+    }
+    free(times);
+    const struct kit_report report = {.bench = "compact",
+                                      .what = "p99 of single commits while it goes on",
+                                      .unit = "ms",
+                                      .against = "without it",
+                                      .n = most,
+                                      .bare = &figures[0],
+                                      .meshsync = &figures[1]};
+    kit_print(&report);
+}
+
+/* ---- Newcomers ---- */
+
+struct arrival {
+    double ms, bytes;
+};
+
+static struct arrival arrive(struct mesh_node *first)
+{
+    struct mesh_node newcomer;
+    meshsync_error error = {0};
+    char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
+    meshsync_digest digests[2] = {{.size = sizeof digests[0]}, {.size = sizeof digests[1]}};
+    kit_ok(meshsync_space_invite(first->space, 0, ticket, &error), &error, "invite");
+    mesh_open(&newcomer);
+    const double start_s = kit_now_s();
+    kit_ok(meshsync_space_join(newcomer.node, ticket, NULL, &newcomer.space, &error), &error,
+           "join");
+    kit_ok(meshsync_space_wait_synced(newcomer.space, MESH_WAIT_MS, &error), &error, "synced");
+    mesh_wait(&newcomer, first);
+    const struct arrival arrival = {(kit_now_s() - start_s) * 1000,
+                                    (double)mesh_stats(&newcomer).bytes_in};
+    kit_ok(meshsync_space_digest(first->space, &digests[0], &error), &error, "digest");
+    kit_ok(meshsync_space_digest(newcomer.space, &digests[1], &error), &error, "digest");
+    if (digests[0].entries > digests[1].entries) {
+        kit_fail("a newcomer", "lacks entries");
+    }
+    mesh_close(&newcomer);
+    return arrival;
+}
+
+static void newcomers(const struct kit_options *options)
+{
+    struct kit_figures figures[4] = {{.count = 0}, {.count = 0}, {.count = 0}, {.count = 0}};
+    for (uint64_t round = 0; round < options->rounds; round++) {
+        struct mesh_node first;
+        mesh_open_all(&first, 1);
+        for (int i = 0; i < COMPACT_TIMES; i++) {
+            write_all(first.space, options->puts, options->batch);
+        }
+        struct arrival arrival = arrive(&first);
+        kit_add(&figures[0], arrival.ms);
+        kit_add(&figures[2], arrival.bytes);
+        forget(first.space);
+        arrival = arrive(&first);
+        kit_add(&figures[1], arrival.ms);
+        kit_add(&figures[3], arrival.bytes);
+        mesh_close(&first);
+    }
+    struct kit_report report = {.bench = "compact",
+                                .what = "a newcomer takes the compacted space",
+                                .unit = "ms",
+                                .against = "the whole log",
+                                .n = options->puts,
+                                .bare = &figures[0],
+                                .meshsync = &figures[1]};
+    kit_print(&report);
+    report.what = "bytes that it receives";
+    report.unit = "bytes";
+    report.bare = &figures[2];
+    report.meshsync = &figures[3];
+    kit_print(&report);
+}
+
+int main(int argc, char **argv)
+{
+    static const char *const batches[4] = {"disk, written 11 times in batches", "compacting them",
+                                           "disk, compacted", "disk, all deleted and compacted"};
+    static const char *const singles[4] = {"disk, written 11 times singly",
+                                           "compacting them, singly", "disk, compacted, singly",
+                                           "disk, all deleted and compacted, singly"};
+    static struct compact compact = {
+        .options = {.puts = 10000, .batch = 1000, .single = 2000, .rounds = 5}};
+    kit_options(argc, argv, &compact.options);
+    disk(&compact.own, compact.options.puts, compact.options.batch, batches);
+    disk(&compact.own, compact.options.single, 1, singles);
+    latency(&compact);
+    newcomers(&compact.options);
+    return 0;
+}

@@ -1,0 +1,128 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Writes bindings/api.json: the public C API as data, from which bindings for any language take
+constants, errors, structs with their offsets, and functions. The headers are the source.
+
+usage: python3 bindings/generate.py [--check]   --check only tells whether the file is up to date"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from typing import Any
+
+HEADER = "meshsync/meshsync.h"
+FILE = "bindings/api.json"
+Node = dict[str, Any]
+
+
+def text_of(comment: Node) -> Iterator[str]:
+    if comment["kind"] == "TextComment":
+        yield comment["text"].strip()
+    for part in comment.get("inner", ()):
+        yield from text_of(part)
+
+
+def words(node: Node) -> str:
+    """The first paragraph of the comment in front of a declaration."""
+    for inner in node.get("inner", ()):
+        if inner["kind"] == "FullComment":
+            for part in inner.get("inner", ()):
+                found = " ".join(text for text in text_of(part) if text)
+                if found:
+                    return found
+    return ""
+
+
+def declarations() -> list[Node]:
+    tree = subprocess.run(
+        ["clang", "-std=c11", "-Iinclude", "-fsyntax-only", "-Xclang", "-ast-dump=json", "-x", "c",
+         f"include/{HEADER}"], stdout=subprocess.PIPE, check=True)
+    nodes: list[Node] = json.loads(tree.stdout)["inner"]
+    return [node for node in nodes if node.get("name", "").startswith("meshsync_")]
+
+
+def members(record: Node) -> list[Node]:
+    return [{"name": field["name"], "type": field["type"]["qualType"], "words": words(field)}
+            for field in record.get("inner", ()) if field["kind"] == "FieldDecl"]
+
+
+def numbers(expressions: list[str]) -> dict[str, int]:
+    """What the compiler says of constant expressions, such as offsets."""
+    lines = "".join(f'    printf("%lld\\n", (long long)({text}));\n' for text in expressions)
+    program = (f"#include <{HEADER}>\n#include <stddef.h>\n#include <stdio.h>\n"
+               f"int main(void)\n{{\n{lines}    return 0;\n}}\n")
+    with tempfile.TemporaryDirectory() as folder:
+        tool = os.path.join(folder, "numbers")
+        subprocess.run(["clang", "-std=c11", "-Iinclude", "-w", "-x", "c", "-", "-o", tool],
+                       input=program.encode(), check=True)
+        said = subprocess.run([tool], stdout=subprocess.PIPE, check=True).stdout.split()
+    return dict(zip(expressions, map(int, said), strict=True))
+
+
+def constants() -> dict[str, int]:
+    """Macros that are whole numbers."""
+    said = subprocess.run(["clang", "-std=c11", "-Iinclude", "-dM", "-E", "-x", "c",
+                           f"include/{HEADER}"], stdout=subprocess.PIPE, check=True, text=True)
+    names = re.findall(r"^#define (MESHSYNC_[A-Z0-9_]+) \(?-?[0-9]", said.stdout, re.MULTILINE)
+    return numbers(sorted(names))
+
+
+def api() -> Node:
+    found = declarations()
+    structs: dict[str, Node] = {}
+    for node in found:
+        if node["kind"] == "RecordDecl" and node.get("completeDefinition"):
+            structs[node["name"]] = {"words": words(node), "members": members(node)}
+    sizes = numbers([f"sizeof(struct {name})" for name in structs]
+                    + [f"offsetof(struct {name}, {member['name']})"
+                       for name, struct in structs.items() for member in struct["members"]])
+    for name, struct in structs.items():
+        struct["size"] = sizes[f"sizeof(struct {name})"]
+        for member in struct["members"]:
+            member["offset"] = sizes[f"offsetof(struct {name}, {member['name']})"]
+    values = {node["name"]: [value["name"] for value in node["inner"]
+                             if value["kind"] == "EnumConstantDecl"]
+              for node in found if node["kind"] == "EnumDecl"}
+    known = numbers([name for names in values.values() for name in names])
+    opaque = {node["name"] for node in found if node["kind"] == "RecordDecl"} - set(structs)
+    return {
+        "constants": constants(),
+        "enums": {name: {value: known[value] for value in names}
+                  for name, names in values.items()},
+        "structs": structs,
+        "handles": sorted(opaque),
+        "callbacks": {node["name"]: {"type": node["type"]["qualType"], "words": words(node)}
+                      for node in found
+                      if node["kind"] == "TypedefDecl" and "(*)" in node["type"]["qualType"]},
+        "functions": {
+            node["name"]: {
+                "returns": node["type"]["qualType"].split("(")[0].strip(),
+                "parameters": [{"name": part["name"], "type": part["type"]["qualType"]}
+                               for part in node.get("inner", ()) if part["kind"] == "ParmVarDecl"],
+                "inline": bool(node.get("inline")),
+                "words": words(node),
+            } for node in found if node["kind"] == "FunctionDecl"},
+    }
+
+
+def main() -> int:
+    os.environ["CCACHE_DISABLE"] = "1"  # It would answer with the syntax tree of older headers.
+    text = json.dumps(api(), indent=1) + "\n"
+    if "--check" not in sys.argv:
+        with open(FILE, "w", encoding="utf-8") as file:
+            file.write(text)
+        return 0
+    with open(FILE, encoding="utf-8") as file:
+        if file.read() == text:
+            return 0
+    print(f"{FILE} is not what the headers say: run python3 bindings/generate.py")
+    return 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

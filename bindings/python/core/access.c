@@ -1,0 +1,368 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Who may do what in a space, and deciding about it. */
+#include "core.h"
+
+#include <string.h>
+
+/* The lists of a space: each call of the library gives what comes behind the last. */
+enum access_what { ACCESS_DEVICES, ACCESS_INVITED, ACCESS_DECISIONS, ACCESS_INVITES };
+
+struct access_walk {
+    enum access_what what;
+    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /* INVITED: by whom. */
+    meshsync_access access;
+    meshsync_decision decision;
+    meshsync_invite invite;
+};
+
+/* A time in ms, or None for 0. */
+static PyObject *access_time(uint64_t unix_ms)
+{
+    if (unix_ms == 0) {
+        Py_RETURN_NONE;
+    }
+    return PyLong_FromUnsignedLongLong(unix_ms);
+}
+
+/* (device, rights, reason, joined ms, inviter, invited ms, allowed, words, author, decided ms,
+ * level) */
+static PyObject *access_tuple(const meshsync_access *access)
+{
+    return Py_BuildValue("(NKiNNNNsNNK)", core_hex(access->device, sizeof access->device),
+                         (unsigned long long)access->rights, (int)access->reason,
+                         access_time(access->joined_ms),
+                         core_hex(access->inviter, sizeof access->inviter),
+                         access_time(access->invited_ms), PyBool_FromLong(access->allowed),
+                         access->words, core_hex(access->author, sizeof access->author),
+                         access_time(access->decided_ms), (unsigned long long)access->level);
+}
+
+/* (device, author, decided ms, place, rights, level) */
+static PyObject *access_decision(const meshsync_decision *decision)
+{
+    return Py_BuildValue("(NNKKKK)", core_hex(decision->device, sizeof decision->device),
+                         core_hex(decision->author, sizeof decision->author),
+                         (unsigned long long)decision->decided_ms,
+                         (unsigned long long)decision->place, (unsigned long long)decision->rights,
+                         (unsigned long long)decision->level);
+}
+
+/* (id, inviter, made ms, expires ms, uses, used, rights, own, open) */
+static PyObject *access_invitation(const meshsync_invite *invite)
+{
+    return Py_BuildValue("(NNKNKKKNN)", core_hex(invite->id, sizeof invite->id),
+                         core_hex(invite->inviter, sizeof invite->inviter),
+                         (unsigned long long)invite->made_ms, access_time(invite->expires_ms),
+                         (unsigned long long)invite->uses, (unsigned long long)invite->used,
+                         (unsigned long long)invite->rights, PyBool_FromLong(invite->own != 0),
+                         PyBool_FromLong(invite->open != 0));
+}
+
+/* The next of a list as a tuple, or NULL: at its end without an exception. */
+static PyObject *access_step(meshsync_space *space, struct access_walk *walk)
+{
+    meshsync_error error = {.status = 0};
+    meshsync_status status = MESHSYNC_E_END;
+    switch (walk->what) {
+    case ACCESS_DEVICES: status = meshsync_access_next(space, &walk->access, &error); break;
+    case ACCESS_INVITED:
+        status = meshsync_access_invited(space, walk->device, &walk->access, &error);
+        break;
+    case ACCESS_DECISIONS: status = meshsync_decision_next(space, &walk->decision, &error); break;
+    case ACCESS_INVITES: status = meshsync_invite_next(space, &walk->invite, &error); break;
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_END ? NULL : core_raise(status, &error);
+    }
+    return walk->what == ACCESS_DECISIONS ? access_decision(&walk->decision)
+           : walk->what == ACCESS_INVITES ? access_invitation(&walk->invite)
+                                          : access_tuple(&walk->access);
+}
+
+static PyObject *access_all(struct core_space *space, struct access_walk *walk)
+{
+    walk->access.size = sizeof walk->access;
+    walk->decision.size = sizeof walk->decision;
+    walk->invite.size = sizeof walk->invite;
+    PyObject *all = PyList_New(0);
+    PyObject *one = NULL;
+    while (all != NULL && (one = access_step(space->handle, walk)) != NULL) {
+        if (PyList_Append(all, one) != 0) {
+            Py_CLEAR(all);
+        }
+        Py_DECREF(one);
+    }
+    if (PyErr_Occurred() != NULL) {
+        Py_CLEAR(all);
+    }
+    return all;
+}
+
+/* Reads the id of a device or an invitation. */
+static int access_id(const char *text, uint8_t id[MESHSYNC_NODE_ID_BYTES])
+{
+    meshsync_error error = {.status = 0};
+    const meshsync_status status = meshsync_hex_parse(text, id, MESHSYNC_NODE_ID_BYTES, &error);
+    if (status != MESHSYNC_OK) {
+        (void)core_raise(status, &error);
+        return -1;
+    }
+    return 0;
+}
+
+/* access(space): all devices of a space. */
+static PyObject *access_list(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    struct access_walk walk = {.what = ACCESS_DEVICES};
+    (void)module;
+    return PyArg_ParseTuple(args, "O!", core.space, &space) && core_check(space->node) == 0
+               ? access_all(space, &walk)
+               : NULL;
+}
+
+/* access_invited(space, device): who joined by its tickets, and by theirs. */
+static PyObject *access_invited(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *device = NULL;
+    struct access_walk walk = {.what = ACCESS_INVITED};
+    (void)module;
+    return PyArg_ParseTuple(args, "O!s", core.space, &space, &device) &&
+                   core_check(space->node) == 0 && access_id(device, walk.device) == 0
+               ? access_all(space, &walk)
+               : NULL;
+}
+
+/* access_decisions(space) */
+static PyObject *access_decisions(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    struct access_walk walk = {.what = ACCESS_DECISIONS};
+    (void)module;
+    return PyArg_ParseTuple(args, "O!", core.space, &space) && core_check(space->node) == 0
+               ? access_all(space, &walk)
+               : NULL;
+}
+
+/* access_invitations(space) */
+static PyObject *access_invitations(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    struct access_walk walk = {.what = ACCESS_INVITES};
+    (void)module;
+    return PyArg_ParseTuple(args, "O!", core.space, &space) && core_check(space->node) == 0
+               ? access_all(space, &walk)
+               : NULL;
+}
+
+/* explain(space, device, action, table, key) */
+static PyObject *access_explain(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *device = NULL;
+    unsigned long long action = 0;
+    PyObject *key = NULL;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    struct core_path path = {.kept = NULL};
+    meshsync_access access = {.size = sizeof access};
+    meshsync_access_question question = {.size = sizeof question, .device = id};
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!sKzO", core.space, &space, &device, &action,
+                          &question.collection, &key) ||
+        core_check(space->node) != 0) {
+        return NULL;
+    }
+    question.action = action;
+    meshsync_status status = meshsync_hex_parse(device, id, sizeof id, &error);
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, &error);
+    }
+    if (key != Py_None) {
+        if (core_path_from(key, &path) != 0) {
+            return NULL;
+        }
+        question.path = &path.path;
+    }
+    status = meshsync_access_explain(space->handle, &question, &access, &error);
+    if (key != Py_None) {
+        core_path_end(&path);
+    }
+    return status == MESHSYNC_OK ? access_tuple(&access) : core_raise(status, &error);
+}
+
+/* ---- Deciding ---- */
+
+/* None, or the exception of a call that failed. */
+static PyObject *access_done(meshsync_status status, const meshsync_error *error)
+{
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, error);
+    }
+    Py_RETURN_NONE;
+}
+
+/* access_create(node, name): makes a space of version 2, and returns its recovery key. */
+static PyObject *access_create(PyObject *module, PyObject *args)
+{
+    struct core_node *node = NULL;
+    const char *name = NULL;
+    char key[MESHSYNC_RECOVERY_KEY_BYTES];
+    const meshsync_space_plan plan = {.size = sizeof plan, .version = 2};
+    meshsync_space *space = NULL;
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!s", core.node, &node, &name) || core_check(node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(node);
+    const meshsync_status status =
+        meshsync_space_create_with(node->handle, name, &plan, key, &space, &error);
+    core_regain(node, state);
+    PyObject *text = status == MESHSYNC_OK ? PyUnicode_FromString(key) : core_raise(status, &error);
+    explicit_bzero(key, sizeof key);
+    return text;
+}
+
+/* access_grant(space, device, rights, level) */
+static PyObject *access_grant(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *device = NULL;
+    unsigned long long rights = 0, level = 0;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!sKK", core.space, &space, &device, &rights, &level) ||
+        core_check(space->node) != 0 || access_id(device, id) != 0) {
+        return NULL;
+    }
+    const meshsync_grant grant = {
+        .size = sizeof grant, .device = id, .rights = rights, .level = level};
+    PyThreadState *state = core_release(space->node);
+    const meshsync_status status = meshsync_access_grant(space->handle, &grant, &error);
+    core_regain(space->node, state);
+    return access_done(status, &error);
+}
+
+/* access_revoke(space, device, with those that it let in) */
+static PyObject *access_revoke(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *device = NULL;
+    int invited = 0;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!sp", core.space, &space, &device, &invited) ||
+        core_check(space->node) != 0 || access_id(device, id) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(space->node);
+    const meshsync_status status = meshsync_access_revoke(
+        space->handle, id, invited ? MESHSYNC_REVOKE_INVITED : MESHSYNC_REVOKE_DEVICE, &error);
+    core_regain(space->node, state);
+    return access_done(status, &error);
+}
+
+/* access_replace(space, old device, new device) */
+static PyObject *access_replace(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *old_device = NULL, *new_device = NULL;
+    uint8_t old_id[MESHSYNC_NODE_ID_BYTES], new_id[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!ss", core.space, &space, &old_device, &new_device) ||
+        core_check(space->node) != 0 || access_id(old_device, old_id) != 0 ||
+        access_id(new_device, new_id) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(space->node);
+    const meshsync_status status = meshsync_access_replace(space->handle, old_id, new_id, &error);
+    core_regain(space->node, state);
+    return access_done(status, &error);
+}
+
+/* access_recover(space, key, device to remove or None) */
+static PyObject *access_recover(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *key = NULL, *instead = NULL;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!sz", core.space, &space, &key, &instead) ||
+        core_check(space->node) != 0 || (instead != NULL && access_id(instead, id) != 0)) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(space->node);
+    const meshsync_status status =
+        meshsync_access_recover(space->handle, key, instead != NULL ? id : NULL, &error);
+    core_regain(space->node, state);
+    return access_done(status, &error);
+}
+
+/* access_invite(space, expires ms, uses, rights, own): the text of a ticket. */
+static PyObject *access_invite(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    unsigned long long expires_ms = 0, uses = 0, rights = 0;
+    int own = 0;
+    char text[MESHSYNC_TICKET_TEXT_BYTES_MAX];
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!KKKp", core.space, &space, &expires_ms, &uses, &rights, &own) ||
+        core_check(space->node) != 0) {
+        return NULL;
+    }
+    const meshsync_invite wish = {.size = sizeof wish,
+                                  .expires_ms = expires_ms,
+                                  .uses = uses,
+                                  .rights = rights,
+                                  .own = own ? 1 : 0};
+    PyThreadState *state = core_release(space->node);
+    const meshsync_status status = meshsync_invite_create(space->handle, &wish, text, &error);
+    core_regain(space->node, state);
+    return status == MESHSYNC_OK ? PyUnicode_FromString(text) : core_raise(status, &error);
+}
+
+/* access_withdraw(space, id of an invitation) */
+static PyObject *access_withdraw(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *text = NULL;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!s", core.space, &space, &text) || core_check(space->node) != 0 ||
+        access_id(text, id) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(space->node);
+    const meshsync_status status = meshsync_invite_withdraw(space->handle, id, &error);
+    core_regain(space->node, state);
+    return access_done(status, &error);
+}
+
+static PyMethodDef access_functions[] = {
+    {"access", access_list, METH_VARARGS, NULL},
+    {"access_explain", access_explain, METH_VARARGS, NULL},
+    {"access_invited", access_invited, METH_VARARGS, NULL},
+    {"access_decisions", access_decisions, METH_VARARGS, NULL},
+    {"access_invitations", access_invitations, METH_VARARGS, NULL},
+    {"access_create", access_create, METH_VARARGS, NULL},
+    {"access_grant", access_grant, METH_VARARGS, NULL},
+    {"access_revoke", access_revoke, METH_VARARGS, NULL},
+    {"access_replace", access_replace, METH_VARARGS, NULL},
+    {"access_recover", access_recover, METH_VARARGS, NULL},
+    {"access_invite", access_invite, METH_VARARGS, NULL},
+    {"access_withdraw", access_withdraw, METH_VARARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+
+int core_add_access(PyObject *module)
+{
+    return core_add_functions(module, access_functions);
+}

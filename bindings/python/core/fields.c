@@ -1,0 +1,347 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Rows that are stored by column: a map for each row, with a field for each column that has
+ * something. Reads bring the fields together to what a packed row is, so that all that shows rows
+ * knows one form. A write leaves alone what it does not change, for another place may change that.
+ */
+#include "core.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    FIELDS_BATCH = 32,
+    FIELDS_WRITE_BYTES = 96 /* The most that a write has in a transaction besides key and value. */
+};
+
+struct core_field {
+    meshsync_bytes name; /* Belongs to the str in table->columns. */
+    uint32_t column;
+};
+
+static int field_compare(const void *a, const void *b)
+{
+    const meshsync_bytes *one = &((const struct core_field *)a)->name;
+    const meshsync_bytes *other = &((const struct core_field *)b)->name;
+    const size_t both = one->len < other->len ? one->len : other->len;
+    const int order = both == 0 ? 0 : memcmp(one->data, other->data, both);
+    return order != 0 ? order : (one->len > other->len) - (one->len < other->len);
+}
+
+int core_fields_make(struct core_table *table)
+{
+    const size_t count = table->columns == NULL ? 0 : (size_t)PyTuple_Size(table->columns);
+    PyObject *kept = NULL;
+    table->fields = PyMem_Malloc((count + 1) * sizeof *table->fields);
+    if (table->fields == NULL) {
+        (void)PyErr_NoMemory();
+        return -1;
+    }
+    for (size_t i = 0; i < count; i++) {
+        PyObject *name = PyTuple_GetItem(table->columns, (Py_ssize_t)i);
+        table->fields[i].column = (uint32_t)i;
+        if (core_bytes_from(name, &table->fields[i].name, &kept) != 0 || kept != NULL) {
+            Py_XDECREF(kept);
+            PyErr_Format(PyExc_ValueError, "the name of a column is no text: %R", name);
+            return -1;
+        }
+    }
+    qsort(table->fields, count, sizeof *table->fields, field_compare);
+    return 0;
+}
+
+/* Cells of a row that is being read: where each column's packed value stands. */
+struct fields_row {
+    struct core_buf cells;
+    struct fields_cell {
+        size_t at, len;
+    } * at;
+};
+
+static bool cell_pack(struct core_buf *out, const meshsync_value *value)
+{
+    const meshsync_bytes bytes = value->bytes;
+    struct core_head head;
+    meshsync_bytes left = bytes;
+    switch (value->type) {
+    case MESHSYNC_VALUE_NIL: return core_mp_put_head(out, CORE_MP_NIL, 0, 0);
+    case MESHSYNC_VALUE_BOOL:
+        return core_mp_put_head(out, CORE_MP_BOOL, value->integer != 0 ? 1 : 0, 0);
+    case MESHSYNC_VALUE_INT: return core_mp_put_int(out, value->integer);
+    case MESHSYNC_VALUE_FLOAT: return core_mp_put_float(out, value->real);
+    case MESHSYNC_VALUE_STRING:
+        return core_mp_put_head(out, CORE_MP_STR, bytes.len, 0) &&
+               core_mp_put(out, bytes.data, bytes.len);
+    case MESHSYNC_VALUE_MSGPACK:
+        if (core_mp_read(&left, &head) && left.len == 0) {
+            return core_mp_put(out, bytes.data, bytes.len);
+        }
+        break; /* Somebody put an array there; no column has such, and so it comes as bytes. */
+    default: break;
+    }
+    return core_mp_put_head(out, CORE_MP_BIN, bytes.len, 0) &&
+           core_mp_put(out, bytes.data, bytes.len);
+}
+
+static bool row_add(const struct core_table *table, struct fields_row *row, meshsync_bytes name,
+                    const meshsync_value *value)
+{
+    const struct core_field wanted = {.name = name};
+    const struct core_field *field =
+        bsearch(&wanted, table->fields, (size_t)table->columns_count, sizeof wanted, field_compare);
+    if (field == NULL) {
+        return true; /* A later version of the schema has it. */
+    }
+    struct fields_cell *cell = &row->at[field->column];
+    cell->at = row->cells.len;
+    const bool fits = cell_pack(&row->cells, value);
+    cell->len = row->cells.len - cell->at;
+    return fits;
+}
+
+/* Appends the packed row. */
+static bool row_pack(const struct core_table *table, const struct fields_row *row,
+                     struct core_buf *out)
+{
+    const size_t count = (size_t)table->columns_count;
+    bool fits = core_mp_put_head(out, CORE_MP_ARRAY, count, 0);
+    for (size_t i = 0; fits && i < count; i++) {
+        fits = row->at[i].len == 0
+                   ? core_mp_put_head(out, CORE_MP_NIL, 0, 0)
+                   : core_mp_put(out, row->cells.data + row->at[i].at, row->at[i].len);
+    }
+    return fits;
+}
+
+static meshsync_status fields_scan(const struct core_table *table, meshsync_scan *scan,
+                                   struct fields_row *row, bool *some, meshsync_error *error)
+{
+    meshsync_entry entries[FIELDS_BATCH];
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        size_t taken = 0;
+        status = meshsync_scan_take(scan, entries, FIELDS_BATCH, &taken, error);
+        for (size_t i = 0; i < taken; i++) {
+            *some = true;
+            if (!row_add(table, row, entries[i].key, &entries[i].value)) {
+                return MESHSYNC_E_NO_MEMORY;
+            }
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status core_fields_read(const struct core_table *table, meshsync_snapshot *snapshot,
+                                 meshsync_bytes key, struct core_buf *out, meshsync_error *error)
+{
+    const size_t count = (size_t)table->columns_count;
+    const meshsync_path path = {&key, 1};
+    meshsync_scan_options options = {.size = sizeof options, .below = path};
+    meshsync_scan *scan = NULL;
+    struct fields_row row = {.at = calloc(count, sizeof *row.at)};
+    bool some = false;
+    meshsync_status status = row.at == NULL ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_scan_open(snapshot, table->name, &options, &scan, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = fields_scan(table, scan, &row, &some, error);
+        meshsync_scan_close(scan);
+    }
+    if (status == MESHSYNC_OK && !some) { /* A row without anything, or none. */
+        meshsync_entry entry;
+        status = meshsync_get(snapshot, table->name, &path, &entry, error);
+    }
+    if (status == MESHSYNC_OK && !row_pack(table, &row, out)) {
+        status = MESHSYNC_E_NO_MEMORY;
+    }
+    core_buf_end(&row.cells);
+    free(row.at);
+    return status;
+}
+
+/* Hands over the row that the fields up to here were of, and begins another one. */
+static meshsync_status each_put(const struct core_table *table, struct fields_row *row,
+                                struct core_buf *packed, const struct core_buf *key,
+                                core_fields_fn put, void *user, meshsync_error *error)
+{
+    packed->len = 0;
+    if (!row_pack(table, row, packed)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memset(row->at, 0, (size_t)table->columns_count * sizeof *row->at);
+    row->cells.len = 0;
+    return put(user, (meshsync_bytes){key->data, key->len},
+               (meshsync_bytes){packed->data, packed->len}, error);
+}
+
+meshsync_status core_fields_each(const struct core_table *table, meshsync_scan *scan,
+                                 core_fields_fn put, void *user, meshsync_error *error)
+{
+    struct fields_row row = {.at = calloc((size_t)table->columns_count, sizeof *row.at)};
+    struct core_buf key = {NULL, 0, 0}, packed = {NULL, 0, 0};
+    bool some = false;
+    meshsync_status status = row.at == NULL ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        uint8_t part[MESHSYNC_PATH_BYTES_MAX], name[MESHSYNC_PATH_BYTES_MAX];
+        size_t part_len = 0;
+        meshsync_bytes column = {name, 0};
+        meshsync_entry entry;
+        status = meshsync_scan_next(scan, &entry, error);
+        if (status != MESHSYNC_OK ||
+            (status = meshsync_entry_part(entry.key, 0, part, &part_len)) != MESHSYNC_OK) {
+            break;
+        }
+        if (some && (part_len != key.len || memcmp(part, key.data, part_len) != 0)) {
+            status = each_put(table, &row, &packed, &key, put, user, error);
+        }
+        some = true;
+        key.len = 0;
+        /* Without a second part it says that the row is there. */
+        const bool field = meshsync_entry_part(entry.key, 1, name, &column.len) == MESHSYNC_OK;
+        if (!core_mp_put(&key, part, part_len) ||
+            (field && !row_add(table, &row, column, &entry.value))) {
+            status = MESHSYNC_E_NO_MEMORY;
+        }
+    }
+    if (status == MESHSYNC_E_END && some) {
+        status = each_put(table, &row, &packed, &key, put, user, error);
+    }
+    core_buf_end(&row.cells);
+    core_buf_end(&packed);
+    core_buf_end(&key);
+    free(row.at);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+PyObject *core_fields_get(struct core_table *table, struct core_snapshot *snapshot,
+                          meshsync_bytes key)
+{
+    struct core_buf row = {NULL, 0, 0};
+    meshsync_error error = {.status = 0};
+    PyObject *found = NULL;
+    const meshsync_status status = core_fields_read(table, snapshot->handle, key, &row, &error);
+    if (status == MESHSYNC_OK) {
+        found = core_row_to(
+            table, &(meshsync_value){.type = MESHSYNC_VALUE_MSGPACK, .bytes = {row.data, row.len}});
+    } else if (status != MESHSYNC_E_NOT_FOUND) {
+        (void)core_raise(status, &error);
+    }
+    core_buf_end(&row);
+    return found;
+}
+
+/* The next cell of a packed row, as it stands there; nothing behind the end of a shorter one. */
+static meshsync_bytes cell_next(meshsync_bytes *left, struct core_head *head)
+{
+    const meshsync_bytes before = *left;
+    if (!core_mp_read(left, head)) {
+        *head = (struct core_head){.type = CORE_MP_NIL};
+        return (meshsync_bytes){NULL, 0};
+    }
+    return (meshsync_bytes){before.data, before.len - left->len};
+}
+
+static meshsync_value cell_value(const struct core_head *head)
+{
+    switch (head->type) {
+    case CORE_MP_BOOL:
+        return (meshsync_value){.type = MESHSYNC_VALUE_BOOL, .integer = head->number};
+    case CORE_MP_INT: return (meshsync_value){.type = MESHSYNC_VALUE_INT, .integer = head->number};
+    case CORE_MP_FLOAT: return (meshsync_value){.type = MESHSYNC_VALUE_FLOAT, .real = head->real};
+    case CORE_MP_STR: return (meshsync_value){.type = MESHSYNC_VALUE_STRING, .bytes = head->data};
+    case CORE_MP_NIL:
+    case CORE_MP_BIN:
+    case CORE_MP_EXT:
+    case CORE_MP_ARRAY:
+    case CORE_MP_MAP: break;
+    }
+    return (meshsync_value){.type = MESHSYNC_VALUE_BYTES, .bytes = head->data};
+}
+
+/* Writes the columns that differ from what is there; `there` is empty when there is no row. */
+static int fields_differ(const struct core_table *table, struct core_txn *txn, meshsync_bytes key,
+                         meshsync_bytes there, meshsync_bytes wanted)
+{
+    struct core_head head, old;
+    meshsync_bytes parts[2] = {key};
+    const meshsync_path path = {parts, 2}, row = {parts, 1};
+    bool empty = true, same = there.len > 0;
+    int failed = 0;
+    (void)core_mp_read(&there, &old);
+    (void)core_mp_read(&wanted, &head);
+    for (Py_ssize_t i = 0; failed == 0 && i < table->columns_count; i++) {
+        PyObject *kept = NULL; /* Stays so: names were looked at when the table was made. */
+        const meshsync_bytes before = cell_next(&there, &old), now = cell_next(&wanted, &head);
+        const bool none = head.type == CORE_MP_NIL;
+        empty = empty && none;
+        if ((none && old.type == CORE_MP_NIL) ||
+            (before.len == now.len && memcmp(before.data, now.data, now.len) == 0)) {
+            continue;
+        }
+        same = false;
+        const meshsync_value value = cell_value(&head);
+        const struct core_write write = {.kind = none ? CORE_DELETE : CORE_PUT,
+                                         .collection = table->name,
+                                         .path = &path,
+                                         .value = &value};
+        failed = core_bytes_from(PyTuple_GetItem(table->columns, i), &parts[1], &kept);
+        failed = failed != 0 ? failed : core_write_within(txn, &write);
+    }
+    if (failed == 0 && empty && !same) { /* A map without fields is there when somebody says so. */
+        const struct core_write write = {
+            .kind = CORE_TOUCH, .collection = table->name, .path = &row};
+        failed = core_write_within(txn, &write);
+    }
+    return failed == 0 ? 0 : -1; /* Half a row is no success, also where another one would fit. */
+}
+
+/* A row is written whole or not at all, so there must be room for all of its columns. */
+static bool fields_fit(const struct core_table *table, struct core_txn *txn, meshsync_bytes key,
+                       meshsync_bytes row)
+{
+    const size_t count = (size_t)table->columns_count;
+    size_t bytes = row.len + count * (key.len + FIELDS_WRITE_BYTES);
+    for (size_t i = 0; i < count; i++) {
+        bytes += table->fields[i].name.len;
+    }
+    if (txn->writes > 0 && (txn->writes + count + 1 > MESHSYNC_TXN_OPS_MAX ||
+                            txn->fields_bytes + bytes > MESHSYNC_TXN_BYTES_MAX)) {
+        return false;
+    }
+    txn->fields_bytes += bytes;
+    return true;
+}
+
+int core_fields_put(const struct core_table *table, struct core_txn *txn, const meshsync_path *path,
+                    const struct core_value *row)
+{
+    const meshsync_bytes key = path->parts[0], wanted = row->value.bytes;
+    struct core_buf there = {NULL, 0, 0};
+    meshsync_error error = {.status = 0};
+    if (path->parts_count != 1) {
+        PyErr_Format(PyExc_TypeError, "the key of a row is one str, not a tuple of %zu",
+                     path->parts_count);
+        return -1;
+    }
+    if (!fields_fit(table, txn, key, wanted)) {
+        (void)core_raise_words(MESHSYNC_E_LIMIT, "the transaction has no room for another row");
+        return 1;
+    }
+    struct core_snapshot *snapshot = core_snapshot_new(table->space, txn);
+    if (snapshot == NULL || core_snapshot_take(snapshot) != 0) {
+        Py_XDECREF((PyObject *)snapshot);
+        return -1;
+    }
+    const meshsync_status status = core_fields_read(table, snapshot->handle, key, &there, &error);
+    core_snapshot_end(snapshot);
+    Py_DECREF((PyObject *)snapshot);
+    int failed = -1;
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        (void)core_raise(status, &error);
+    } else {
+        failed = fields_differ(table, txn, key, (meshsync_bytes){there.data, there.len}, wanted);
+    }
+    core_buf_end(&there);
+    return failed;
+}

@@ -1,0 +1,407 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A node: options by name, its network, what it knows of others, and log lines. */
+#include "core.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+/*
+ * Log lines of all nodes wait here until a thread of Python takes them. The library's threads must
+ * not wait for the GIL: whoever has it may wait for them.
+ */
+enum { LOG_LINES_MAX = 1024, LOG_LINE_BYTES_MAX = 512 };
+struct log_line {
+    int32_t level;
+    char component[24];
+    char message[LOG_LINE_BYTES_MAX];
+};
+static struct log_line log_lines[LOG_LINES_MAX];
+static unsigned log_first, log_count, log_lost;
+static pthread_mutex_t log_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t log_came = PTHREAD_COND_INITIALIZER;
+
+static void log_take(void *user, int32_t level, const char *component, const char *message)
+{
+    (void)user;
+    pthread_mutex_lock(&log_lock);
+    if (log_count == LOG_LINES_MAX) {
+        log_lost += 1;
+    } else {
+        struct log_line *line = &log_lines[(log_first + log_count) % LOG_LINES_MAX];
+        line->level = level;
+        snprintf(line->component, sizeof line->component, "%s", component);
+        snprintf(line->message, sizeof line->message, "%s", message);
+        log_count += 1;
+    }
+    pthread_cond_signal(&log_came);
+    pthread_mutex_unlock(&log_lock);
+}
+
+static bool log_give(struct log_line *line, long wait_ms)
+{
+    struct timespec until;
+    clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_sec += wait_ms / 1000;
+    pthread_mutex_lock(&log_lock);
+    if (log_count == 0 && wait_ms > 0) {
+        (void)pthread_cond_timedwait(&log_came, &log_lock, &until);
+    }
+    const bool some = log_count > 0 || log_lost > 0;
+    if (log_count > 0) {
+        *line = log_lines[log_first];
+        log_first = (log_first + 1) % LOG_LINES_MAX;
+        log_count -= 1;
+    } else if (log_lost > 0) {
+        *line = (struct log_line){.level = MESHSYNC_LOG_WARN, .component = "log"};
+        snprintf(line->message, sizeof line->message, "%u lines were lost", log_lost);
+        log_lost = 0;
+    }
+    pthread_mutex_unlock(&log_lock);
+    return some;
+}
+
+/* The next line as (level, component, message), or None after wait_ms. */
+static PyObject *node_log(PyObject *type, PyObject *args)
+{
+    struct log_line line;
+    long wait_ms = 0;
+    (void)type;
+    if (!PyArg_ParseTuple(args, "l", &wait_ms)) {
+        return NULL;
+    }
+    PyThreadState *state = PyEval_SaveThread();
+    const bool some = log_give(&line, wait_ms);
+    PyEval_RestoreThread(state);
+    if (!some) {
+        Py_RETURN_NONE;
+    }
+    return Py_BuildValue("iss", (int)line.level, line.component, line.message);
+}
+
+/* In a child: another thread of the parent may have had the lock. */
+static PyObject *node_log_reset(PyObject *type, PyObject *args)
+{
+    (void)type;
+    (void)args;
+    log_lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
+    log_came = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
+    log_count = log_lost = 0;
+    Py_RETURN_NONE;
+}
+
+static int node_options(PyObject *given, meshsync_options *options)
+{
+    PyObject *name = NULL, *text = NULL;
+    Py_ssize_t at = 0;
+    while (PyDict_Next(given, &at, &name, &text)) {
+        meshsync_error error = {.status = 0};
+        const char *key = PyUnicode_AsUTF8AndSize(name, NULL);
+        const char *value = key == NULL ? NULL : PyUnicode_AsUTF8AndSize(text, NULL);
+        if (value == NULL) {
+            return -1;
+        }
+        const meshsync_status status = meshsync_options_set(options, key, value, &error);
+        if (status != MESHSYNC_OK) {
+            (void)core_raise(status, &error);
+            return -1;
+        }
+    }
+    return 0;
+}
+
+/* Node(path, {option: text}): all options have the names that the library gives them. */
+static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
+{
+    const char *path = NULL;
+    PyObject *given = NULL;
+    meshsync_options options;
+    meshsync_error error = {.status = 0};
+    (void)keywords;
+    if (!PyArg_ParseTuple(args, "sO!", &path, &PyDict_Type, &given)) {
+        return NULL;
+    }
+    meshsync_options_init(&options, sizeof options);
+    options.path = path;
+    options.log = log_take;
+    if (node_options(given, &options) != 0) {
+        return NULL;
+    }
+    allocfunc allocate = (allocfunc)PyType_GetSlot(type, Py_tp_alloc);
+    struct core_node *self = (struct core_node *)allocate(type, 0);
+    if (self == NULL) {
+        return NULL;
+    }
+    self->forks = core.forks;
+    PyThreadState *state = PyEval_SaveThread();
+    const meshsync_status status = meshsync_node_open(&options, &self->handle, &error);
+    PyEval_RestoreThread(state);
+    if (status != MESHSYNC_OK) {
+        self->closed = true;
+        Py_DECREF((PyObject *)self);
+        return core_raise(status, &error);
+    }
+    return (PyObject *)self;
+}
+
+static void node_end(struct core_node *self)
+{
+    self->closed = true;
+    PyThreadState *state = PyEval_SaveThread();
+    while (__atomic_load_n(&self->active, __ATOMIC_RELAXED) > 0) {
+        nanosleep(&(struct timespec){.tv_nsec = 500000}, NULL);
+    }
+    (void)meshsync_node_close(self->handle);
+    PyEval_RestoreThread(state);
+}
+
+static PyObject *node_close(struct core_node *self, PyObject *args)
+{
+    (void)args;
+    if (self->closed || self->forks != core.forks) {
+        Py_RETURN_NONE;
+    }
+    if (core_in_call()) {
+        return core_raise_words(MESHSYNC_E_STATE, "a node cannot be closed in the middle of a call "
+                                                  "of the same thread");
+    }
+    if (self->lent > 0) {
+        PyErr_Format(PyExc_BufferError,
+                     "%d views of values are in use: release() them before the node is closed",
+                     self->lent);
+        return NULL;
+    }
+    node_end(self);
+    Py_RETURN_NONE;
+}
+
+static void node_dealloc(PyObject *object)
+{
+    struct core_node *self = (struct core_node *)object;
+    if (!self->closed && self->handle != NULL && self->forks == core.forks) {
+        node_end(self);
+    }
+    core_free(object);
+}
+
+static PyObject *done(meshsync_status status, const meshsync_error *error)
+{
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, error);
+    }
+    Py_RETURN_NONE;
+}
+
+static PyObject *node_start(struct core_node *self, PyObject *args)
+{
+    meshsync_error error = {.status = 0};
+    (void)args;
+    return core_check(self) != 0 ? NULL : done(meshsync_node_start(self->handle, &error), &error);
+}
+
+static PyObject *node_listen(struct core_node *self, PyObject *args)
+{
+    char bound[MESHSYNC_ADDRESS_BYTES_MAX];
+    const char *address = NULL;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "s", &address) || core_check(self) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(self);
+    const meshsync_status status = meshsync_node_listen(self->handle, address, bound, &error);
+    core_regain(self, state);
+    return status != MESHSYNC_OK ? core_raise(status, &error) : PyUnicode_FromString(bound);
+}
+
+static PyObject *node_peer(struct core_node *self, PyObject *args)
+{
+    const char *address = NULL;
+    int add = 1;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "s|p", &address, &add) || core_check(self) != 0) {
+        return NULL;
+    }
+    return done(add ? meshsync_peer_add(self->handle, address, &error)
+                    : meshsync_peer_remove(self->handle, address, &error),
+                &error);
+}
+
+static PyObject *node_lan(struct core_node *self, PyObject *args)
+{
+    const char *group = NULL, *interface = NULL;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "|zz", &group, &interface) || core_check(self) != 0) {
+        return NULL;
+    }
+    return done(meshsync_node_lan(self->handle, group, interface, &error), &error);
+}
+
+static PyObject *node_backup(struct core_node *self, PyObject *args)
+{
+    const char *file = NULL;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "s", &file) || core_check(self) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(self);
+    const meshsync_status status = meshsync_node_backup(self->handle, file, &error);
+    core_regain(self, state);
+    return done(status, &error);
+}
+
+static PyObject *node_id(struct core_node *self, PyObject *args)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    (void)args;
+    if (core_check(self) != 0) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_node_id(self->handle, id);
+    return status != MESHSYNC_OK ? core_raise(status, NULL) : core_hex(id, sizeof id);
+}
+
+static PyObject *node_stats(struct core_node *self, PyObject *args)
+{
+#define STAT(name, kind, words) {#name, offsetof(meshsync_stats, name)},
+    static const struct {
+        const char *name;
+        size_t at;
+    } members[] = {MESHSYNC_STATS_MAP(STAT)};
+#undef STAT
+    meshsync_stats stats = {.size = sizeof stats};
+    (void)args;
+    if (core_check(self) != 0) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_node_stats(self->handle, &stats);
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, NULL);
+    }
+    PyObject *all = PyDict_New();
+    for (size_t i = 0; all != NULL && i < sizeof members / sizeof *members; i++) {
+        uint64_t number = 0;
+        memcpy(&number, (const char *)&stats + members[i].at, sizeof number);
+        PyObject *value = PyLong_FromUnsignedLongLong(number);
+        if (value == NULL || PyDict_SetItemString(all, members[i].name, value) != 0) {
+            Py_CLEAR(all);
+        }
+        Py_XDECREF(value);
+    }
+    return all;
+}
+
+static PyObject *peer_dict(const meshsync_peer_info *info)
+{
+    static const char *const states[] = {"idle", "dialing", "greeting", "syncing", "live"};
+    const bool known = info->state >= 0 && info->state <= MESHSYNC_PEER_LIVE;
+    const bool lag = info->lag_changes != UINT64_MAX;
+    return Py_BuildValue(
+        "{s:N,s:s,s:s,s:N,s:K,s:K,s:K,s:s}", "id",
+        info->has_id ? core_hex(info->id, sizeof info->id) : Py_BuildValue(""), "address",
+        info->address, "state", known ? states[info->state] : "other", "lag",
+        lag ? PyLong_FromUnsignedLongLong(info->lag_changes) : Py_BuildValue(""), "behind",
+        (unsigned long long)info->behind_changes, "rtt_us", (unsigned long long)info->rtt_us,
+        "spaces", (unsigned long long)info->spaces, "error", info->last_error_text);
+}
+
+static PyObject *member_dict(const meshsync_member_info *info)
+{
+    static const char *const states[] = {"other", "alive", "suspect", "dead", "left"};
+    const bool known = info->state >= 0 && info->state <= MESHSYNC_MEMBER_LEFT;
+    return Py_BuildValue("{s:N,s:s,s:s,s:N,s:K,s:s}", "id", core_hex(info->id, sizeof info->id),
+                         "addresses", info->addresses, "state", states[known ? info->state : 0],
+                         "self", PyBool_FromLong(info->self), "since_ms",
+                         (unsigned long long)info->since_ms, "reason", info->reason);
+}
+
+static PyObject *node_others(struct core_node *self, PyObject *args)
+{
+    int members = 0;
+    if (!PyArg_ParseTuple(args, "p", &members) || core_check(self) != 0) {
+        return NULL;
+    }
+    PyObject *all = PyList_New(0);
+    for (uint32_t i = 0; all != NULL; i++) {
+        meshsync_peer_info peer = {.size = sizeof peer};
+        meshsync_member_info member = {.size = sizeof member};
+        if ((members ? meshsync_member_at(self->handle, i, &member)
+                     : meshsync_peer_at(self->handle, i, &peer)) != MESHSYNC_OK) {
+            break;
+        }
+        PyObject *one = members ? member_dict(&member) : peer_dict(&peer);
+        if (one == NULL || PyList_Append(all, one) != 0) {
+            Py_CLEAR(all);
+        }
+        Py_XDECREF(one);
+    }
+    return all;
+}
+
+static PyObject *node_spaces(struct core_node *self, PyObject *args)
+{
+    meshsync_space *space = NULL;
+    (void)args;
+    if (core_check(self) != 0) {
+        return NULL;
+    }
+    PyObject *all = PyList_New(0);
+    for (uint32_t i = 0; all != NULL && meshsync_space_at(self->handle, i, &space) == MESHSYNC_OK;
+         i++) {
+        meshsync_space_info info = {.size = sizeof info};
+        if (meshsync_space_get_info(space, &info, NULL) != MESHSYNC_OK) {
+            continue; /* Left meanwhile. */
+        }
+        PyObject *name = PyUnicode_FromString(info.name);
+        if (name == NULL || PyList_Append(all, name) != 0) {
+            Py_CLEAR(all);
+        }
+        Py_XDECREF(name);
+    }
+    return all;
+}
+
+static PyObject *node_closed(PyObject *self, void *unused)
+{
+    const struct core_node *node = (struct core_node *)self;
+    (void)unused;
+    return PyBool_FromLong(node->closed || node->forks != core.forks);
+}
+
+static PyMethodDef node_methods[] = {
+    {"start", (PyCFunction)node_start, METH_NOARGS, NULL},
+    {"close", (PyCFunction)node_close, METH_NOARGS, NULL},
+    {"_listen", (PyCFunction)node_listen, METH_VARARGS, NULL},
+    {"_peer", (PyCFunction)node_peer, METH_VARARGS, NULL},
+    {"_lan", (PyCFunction)node_lan, METH_VARARGS, NULL},
+    {"_backup", (PyCFunction)node_backup, METH_VARARGS, NULL},
+    {"_id", (PyCFunction)node_id, METH_NOARGS, NULL},
+    {"stats", (PyCFunction)node_stats, METH_NOARGS, NULL},
+    {"_others", (PyCFunction)node_others, METH_VARARGS, NULL},
+    {"_spaces", (PyCFunction)node_spaces, METH_NOARGS, NULL},
+    {"_log", node_log, METH_VARARGS | METH_STATIC, NULL},
+    {"_log_reset", node_log_reset, METH_NOARGS | METH_STATIC, NULL},
+    {NULL, NULL, 0, NULL},
+};
+static PyGetSetDef node_members[] = {
+    {"closed", node_closed, NULL, NULL, NULL},
+    {NULL, NULL, NULL, NULL, NULL},
+};
+static PyType_Slot node_slots[] = {
+    {Py_tp_new, (void *)node_new},
+    {Py_tp_dealloc, (void *)node_dealloc},
+    {Py_tp_methods, node_methods},
+    {Py_tp_getset, node_members},
+    {0, NULL},
+};
+static PyType_Spec node_spec = {
+    .name = "meshsync._core.Node",
+    .basicsize = sizeof(struct core_node),
+    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_BASETYPE,
+    .slots = node_slots,
+};
+
+int core_add_node(PyObject *module)
+{
+    return core_add_type(module, &node_spec, &core.node);
+}

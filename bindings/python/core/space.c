@@ -1,0 +1,318 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A space: finding, making and joining it, its tables, versions and tickets. */
+#include "core.h"
+
+#include <string.h>
+
+enum space_how { SPACE_FIND, SPACE_MAKE, SPACE_JOIN };
+
+static meshsync_status space_open(struct core_node *node, const char *name, const char *ticket,
+                                  int how, meshsync_space **space, meshsync_error *error)
+{
+    if (how == SPACE_JOIN) {
+        return meshsync_space_join(node->handle, ticket, name, space, error);
+    }
+    const meshsync_status status = meshsync_space_find(node->handle, name, space, error);
+    return status == MESHSYNC_E_NOT_FOUND && how == SPACE_MAKE
+               ? meshsync_space_create(node->handle, name, space, error)
+               : status;
+}
+
+/* Space(node, name, how, ticket, joined) */
+static PyObject *space_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
+{
+    struct core_node *node = NULL;
+    const char *name = NULL, *ticket = NULL;
+    int how = 0;
+    PyObject *joined = NULL;
+    meshsync_space *handle = NULL;
+    meshsync_error error = {.status = 0};
+    (void)keywords;
+    if (!PyArg_ParseTuple(args, "O!zizO", core.node, &node, &name, &how, &ticket, &joined) ||
+        core_check(node) != 0) {
+        return NULL;
+    }
+    joined = PyObject_GetAttrString(joined, "get"); /* Found once: each read and write asks it. */
+    if (joined == NULL) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(node);
+    const meshsync_status status = space_open(node, name, ticket, how, &handle, &error);
+    core_regain(node, state);
+    if (status != MESHSYNC_OK) {
+        Py_DECREF(joined);
+        return core_raise(status, &error);
+    }
+    allocfunc allocate = (allocfunc)PyType_GetSlot(type, Py_tp_alloc);
+    struct core_space *self = (struct core_space *)allocate(type, 0);
+    if (self == NULL) {
+        Py_DECREF(joined);
+        return NULL;
+    }
+    Py_INCREF((PyObject *)node);
+    self->node = node;
+    self->joined = joined;
+    self->handle = handle;
+    return (PyObject *)self;
+}
+
+static void space_dealloc(PyObject *object)
+{
+    struct core_space *self = (struct core_space *)object;
+    Py_CLEAR(self->node);
+    Py_CLEAR(self->joined);
+    core_free(object);
+}
+
+static PyObject *space_info(struct core_space *self, PyObject *args)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_error error = {.status = 0};
+    (void)args;
+    if (core_check(self->node) != 0) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_space_get_info(self->handle, &info, &error);
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, &error);
+    }
+    return Py_BuildValue(
+        "{s:s,s:N,s:N,s:K,s:K,s:K,s:K,s:N,s:N}", "name", info.name, "id",
+        core_hex(info.id, sizeof info.id), "founder", core_hex(info.founder, sizeof info.founder),
+        "changes", (unsigned long long)info.changes, "entries", (unsigned long long)info.entries,
+        "members", (unsigned long long)info.members, "clashes", (unsigned long long)info.clashes,
+        "joined", PyBool_FromLong(info.joined), "left", PyBool_FromLong(info.left));
+}
+
+static PyObject *space_digest(struct core_space *self, PyObject *args)
+{
+    meshsync_digest digest = {.size = sizeof digest};
+    meshsync_error error = {.status = 0};
+    (void)args;
+    if (core_check(self->node) != 0) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_space_digest(self->handle, &digest, &error);
+    return status != MESHSYNC_OK ? core_raise(status, &error)
+                                 : core_hex(digest.digest, sizeof digest.digest);
+}
+
+static PyObject *space_version(struct core_space *self, PyObject *args)
+{
+    char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_token token;
+    meshsync_error error = {.status = 0};
+    (void)args;
+    if (core_check(self->node) != 0) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_space_version(self->handle, &token, &error);
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, &error);
+    }
+    meshsync_token_format(&token, text);
+    return PyUnicode_FromString(text);
+}
+
+/* One slice of a wait: True when the version is there. */
+static PyObject *space_wait(struct core_space *self, PyObject *args)
+{
+    const char *text = NULL;
+    unsigned int peers = 0;
+    unsigned long long wait_ms = 0;
+    meshsync_token token = {.len = 0};
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "zIK", &text, &peers, &wait_ms) || core_check(self->node) != 0) {
+        return NULL;
+    }
+    meshsync_status status =
+        text == NULL ? MESHSYNC_OK : meshsync_token_parse(text, &token, &error);
+    if (status == MESHSYNC_OK) {
+        PyThreadState *state = core_release(self->node);
+        status = meshsync_wait(self->handle, &token, peers, wait_ms, &error);
+        core_regain(self->node, state);
+    }
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_TIMEOUT) {
+        return core_raise(status, &error);
+    }
+    return PyBool_FromLong(status == MESHSYNC_OK);
+}
+
+/* One slice of the wait for the first data of a space that was joined. */
+static PyObject *space_first(struct core_space *self, PyObject *args)
+{
+    unsigned long long wait_ms = 0;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "K", &wait_ms) || core_check(self->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(self->node);
+    const meshsync_status status = meshsync_space_wait_synced(self->handle, wait_ms, &error);
+    core_regain(self->node, state);
+    return status != MESHSYNC_OK && status != MESHSYNC_E_TIMEOUT
+               ? core_raise(status, &error)
+               : PyBool_FromLong(status == MESHSYNC_OK);
+}
+
+static PyObject *space_invite(struct core_space *self, PyObject *args)
+{
+    char text[MESHSYNC_TICKET_TEXT_BYTES_MAX];
+    unsigned long long expires_ms = 0;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "K", &expires_ms) || core_check(self->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(self->node);
+    const meshsync_status status = meshsync_space_invite(self->handle, expires_ms, text, &error);
+    core_regain(self->node, state);
+    return status != MESHSYNC_OK ? core_raise(status, &error) : PyUnicode_FromString(text);
+}
+
+static PyObject *space_leave(struct core_space *self, PyObject *args)
+{
+    int erase = 0;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "p", &erase) || core_check(self->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(self->node);
+    const meshsync_status status = meshsync_space_leave(
+        self->handle, erase ? MESHSYNC_LEAVE_ERASE : MESHSYNC_LEAVE_KEEP, &error);
+    core_regain(self->node, state);
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, &error);
+    }
+    Py_RETURN_NONE;
+}
+
+static PyObject *collection_dict(const meshsync_collection_info *info)
+{
+    return Py_BuildValue(
+        "{s:s,s:i,s:i,s:s,s:k,s:K,s:N,s:K,s:K}", "name", info->name, "type", (int)info->type,
+        "view", (int)info->view, "merge", info->merge_name, "merge_version",
+        (unsigned long)info->merge_version, "entries", (unsigned long long)info->entries, "digest",
+        core_hex(info->digest, sizeof info->digest), "priority", (unsigned long long)info->priority,
+        "clash", (unsigned long long)info->clash);
+}
+
+/* The facts of a collection, or None when it does not exist. */
+static PyObject *space_collection(struct core_space *self, PyObject *args)
+{
+    const char *name = NULL;
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "s", &name) || core_check(self->node) != 0) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_collection_find(self->handle, name, &info, &error);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        Py_RETURN_NONE;
+    }
+    return status != MESHSYNC_OK ? core_raise(status, &error) : collection_dict(&info);
+}
+
+static PyObject *space_collections(struct core_space *self, PyObject *args)
+{
+    (void)args;
+    if (core_check(self->node) != 0) {
+        return NULL;
+    }
+    PyObject *all = PyList_New(0);
+    for (uint32_t i = 0; all != NULL; i++) {
+        meshsync_collection_info info = {.size = sizeof info};
+        meshsync_error error = {.status = 0};
+        const meshsync_status status = meshsync_collection_at(self->handle, i, &info, &error);
+        if (status == MESHSYNC_E_END) {
+            break;
+        }
+        PyObject *one = status == MESHSYNC_OK ? collection_dict(&info) : core_raise(status, &error);
+        if (one == NULL || PyList_Append(all, one) != 0) {
+            Py_CLEAR(all);
+        }
+        Py_XDECREF(one);
+    }
+    return all;
+}
+
+static PyObject *space_create(struct core_space *self, PyObject *args)
+{
+    const char *name = NULL, *merge = NULL;
+    int type = 0, view = 0;
+    unsigned int version = 0;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "siizI", &name, &type, &view, &merge, &version) ||
+        core_check(self->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(self->node);
+    const meshsync_status status =
+        meshsync_collection_create(self->handle, name, (meshsync_collection_type)type,
+                                   (meshsync_view)view, merge, version, &error);
+    core_regain(self->node, state);
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, &error);
+    }
+    Py_RETURN_NONE;
+}
+
+static PyObject *space_priority(struct core_space *self, PyObject *args)
+{
+    const char *name = NULL;
+    int priority = 0;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "si", &name, &priority) || core_check(self->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(self->node);
+    const meshsync_status status =
+        meshsync_collection_set_priority(self->handle, name, (meshsync_priority)priority, &error);
+    core_regain(self->node, state);
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, &error);
+    }
+    Py_RETURN_NONE;
+}
+
+/* How many transactions are open that writes may join: 1 more, or 1 less. */
+static PyObject *space_joining(struct core_space *self, PyObject *args)
+{
+    int change = 0;
+    if (!PyArg_ParseTuple(args, "i", &change)) {
+        return NULL;
+    }
+    self->txns += change;
+    Py_RETURN_NONE;
+}
+
+static PyMethodDef space_methods[] = {
+    {"info", (PyCFunction)space_info, METH_NOARGS, NULL},
+    {"_digest", (PyCFunction)space_digest, METH_NOARGS, NULL},
+    {"_version", (PyCFunction)space_version, METH_NOARGS, NULL},
+    {"_wait", (PyCFunction)space_wait, METH_VARARGS, NULL},
+    {"_first", (PyCFunction)space_first, METH_VARARGS, NULL},
+    {"_invite", (PyCFunction)space_invite, METH_VARARGS, NULL},
+    {"_leave", (PyCFunction)space_leave, METH_VARARGS, NULL},
+    {"_collection", (PyCFunction)space_collection, METH_VARARGS, NULL},
+    {"_collections", (PyCFunction)space_collections, METH_NOARGS, NULL},
+    {"_create", (PyCFunction)space_create, METH_VARARGS, NULL},
+    {"_priority", (PyCFunction)space_priority, METH_VARARGS, NULL},
+    {"_joining", (PyCFunction)space_joining, METH_VARARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+static PyType_Slot space_slots[] = {
+    {Py_tp_new, (void *)space_new},
+    {Py_tp_dealloc, (void *)space_dealloc},
+    {Py_tp_methods, space_methods},
+    {0, NULL},
+};
+static PyType_Spec space_spec = {
+    .name = "meshsync._core.Space",
+    .basicsize = sizeof(struct core_space),
+    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_BASETYPE,
+    .slots = space_slots,
+};
+
+int core_add_space(PyObject *module)
+{
+    return core_add_type(module, &space_spec, &core.space);
+}

@@ -1,0 +1,250 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Transactions, and single writes. */
+#include "core.h"
+
+#include <time.h>
+
+enum { WRITE_ALONE_MANY = 1000, WRITE_ALONE_SECONDS = 10 };
+
+struct core_txn *core_space_txn(struct core_space *space)
+{
+    if (space->txns == 0) {
+        return NULL;
+    }
+    PyObject *found = PyObject_CallNoArgs(space->joined);
+    if (found == NULL || !PyObject_TypeCheck(found, core.txn)) {
+        Py_XDECREF(found);
+        return NULL;
+    }
+    return (struct core_txn *)found;
+}
+
+static int txn_take(struct core_txn *txn)
+{
+    if (core_turn_take(txn->space->node, &txn->turn) != 0) {
+        return -1;
+    }
+    if (txn->handle == NULL) { /* Also when that happened while this thread waited. */
+        core_turn_end(txn->space->node, &txn->turn);
+        (void)core_raise_words(MESHSYNC_E_STATE, "the transaction has ended: begin another one");
+        return -1;
+    }
+    return 0;
+}
+
+static meshsync_status txn_write(meshsync_txn *txn, const struct core_write *write,
+                                 meshsync_error *error)
+{
+    const char *collection = write->collection;
+    const meshsync_path *path = write->path;
+    switch (write->kind) {
+    case CORE_PUT:
+        return meshsync_txn_put(txn, collection, path, write->value, &write->condition, error);
+    case CORE_DELETE: return meshsync_txn_delete(txn, collection, path, &write->condition, error);
+    case CORE_ADD: return meshsync_txn_add(txn, collection, path, write->delta, error);
+    case CORE_SET_ADD:
+        return meshsync_txn_set_add(txn, collection, path->parts[0], write->element, error);
+    case CORE_SET_REMOVE:
+        return meshsync_txn_set_remove(txn, collection, path->parts[0], write->element, error);
+    case CORE_TOUCH: return meshsync_txn_touch(txn, collection, path, error);
+    }
+    return MESHSYNC_E_INVALID;
+}
+
+static PyObject *version_text(const meshsync_token *token)
+{
+    char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_token_format(token, text);
+    return PyUnicode_FromString(text);
+}
+
+int core_write_within(struct core_txn *txn, const struct core_write *write)
+{
+    meshsync_error error;
+    if (txn_take(txn) != 0) {
+        return -1;
+    }
+    error.status = MESHSYNC_OK; /* The words are large, and few calls fail. */
+    const meshsync_status status = txn_write(txn->handle, write, &error);
+    core_turn_end(txn->space->node, &txn->turn);
+    if (status == MESHSYNC_OK) {
+        txn->writes += 1;
+        return 0;
+    }
+    (void)core_raise(status, &error);
+    return status == MESHSYNC_E_LIMIT && txn->writes > 0 ? 1 : -1;
+}
+
+static meshsync_status write_alone(struct core_space *space, const struct core_write *write,
+                                   meshsync_token *token, meshsync_error *error)
+{
+    meshsync_txn *txn = NULL;
+    meshsync_status status = meshsync_txn_begin(space->handle, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = txn_write(txn, write, error);
+    if (status != MESHSYNC_OK) {
+        meshsync_txn_abort(txn);
+        return status;
+    }
+    return meshsync_txn_commit(txn, NULL, token, error);
+}
+
+/* Each waits for the disk: who does that in a loop is told of the quick way, once. */
+static int write_warn(struct core_space *space)
+{
+    struct timespec now;
+    if (space->alone > WRITE_ALONE_MANY) {
+        return 0;
+    }
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    if (space->alone == 0 || now.tv_sec - space->alone_since_s > WRITE_ALONE_SECONDS) {
+        space->alone = 0;
+        space->alone_since_s = now.tv_sec;
+    }
+    space->alone += 1;
+    return space->alone <= WRITE_ALONE_MANY
+               ? 0
+               : PyErr_WarnEx(PyExc_RuntimeWarning,
+                              "many single writes: each waits for the disk. Write them with "
+                              "table.update(), or within `with space.txn():`",
+                              1);
+}
+
+PyObject *core_write(struct core_space *space, const struct core_write *write)
+{
+    meshsync_token token = {.len = 0};
+    meshsync_error error = {.status = 0};
+    struct core_txn *joined = core_space_txn(space);
+    if (joined != NULL) {
+        const int failed = core_write_within(joined, write);
+        Py_DECREF((PyObject *)joined);
+        return failed != 0 ? NULL : Py_BuildValue("");
+    }
+    if (PyErr_Occurred() || core_check(space->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(space->node);
+    const meshsync_status status = write_alone(space, write, &token, &error);
+    core_regain(space->node, state);
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, &error);
+    }
+    return write_warn(space) != 0 ? NULL : version_text(&token);
+}
+
+/* Txn(space) */
+static PyObject *txn_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
+{
+    struct core_space *space = NULL;
+    meshsync_error error = {.status = 0};
+    (void)keywords;
+    if (!PyArg_ParseTuple(args, "O!", core.space, &space) || core_check(space->node) != 0) {
+        return NULL;
+    }
+    allocfunc allocate = (allocfunc)PyType_GetSlot(type, Py_tp_alloc);
+    struct core_txn *self = (struct core_txn *)allocate(type, 0);
+    if (self == NULL) {
+        return NULL;
+    }
+    Py_INCREF((PyObject *)space);
+    self->space = space;
+    const meshsync_status status = meshsync_txn_begin(space->handle, &self->handle, &error);
+    if (status != MESHSYNC_OK) {
+        Py_DECREF((PyObject *)self);
+        return core_raise(status, &error);
+    }
+    return (PyObject *)self;
+}
+
+static void txn_dealloc(PyObject *object)
+{
+    struct core_txn *self = (struct core_txn *)object;
+    const struct core_node *node = self->space->node;
+    if (self->handle != NULL && !node->closed && node->forks == core.forks) {
+        meshsync_txn_abort(self->handle);
+    }
+    Py_CLEAR(self->space);
+    core_free(object);
+}
+
+/* The version as text; "" when there was nothing to write. */
+static PyObject *txn_commit(struct core_txn *self, PyObject *args)
+{
+    meshsync_token token = {.len = 0};
+    meshsync_error error = {.status = 0};
+    (void)args;
+    if (txn_take(self) != 0) {
+        return NULL;
+    }
+    meshsync_txn *handle = self->handle;
+    PyThreadState *state = PyEval_SaveThread();
+    const meshsync_status status = meshsync_txn_commit(handle, NULL, &token, &error);
+    PyEval_RestoreThread(state);
+    self->handle = NULL;
+    core_turn_end(self->space->node, &self->turn);
+    return status != MESHSYNC_OK ? core_raise(status, &error) : version_text(&token);
+}
+
+static PyObject *txn_abort(struct core_txn *self, PyObject *args)
+{
+    (void)args;
+    if (self->handle != NULL) {
+        if (txn_take(self) != 0) {
+            return NULL;
+        }
+        meshsync_txn_abort(self->handle);
+        self->handle = NULL;
+        core_turn_end(self->space->node, &self->turn);
+    }
+    Py_RETURN_NONE;
+}
+
+static PyObject *txn_writes(PyObject *self, void *unused)
+{
+    (void)unused;
+    return PyLong_FromUnsignedLongLong(((struct core_txn *)self)->writes);
+}
+
+static PyObject *txn_pairs(PyObject *self, void *unused)
+{
+    (void)unused;
+    return PyLong_FromUnsignedLongLong(((struct core_txn *)self)->pairs);
+}
+
+static PyObject *txn_has_read(PyObject *self, void *unused)
+{
+    (void)unused;
+    return PyBool_FromLong(((struct core_txn *)self)->has_read);
+}
+
+static PyMethodDef txn_methods[] = {
+    {"_commit", (PyCFunction)txn_commit, METH_NOARGS, NULL},
+    {"_abort", (PyCFunction)txn_abort, METH_NOARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+static PyGetSetDef txn_members[] = {
+    {"writes", txn_writes, NULL, NULL, NULL},
+    {"pairs", txn_pairs, NULL, NULL, NULL},
+    {"has_read", txn_has_read, NULL, NULL, NULL},
+    {NULL, NULL, NULL, NULL, NULL},
+};
+static PyType_Slot txn_slots[] = {
+    {Py_tp_new, (void *)txn_new},
+    {Py_tp_dealloc, (void *)txn_dealloc},
+    {Py_tp_methods, txn_methods},
+    {Py_tp_getset, txn_members},
+    {0, NULL},
+};
+static PyType_Spec txn_spec = {
+    .name = "meshsync._core.Txn",
+    .basicsize = sizeof(struct core_txn),
+    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_BASETYPE,
+    .slots = txn_slots,
+};
+
+int core_add_txn(PyObject *module)
+{
+    return core_add_type(module, &txn_spec, &core.txn);
+}

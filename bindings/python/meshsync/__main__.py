@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: Apache-2.0
+"""python -m meshsync [FOLDER]: versions, and what a folder has."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+
+import meshsync as ms
+
+from . import _core
+
+
+def meshnode() -> None:
+    """The node binary that comes with the package."""
+    program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "meshnode")
+    if not os.path.exists(program):
+        sys.exit("meshnode is not part of this build: `make meshnode` makes it")
+    os.execv(program, ["meshnode", *sys.argv[1:]])
+
+
+def main() -> None:
+    """Reads beside a program that has the folder open."""
+    print(f"pymeshsync {ms.__version__}, Python {sys.version.split()[0]}")
+    print(", ".join(f"{name} {value}" for name, value in json.loads(_core.build_info).items()))
+    if len(sys.argv) < 2:
+        print("python -m meshsync FOLDER shows what a node has")
+        return
+    try:
+        node = ms.open(sys.argv[1], read_only=True)
+    except ms.Error as error:
+        sys.exit(f"{sys.argv[1]}: {error}")
+    with node:
+        print(f"{node.path}: node {node.id}, {node.stats()['store_used_bytes'] / 2**20:.1f} MiB")
+        for name in node.spaces():
+            space = node.space(name)
+            print(f"  {name}: digest {space.digest[:16]}, {space.info()['members']} members")
+            for table, kind in space.tables().items():
+                print(f"    {table}: {kind}")
+
+
+if __name__ == "__main__":
+    main()

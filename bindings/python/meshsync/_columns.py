@@ -1,0 +1,326 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Rows as columns of numpy, polars, pandas and Arrow, and frames of these as rows."""
+
+from __future__ import annotations
+
+import csv
+import gzip
+import os
+import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+from operator import itemgetter
+from typing import TYPE_CHECKING, Any, TextIO, cast
+
+from . import _core
+from ._schema import Columns as Schema
+from ._schema import kind_of
+
+if TYPE_CHECKING:
+    import numpy as np
+    import pandas
+    import polars
+
+DTYPES = {"f4": "<f4", "f8": "<f8", "i1": "i1", "i2": "<i2", "i4": "<i4", "i8": "<i8", "u1": "u1",
+          "u2": "<u2", "u4": "<u4", "bool": "?", "time": "<M8[us]"}
+Progress = bool | Callable[[int, int | None], object]
+
+
+class Columns:
+    """Rows as columns, the keys first. `columns["delay"]` is an array of numpy; polars, pandas,
+    pyarrow and duckdb take the whole by Arrow's interface, without a copy."""
+
+    def __init__(self, core: _core.Columns) -> None:
+        self._core = core
+        self._at = {name: index for index, name in enumerate(core.names)}
+
+    @property
+    def rows(self) -> int:
+        """The number of rows."""
+        return len(self._core)
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._at)
+
+    def keys(self) -> list[str]:
+        """The names of the columns."""
+        return list(self._at)
+
+    def __getitem__(self, name: str) -> np.ndarray[Any, Any]:
+        import numpy as np
+
+        kind, missing, data, offsets, _ = self._core.column(self._at[name])
+        if kind in ("str", "bytes"):
+            texts = np.empty(self.rows, dtype=object)
+            texts[:] = self._texts(name, kind, bytes(data), np.frombuffer(offsets, "<i8"))
+            return texts
+        if missing and kind not in ("f4", "f8"):
+            raise ValueError(f"column {name} has {missing} missing values, which {kind} has no "
+                             f"sign for: use columns.filled({name!r}, value), or to_polars()")
+        return np.frombuffer(data, DTYPES[kind])
+
+    def _texts(self, name: str, kind: str, data: bytes, offsets: Any) -> list[Any]:
+        ends = offsets.tolist()
+        parts: list[Any] = [data[start:end] for start, end in zip(ends, ends[1:])]
+        if kind == "str":
+            parts = [part.decode("utf-8", "surrogateescape") for part in parts]
+        present = self.present(name)
+        if not present.all():
+            parts = [part if there else None for part, there in zip(parts, present)]
+        return parts
+
+    def present(self, name: str) -> np.ndarray[Any, Any]:
+        """Which rows have a value in a column."""
+        import numpy as np
+
+        bits = np.frombuffer(self._core.column(self._at[name])[4], "u1")
+        return np.unpackbits(bits, count=self.rows, bitorder="little").astype(bool)
+
+    def filled(self, name: str, value: Any) -> np.ndarray[Any, Any]:
+        """A column of numbers, with a value where there is none."""
+        import numpy as np
+
+        kind, _, data, _, _ = self._core.column(self._at[name])
+        return np.where(self.present(name), np.frombuffer(data, DTYPES[kind]),
+                        np.asarray(value, DTYPES[kind]))
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        return self._core.stream()
+
+    def to_polars(self) -> polars.DataFrame:
+        """As a frame of polars."""
+        import polars
+
+        return polars.DataFrame(self)
+
+    def to_pandas(self) -> pandas.DataFrame:
+        """As a frame of pandas, with the keys as its index."""
+        import pandas
+
+        columns = {}
+        for name in self:
+            kind, missing = self._core.column(self._at[name])[:2]
+            if missing and kind not in ("f4", "f8", "str", "bytes"):
+                columns[name] = pandas.Series(self.filled(name, 0)).astype(
+                    {"bool": "boolean", "time": "datetime64[us]"}.get(
+                        kind, {"i": "Int", "u": "UInt"}.get(kind[0], "") + str(
+                            int(kind[1]) * 8 if kind[1].isdigit() else "")))
+                columns[name][~self.present(name)] = None
+            else:
+                columns[name] = pandas.Series(self[name])
+            if kind == "time":
+                columns[name] = columns[name].dt.tz_localize("UTC")
+        return pandas.DataFrame(columns).set_index("key")
+
+    def __repr__(self) -> str:
+        return f"<meshsync columns {', '.join(self)}, {self.rows} rows>"
+
+
+# Frames as rows.
+
+def told(progress: Progress, total: int | None) -> Callable[[int], object] | None:
+    """What is called with the number of rows that are written."""
+    if progress is False:
+        return None
+    if callable(progress):
+        return lambda count: progress(count, total)
+    try:
+        from tqdm.auto import tqdm
+    except ImportError:
+        def line(count: int) -> None:
+            part = f" of {total}" if total else ""
+            end = "\n" if count == total else ""
+            print(f"\r{count}{part} rows", end=end, file=sys.stderr, flush=True)
+        return line
+    bar = tqdm(total=total, unit=" rows")
+
+    def show(count: int) -> None:
+        bar.update(count - bar.n)
+        if count == total:
+            bar.close()
+    return show
+
+
+class Source:
+    """Rows of anything that has them: names of the columns, kinds, rows as tuples, their number."""
+
+    def __init__(self, names: Sequence[str], rows: Iterable[Sequence[Any]], total: int | None,
+                 kinds: Mapping[str, str] | None = None) -> None:
+        self.names = list(names)
+        self.rows = rows
+        self.total = total
+        self.kinds = kinds
+
+
+def _of_pandas(frame: Any) -> Source:
+    if not all(isinstance(name, (str, type(None))) for name in [*frame.columns,
+                                                                 *frame.index.names]):
+        raise TypeError("the columns of a frame need names that are str")
+    if any(frame.index.names):
+        frame = frame.reset_index()
+    columns, kinds = [], {}
+    for name in frame.columns:
+        column = frame[name]
+        if column.dtype.kind == "M":
+            # Times without a zone are taken as UTC, as numpy has them.
+            column = column.dt.tz_convert("UTC").dt.tz_localize(None) if getattr(
+                column.dt, "tz", None) else column
+            kinds[name] = "time"
+            values = column.astype("datetime64[us]").astype("int64").astype(object)
+        else:
+            numpy_name = getattr(column.dtype, "numpy_dtype", column.dtype)
+            values = column.astype(object)
+            kinds[name] = (kind_of(numpy_name) if column.dtype.kind != "O" else
+                           kind_of(type(next(iter(column.dropna()), ""))))
+        if column.dtype.kind not in "fiub" or kinds[name] not in ("f4", "f8"):
+            values = values.where(column.notna(), None)
+        columns.append(values.tolist())
+    return Source(frame.columns, zip(*columns), len(frame), kinds)
+
+
+def _of_polars(frame: Any) -> Source:
+    names = {"Float32": "f4", "Float64": "f8", "Int8": "i1", "Int16": "i2", "Int32": "i4",
+             "Int64": "i8", "UInt8": "u1", "UInt16": "u2", "UInt32": "u4", "UInt64": "i8",
+             "Boolean": "bool", "String": "str", "Utf8": "str", "Categorical": "str", "Enum": "str",
+             "Binary": "bytes", "Datetime": "time"}
+    import polars
+
+    kinds = {}
+    for name, dtype in frame.schema.items():
+        kinds[name] = names.get(type(dtype).__name__, names.get(str(dtype), str(dtype)))
+        if kinds[name] == "time":
+            frame = frame.with_columns(polars.col(name).dt.epoch("us"))
+    return Source(frame.columns, frame.iter_rows(), frame.height, kinds)
+
+
+def _of_arrow(table: Any) -> Source:
+    if hasattr(table, "read_all"):
+        table = table.read_all()
+    names = {"float": "f4", "double": "f8", "int8": "i1", "int16": "i2", "int32": "i4",
+             "int64": "i8", "uint8": "u1", "uint16": "u2", "uint32": "u4", "bool": "bool",
+             "string": "str", "large_string": "str", "string_view": "str", "binary": "bytes",
+             "large_binary": "bytes"}
+    kinds = {field.name: "time" if str(field.type).startswith("timestamp") else
+             names.get(str(field.type), str(field.type)) for field in table.schema}
+    columns = [column.cast("timestamp[us]").cast("int64") if kinds[name] == "time" else column
+               for name, column in zip(table.schema.names, table.columns)]
+    return Source(table.schema.names, zip(*(column.to_pylist() for column in columns)),
+                  table.num_rows, kinds)
+
+
+_PARSERS: dict[str, Callable[[str], Any]] = {
+    "bool": lambda text: {"true": True, "1": True, "false": False, "0": False}[text.lower()],
+    "time": lambda text: datetime.fromisoformat(text if "+" in text or text.endswith("Z")
+                                                else text + "+00:00"),
+    "str": str, "bytes": str.encode}
+
+
+def _parser(kind: str) -> Callable[[str], Any]:
+    parse = _PARSERS.get(kind, float if kind[0] == "f" else int)
+    return lambda text: None if text == "" or text == "NA" else parse(text)
+
+
+def _guess(texts: Iterable[str]) -> str:
+    """The kind of a column of a csv file, from its first rows."""
+    seen = [text for text in texts if text not in ("", "NA")]
+    for kind in ("i8", "f8", "time"):
+        try:
+            for text in seen:
+                _parser(kind)(text)
+            if seen:
+                return kind
+        except ValueError:
+            pass
+    return "str"
+
+
+def _of_csv(path: str, schema: Schema | None) -> Source:
+    def opened() -> TextIO:
+        if path.endswith(".gz"):
+            return gzip.open(path, "rt", encoding="utf-8", newline="")
+        return open(path, encoding="utf-8", newline="")
+
+    with opened() as file:
+        reader = csv.reader(file)
+        names = next(reader)
+        first = [row for row, _ in zip(reader, range(1000))]
+    known = dict(schema or ())
+    kinds = {name: known.get(name) or _guess(row[i] for row in first)
+             for i, name in enumerate(names)}
+
+    def rows() -> Iterator[Sequence[Any]]:
+        parsers = [_parser(kinds[name]) for name in names]
+        with opened() as file:
+            reader = csv.reader(file)
+            next(reader)
+            for row in reader:
+                if len(row) != len(names):
+                    raise ValueError(f"{path}, line {reader.line_num}: {len(row)} fields, and "
+                                     f"{len(names)} columns")
+                yield [parse(text) for parse, text in zip(parsers, row)]
+    return Source(names, rows(), None, kinds)
+
+
+def _of_dicts(rows: Iterable[Mapping[str, Any]], schema: Schema | None) -> Source:
+    total = len(rows) if isinstance(rows, Sequence) else None
+    iterator = iter(rows)
+    first = next(iterator, None)
+    if first is None:
+        return Source([name for name, _ in schema or ()], (), 0)
+    names = list(dict.fromkeys([*first, *(name for name, _ in schema or ())]))
+
+    def tuples() -> Iterator[Sequence[Any]]:
+        row: Mapping[str, Any] | None = first
+        while row is not None:
+            if not row.keys() <= set(names):
+                raise ValueError(f"a row has columns that the first one lacks: "
+                                 f"{sorted(row.keys() - set(names))}")
+            yield [row.get(name) for name in names]
+            row = next(iterator, None)
+    kinds = {name: kind_of(type(value)) for name, value in first.items()
+             if value is not None} if schema is None else None
+    return Source(names, tuples(), total, kinds)
+
+
+def source_of(frame: Any, schema: Schema | None) -> Source:
+    """The rows of a frame of pandas or polars, a table of Arrow, a csv file, or of dicts."""
+    if isinstance(frame, (str, os.PathLike)):
+        return _of_csv(os.fspath(frame), schema)
+    if hasattr(frame, "reset_index"):
+        return _of_pandas(frame)
+    if hasattr(frame, "collect") and hasattr(frame, "lazy"):
+        frame = frame.collect()
+    if hasattr(frame, "iter_rows"):
+        return _of_polars(frame)
+    if hasattr(frame, "schema") and hasattr(frame, "read_all") or hasattr(frame, "num_rows"):
+        return _of_arrow(frame)
+    if isinstance(frame, Mapping):
+        return Source(list(frame), zip(*frame.values()), None,
+                      {name: kind_of(getattr(column, "dtype", None) or type(column[0]))
+                       for name, column in frame.items()})
+    return _of_dicts(frame, schema)
+
+
+def keyed(source: Source, key: str | Sequence[str] | Callable[[dict[str, Any]], str],
+          schema: Schema) -> Iterator[tuple[str, tuple[Any, ...]]]:
+    """Each row with its key. Parts of a key are joined by "/"."""
+    places = {name: i for i, name in enumerate(source.names)}
+    columns = [places.get(name) for name, _ in schema]
+    if callable(key):
+        for row in source.rows:
+            yield (key(dict(zip(source.names, row))),
+                   tuple(None if at is None else row[at] for at in columns))
+        return
+    parts = [places[name] for name in ([key] if isinstance(key, str) else key)]
+    # Picked in C when each column is there, for this runs for each row.
+    whole = len(columns) > 1 and None not in columns
+    pick: Callable[[Any], tuple[Any, ...]] = (
+        itemgetter(*cast("list[int]", columns)) if whole
+        else lambda row: tuple([None if at is None else row[at] for at in columns]))
+    if len(parts) == 1:
+        at_key = parts[0]
+        for row in source.rows:
+            yield str(row[at_key]), pick(row)
+        return
+    for row in source.rows:
+        yield "/".join([str(row[at]) for at in parts]), pick(row)

@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Values that the extension does not know: times, arrays, numbers of numpy, JSON.
+
+They are stored as extension types within a MSGPACK value, which every node keeps and forwards."""
+
+from __future__ import annotations
+
+import json
+import struct
+from datetime import datetime, timedelta, UTC
+from typing import Any, NamedTuple
+
+from . import _core
+from ._errors import Error
+
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_TIME = -1  # The timestamp of msgpack's specification.
+_ARRAY = 5
+# Types of elements by their number in an array's first byte (meshsync/array.h).
+_DTYPES = ("", "?", "i1", "i2", "i4", "i8", "u1", "u2", "u4", "u8", "f2", "f4", "f8")
+_BFLOAT16 = 13
+# Earlier builds stored arrays as [dtype, shape, bytes] in msgpack, which begins so.
+_PACKED = b"\x93"
+_NO_ARRAY = (ValueError, TypeError, IndexError, struct.error, Error)
+
+
+class Extension(NamedTuple):
+    """A value of a type that this version does not know, as it was stored."""
+
+    code: int | str
+    data: bytes
+
+
+def to_us(value: Any) -> int:
+    """Microseconds since 1970, UTC."""
+    if isinstance(value, int):
+        return value
+    if isinstance(value, datetime):
+        if value.tzinfo is None:
+            raise ValueError(f"{value!r} has no time zone: use datetime.now(timezone.utc), or "
+                             "value.astimezone() when it is local time")
+        return (value - _EPOCH) // timedelta(microseconds=1)
+    if type(value).__module__ == "numpy" and hasattr(value, "astype"):
+        return int(value.astype("datetime64[us]").astype("int64"))
+    raise TypeError(f"{value!r} is no time")
+
+
+def from_us(us: int) -> datetime:
+    """The time, in UTC."""
+    return _EPOCH + timedelta(microseconds=us)
+
+
+def _time_bytes(value: datetime) -> bytes:
+    seconds, us = divmod(to_us(value), 1_000_000)
+    if us == 0 and 0 <= seconds < 1 << 32:
+        return struct.pack(">I", seconds)
+    if 0 <= seconds < 1 << 34:
+        return struct.pack(">Q", us * 1000 << 34 | seconds)
+    return struct.pack(">Iq", us * 1000, seconds)
+
+
+def _time_of(data: bytes) -> datetime:
+    if len(data) == 4:
+        return from_us(int.from_bytes(data, "big") * 1_000_000)
+    if len(data) == 8:
+        number = int.from_bytes(data, "big")
+        return from_us((number & (1 << 34) - 1) * 1_000_000 + (number >> 34) // 1000)
+    nanoseconds, seconds = struct.unpack(">Iq", data)
+    return from_us(seconds * 1_000_000 + nanoseconds // 1000)
+
+
+def _array_bytes(array: Any, dtype: int) -> bytes:
+    head = struct.pack(f"<BB{array.ndim}Q", dtype, array.ndim, *array.shape)
+    elements: bytes = array.astype(array.dtype.newbyteorder("<"), copy=False).tobytes()
+    return head + elements
+
+
+def _array_of(data: bytes) -> Any:
+    """Raises one of _NO_ARRAY when it is none."""
+    import numpy as np
+
+    if data[:1] == _PACKED:
+        text, shape, content = _core.unpack(data)
+        return np.frombuffer(content, dtype=np.dtype(text).newbyteorder("<")).reshape(shape)
+    dtype, dims = data[:2]
+    shape = struct.unpack_from(f"<{dims}Q", data, 2)
+    start = 2 + 8 * dims
+    if dtype == _BFLOAT16:  # Which numpy does not have: the upper half of a float.
+        halves = np.frombuffer(data, dtype="<u2", offset=start).astype("u4")
+        return (halves << 16).view("f4").reshape(shape)
+    return np.frombuffer(data, dtype=np.dtype(_DTYPES[dtype]).newbyteorder("<"),
+                         offset=start).reshape(shape)
+
+
+def encode(value: Any) -> tuple[int | None, Any]:
+    """(extension type, bytes), or (None, a plainer value)."""
+    if isinstance(value, datetime):
+        return _TIME, _time_bytes(value)
+    if isinstance(value, (bytearray, memoryview)):
+        return None, bytes(value)
+    known = None
+    if hasattr(value, "detach"):  # A tensor of torch, on any device.
+        value = value.detach().cpu()
+        if str(value.dtype) == "torch.bfloat16":
+            import torch
+
+            value, known = value.view(torch.int16), _BFLOAT16
+    if hasattr(value, "__array__") and hasattr(value, "dtype"):
+        import numpy as np
+
+        array = np.asarray(value)
+        if array.ndim == 0 and array.dtype.kind in "biuf" and known is None:
+            return None, array.item()
+        name = array.dtype.str.lstrip("<>|=").replace("b1", "?")
+        if known is None and name not in _DTYPES:
+            raise TypeError(f"arrays of {array.dtype} cannot be stored: bool, int, uint and float "
+                            "can. Store array.view() or array.astype() of one of these")
+        return _ARRAY, _array_bytes(array, known or _DTYPES.index(name))
+    raise TypeError(f"{type(value).__name__} cannot be stored: None, bool, int, float, str, bytes, "
+                    "datetime, arrays, lists, and dicts with str keys can")
+
+
+def decode(code: int | str, data: bytes) -> Any:
+    """The value that was encoded so."""
+    if code == "json":
+        return json.loads(data)
+    if code == _TIME and len(data) in (4, 8, 12):
+        return _time_of(data)
+    if code == _ARRAY:
+        try:
+            return _array_of(data)
+        except _NO_ARRAY:
+            return Extension(_ARRAY, data)  # Of a program that means something else by it.
+    if code == "row":  # Read without the names of its columns. The first is its version.
+        return _core.unpack(data)[1:]
+    return Extension(code, data)

@@ -1,0 +1,32 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Who may do what in a space, and why."""
+
+import pytest
+
+import meshsync as ms
+
+
+def test_devices_and_their_rights(pair):
+    here, there = pair
+    here.wait(there.version)  # The guest has joined by then, at the founder too.
+    founder, guest = here.access()
+    assert (founder.device, founder.reason, founder.invited_by) == (here.node.id, "founder", None)
+    assert (guest.device, guest.reason, guest.invited_by) == (there.node.id, "invited",
+                                                              here.node.id)
+    assert founder.rights == guest.rights == {"read", "write", "delete", "invite"}
+    assert founder.joined <= guest.invited <= guest.joined and guest.joined.tzinfo is not None
+    assert there.access() == here.access()
+
+
+def test_explaining(space):
+    mine = space.explain(space.node.id[:8], "write", "notes", "a")
+    assert mine and mine.allowed and 'may write in "notes" of "lab": it created' in str(mine)
+    stranger = space.explain("ab" * 32, "read")
+    assert not stranger and stranger.reason == "stranger" and "did not join" in stranger.words
+    with pytest.raises(ms.Invalid):
+        space.explain(space.node.id, "dance")
+    with pytest.raises(ms.Invalid):
+        space.explain("x" * 64, "read")
+    with pytest.raises(ms.NotFound, match="no device of the space"):
+        space.explain("x", "read")
+    assert [space.explain(one, "read").device for one in space.access()] == [space.node.id]

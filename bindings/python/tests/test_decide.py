@@ -1,0 +1,182 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What administrators of a space decide, on nodes that are in touch."""
+
+import time
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+import meshsync as ms
+
+ALL = {"read", "write", "delete", "invite"}
+
+
+@pytest.fixture
+def mesh(tmp_path):
+    """Opens nodes by their names, and closes them at the end."""
+    opened = {}
+
+    def open_it(name, **options):
+        opened[name] = ms.open(tmp_path / name, listen="127.0.0.1:0", **options)
+        return opened[name]
+    yield open_it
+    for node in opened.values():
+        node.close()
+
+
+@pytest.fixture
+def fleet(mesh):
+    """A space with administrators, and a table in it."""
+    space, _ = mesh("founder").create_administered("fleet")
+    space.table("notes")["first"] = 1
+    return space
+
+
+def until(true, seconds=20):
+    end = time.monotonic() + seconds
+    while not true() and time.monotonic() < end:
+        time.sleep(0.02)
+    return true()
+
+
+def test_a_removed_device_counts_no_more(mesh, fleet):
+    """Carl has not heard of the removal when he gets what Ben writes after it."""
+    ben, carl = (mesh(name).join(fleet.invite(), wait=20) for name in ("ben", "carl"))
+    removed, founder = ben.node.id, fleet.node.id
+    for space in (fleet, carl):
+        space.wait(ben.table("notes").put("before", "counts"), timeout=20)
+    ben.node.close()
+    carl.node.close()
+    assert [one.device for one in fleet.revoke(removed[:12], dry_run=True)] == [removed]
+    assert fleet.explain(removed, "write")
+    (gone,) = fleet.revoke(removed[:12])
+    assert (gone.device, gone.reason, gone.rights, gone.decided_by) == (removed, "removed", set(),
+                                                                        founder)
+    fleet.table("notes")["secret"] = "not for Ben"
+    fleet.node.close()
+
+    ben, carl = mesh("ben").space("fleet"), mesh("carl").space("fleet")
+    late = ben.table("notes").put("after", "counts nowhere")
+    ben.table("notes")["before"] = "changed"
+    carl.node.add_peer(ben.node.addresses[0])
+    carl.wait(late, timeout=20)
+    assert carl.table("notes")["after"] == "counts nowhere"
+
+    fleet = mesh("founder").space("fleet")
+    carl.node.add_peer(fleet.node.addresses[0])
+    carl.wait(fleet.version, timeout=20)
+    assert until(lambda: carl.digest == fleet.digest)
+    for space in (fleet, carl):
+        assert dict(space.table("notes")) == {"first": 1, "before": "counts",
+                                              "secret": "not for Ben"}
+    assert until(lambda: not ben.explain(removed, "write"))
+    with pytest.raises(ms.Refused, match="was removed from"):
+        ben.table("notes")["more"] = 1
+    assert "secret" not in ben.table("notes")
+
+    fleet.grant(removed, "member")
+    assert fleet.table("notes")["after"] == "counts nowhere"
+    assert [str(one) for one in fleet.decisions()] == [
+        f"{founder[:16]} removed {removed[:16]}",
+        f"{founder[:16]} lets {removed[:16]} read, write, delete, invite"]
+
+
+def test_a_ticket_for_one_reader(mesh, fleet):
+    ticket = fleet.invite(uses=1, role="reader", expires=timedelta(hours=1))
+    (invitation,) = fleet.invitations()
+    assert invitation.open and (invitation.uses, invitation.used) == (1, 0)
+    dora = mesh("dora").join(ticket, wait=20)
+    assert until(lambda: dora.explain(dora.node.id, "read"))
+    assert dora.table("notes")["first"] == 1
+    with pytest.raises(ms.Refused, match="may not write"):
+        dora.table("notes")["k"] = "v"
+    with pytest.raises(ms.Refused):
+        dora.invite()
+    with pytest.raises(ms.Timeout):
+        mesh("late").join(ticket, wait=3)
+    (invitation,) = fleet.invitations()
+    assert not invitation.open and (invitation.uses, invitation.used) == (1, 1)
+    assert invitation.rights == {"read"} and invitation.inviter == fleet.node.id
+    assert timedelta(minutes=59) < invitation.expires - datetime.now(UTC) < timedelta(hours=1)
+    assert "has ended: it let in 1 of 1, to read, until 2" in str(invitation)
+    fleet.grant(dora.node.id, "writer")
+    dora.wait(fleet.version, timeout=20)
+    fleet.wait(dora.table("notes").put("k", "v"), timeout=20)
+    assert fleet.table("notes")["k"] == "v"
+
+
+def test_invitations_end(fleet):
+    fleet.invite()
+    fleet.invite(mine=True)
+    plain, mine = sorted(fleet.invitations(), key=lambda one: one.mine)
+    assert (plain.uses, plain.expires, plain.rights) == (None, None, ALL)
+    assert mine.uses == 1 and mine.expires - mine.made <= timedelta(minutes=10)
+    fleet.withdraw(plain)
+    fleet.withdraw(mine.id[:12])
+    assert not any(one.open for one in fleet.invitations())
+    with pytest.raises(ms.NotFound, match="no invitation"):
+        fleet.withdraw("x")
+    with pytest.raises(ms.NotFound):
+        fleet.withdraw("ab" * 32)
+
+
+def test_the_key_takes_the_place_of_a_lost_founder(mesh):
+    space, key = mesh("founder").create_administered("fleet")
+    assert str(key).startswith("msr1") and str(key) not in repr([key])
+    with pytest.raises(ms.Exists):
+        space.node.create_administered("fleet")
+    anna, ben = (mesh(name).join(space.invite(), wait=20) for name in ("anna", "ben"))
+    founder = space.node.id
+    anna.wait(space.version, timeout=20)
+    space.node.close()
+    with pytest.raises(ms.Refused, match="no administrator"):
+        anna.revoke(founder)
+    with pytest.raises(ms.Invalid):
+        anna.recover("msr1")
+    anna.recover(key.upper().replace("-", " "), instead=founder)
+    levels = {one.device: (one.level, one.rights) for one in anna.access()}
+    assert levels[anna.node.id] == (1, ALL) and levels[founder] == (None, set())
+    anna.grant(ben.node.id, "admin", level=3)
+    assert str(anna.decisions()[-1]).endswith("invite, as an administrator of level 3")
+    anna.replace(ben.node.id, "ab" * 32)
+    assert anna.explain("ab" * 32, "write").level == 3 and not anna.explain(ben.node.id, "read")
+
+
+def test_who_goes_along(mesh, fleet):
+    anna = mesh("anna").join(fleet.invite(), wait=20)
+    ben = mesh("ben").join(anna.invite(), wait=20)
+    fleet.wait(ben.version, timeout=20)
+    both = [anna.node.id, ben.node.id]
+    assert [one.device for one in fleet.revoke(both[0], dry_run=True)] == both[:1]
+    going = fleet.revoke(both[0], with_invited=True, dry_run=True)
+    assert [one.device for one in going] == both and all(going)
+    gone = fleet.revoke(both[0], with_invited=True)
+    assert [one.device for one in gone] == both and not any(gone)
+    with pytest.raises(ms.NotFound, match="no member"):
+        fleet.revoke(both[0], dry_run=True)
+    fleet.grant(both[1].upper(), "member")
+    assert [one.device for one in fleet.revoke(both[1].upper())] == both[1:]
+
+
+def test_what_is_refused(fleet):
+    other = "ab" * 32
+    for role, level in (("king", None), ("reader", 2), ("admin", 1), ("admin", 16), ("admin", -1)):
+        with pytest.raises(ms.Invalid):
+            fleet.grant(other, role, level=level)
+    for wish in ({"uses": 0}, {"uses": -1}, {"role": "admin"}):
+        with pytest.raises(ms.Invalid):
+            fleet.invite(**wish)
+    with pytest.raises(ms.Invalid):
+        fleet.grant("x" * 64, "reader")
+    with pytest.raises(ms.NotFound):
+        fleet.revoke(other)
+    assert not fleet.decisions() and not fleet.invitations()
+
+
+def test_a_space_without_administrators(space):
+    other = "ab" * 32
+    for call in (lambda: space.grant(other, "reader"), lambda: space.revoke(other),
+                 lambda: space.replace(space.node.id, other), lambda: space.invite(uses=1)):
+        with pytest.raises(ms.Refused, match="version 1"):
+            call()
+    assert str(space.invite()).startswith("mst1") and len(space.invitations()) == 1

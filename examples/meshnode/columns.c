@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The columns of a collection: NAME:TYPE,... in options and for people, objects in JSON. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "commands.h"
+#include "helpers.h"
+
+json_t *columns_json(meshsync_space *space, const char *collection)
+{
+    json_t *array = json_array();
+    meshsync_field field = {.size = sizeof field};
+    for (uint32_t i = 0; array != NULL && meshsync_collection_field_at(space, collection, i, &field,
+                                                                       NULL) == MESHSYNC_OK;
+         i++) {
+        json_t *object = json_object();
+        bool good = json_put(object, "name", json_string(field.name)) &&
+                    json_put(object, "type", json_string(field.type));
+        if (!good || json_array_append(array, object) != 0) {
+            json_decref(array);
+            array = NULL;
+        }
+        json_decref(object);
+    }
+    return array;
+}
+
+bool columns_set_row(json_t *line, meshsync_space *space, const char *collection,
+                     const meshsync_value *value)
+{
+    meshsync_row row = {.size = sizeof row};
+    meshsync_field field = {.size = sizeof field};
+    meshsync_status status = meshsync_row_read(value, &row, NULL);
+    if (status != MESHSYNC_E_LIMIT ||
+        meshsync_collection_field_at(space, collection, 0, &field, NULL) != MESHSYNC_OK) {
+        return true; /* No columns, or no names for them. */
+    }
+    row.columns = calloc(row.columns_count, sizeof *row.columns);
+    json_t *object = json_object();
+    bool good = row.columns != NULL && meshsync_row_read(value, &row, NULL) == MESHSYNC_OK;
+    for (uint32_t i = 0; good && i < row.columns_count; i++) {
+        const char *type = NULL;
+        if (meshsync_collection_field_at(space, collection, i, &field, NULL) != MESHSYNC_OK) {
+            break; /* Another program has added columns and not told them. */
+        }
+        good = json_put(object, field.name, json_of_value(&row.columns[i], &type));
+    }
+    free(row.columns);
+    return json_put(line, "unpacked", object) && good;
+}
+
+void columns_print(struct cli_context *ctx, meshsync_space *space, const char *collection)
+{
+    meshsync_field field = {.size = sizeof field};
+    for (uint32_t i = 0;
+         meshsync_collection_field_at(space, collection, i, &field, NULL) == MESHSYNC_OK; i++) {
+        io_text(&ctx->io, i == 0 ? "; columns " : ",");
+        print_bytes(ctx, meshsync_bytes_of(field.name));
+        io_text(&ctx->io, field.type[0] != '\0' ? ":" : "");
+        print_bytes(ctx, meshsync_bytes_of(field.type));
+    }
+}
+
+/* Reads one NAME:TYPE, perhaps after spaces. False: there is no name, or a part is too long. */
+static bool column_read(const char *text, size_t len, meshsync_field *field)
+{
+    for (; len > 0 && text[0] == ' '; len--) {
+        text++;
+    }
+    const char *colon = memrchr(text, ':', len);
+    const size_t name_len = colon != NULL ? (size_t)(colon - text) : len;
+    const size_t type_len = colon != NULL ? len - name_len - 1 : 0;
+    *field = (meshsync_field){.size = sizeof *field};
+    if (name_len == 0 || name_len >= sizeof field->name || type_len >= sizeof field->type) {
+        return false;
+    }
+    memcpy(field->name, text, name_len);
+    if (type_len > 0) {
+        memcpy(field->type, colon + 1, type_len);
+    }
+    return true;
+}
+
+bool columns_good(const char *text)
+{
+    meshsync_field field;
+    for (;;) {
+        const size_t len = strcspn(text, ",");
+        if (!column_read(text, len, &field)) {
+            return false;
+        }
+        if (text[len] == '\0') {
+            return true;
+        }
+        text += len + 1;
+    }
+}
+
+int columns_set(struct cli_context *ctx, meshsync_space *space, const char *collection,
+                const char *text)
+{
+    size_t count = 1;
+    for (const char *at = text; *at != '\0'; at++) {
+        count += *at == ',' ? 1 : 0;
+    }
+    meshsync_field *fields = calloc(count, sizeof *fields);
+    if (fields == NULL) {
+        return no_memory(ctx);
+    }
+    for (size_t i = 0; i < count; i++) {
+        const size_t len = strcspn(text, ",");
+        (void)column_read(text, len, &fields[i]);
+        text += len + 1;
+    }
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_status status =
+        meshsync_collection_set_fields(space, collection, fields, count, &error);
+    free(fields);
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}

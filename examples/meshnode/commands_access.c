@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Who may do what in a space. */
+#include <string.h>
+#include <strings.h>
+
+#include "commands.h"
+#include "helpers.h"
+
+static const struct {
+    uint64_t action;
+    const char *name;
+} access_actions[] = {
+    {MESHSYNC_ACTION_READ, "read"},
+    {MESHSYNC_ACTION_WRITE, "write"},
+    {MESHSYNC_ACTION_DELETE, "delete"},
+    {MESHSYNC_ACTION_INVITE, "invite"},
+};
+enum { ACCESS_ACTIONS_COUNT = sizeof access_actions / sizeof access_actions[0] };
+
+static const char *access_reason_name(int32_t reason)
+{
+    static const char *const names[] = {
+        [MESHSYNC_ACCESS_STRANGER] = "stranger", [MESHSYNC_ACCESS_UNINVITED] = "uninvited",
+        [MESHSYNC_ACCESS_LATE] = "late",         [MESHSYNC_ACCESS_UNPROVEN] = "unproven",
+        [MESHSYNC_ACCESS_INVITED] = "invited",   [MESHSYNC_ACCESS_FOUNDER] = "founder",
+        [MESHSYNC_ACCESS_RECOVERY] = "recovery", [MESHSYNC_ACCESS_DECIDED] = "decided",
+        [MESHSYNC_ACCESS_REMOVED] = "removed",   [MESHSYNC_ACCESS_LET_IN] = "let in",
+        [MESHSYNC_ACCESS_CLOSED] = "closed"};
+    return reason >= MESHSYNC_ACCESS_STRANGER && reason <= MESHSYNC_ACCESS_CLOSED ? names[reason]
+                                                                                  : "unknown";
+}
+
+json_t *json_of_rights(uint64_t rights)
+{
+    json_t *array = json_array();
+    for (size_t i = 0; i < ACCESS_ACTIONS_COUNT && array != NULL; i++) {
+        if ((rights & access_actions[i].action) != 0 &&
+            json_array_append_new(array, json_string(access_actions[i].name)) != 0) {
+            json_decref(array);
+            array = NULL;
+        }
+    }
+    return array;
+}
+
+static bool access_is_self(const struct cli_context *ctx, const meshsync_access *access)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    return meshsync_node_id(ctx->node, id) == MESHSYNC_OK &&
+           memcmp(id, access->device, sizeof id) == 0;
+}
+
+/* allowed: the answer of `access explain`; NULL in a list. */
+static json_t *access_json(const struct cli_context *ctx, const meshsync_access *access,
+                           const bool *allowed)
+{
+    json_t *line = json_object();
+    bool good =
+        json_put(line, "id", json_of_hex(access->device, sizeof access->device)) &&
+        json_put(line, "self", json_boolean(access_is_self(ctx, access))) &&
+        (allowed == NULL || json_put(line, "allowed", json_boolean(*allowed))) &&
+        json_put(line, "rights", json_of_rights(access->rights)) &&
+        json_put(line, "reason", json_string(access_reason_name(access->reason))) &&
+        json_put(line, "joined_ms",
+                 access->joined_ms != 0 ? json_of_u64(access->joined_ms) : json_null()) &&
+        json_put(line, "invited_by",
+                 access->invited_ms != 0 ? json_of_hex(access->inviter, sizeof access->inviter)
+                                         : json_null()) &&
+        json_put(line, "invited_ms",
+                 access->invited_ms != 0 ? json_of_u64(access->invited_ms) : json_null()) &&
+        json_put(line, "words", json_string(access->words)) &&
+        (access->level <= 1 || json_put(line, "level", json_of_u64(access->level))) &&
+        (access->decided_ms == 0 ||
+         (json_put(line, "decided_by", json_of_hex(access->author, sizeof access->author)) &&
+          json_put(line, "decided_ms", json_of_u64(access->decided_ms))));
+    if (!good) {
+        json_decref(line);
+        return NULL;
+    }
+    return line;
+}
+
+/* What the device may do, and in a space with administrators whether it is one. */
+static void access_print_rights(struct cli_context *ctx, const meshsync_access *access)
+{
+    static const uint8_t everything = MESHSYNC_ACTION_READ | MESHSYNC_ACTION_WRITE |
+                                      MESHSYNC_ACTION_DELETE | MESHSYNC_ACTION_INVITE;
+    const char *words = access->rights == 0            ? "nothing"
+                        : access->rights == everything ? "everything"
+                                                       : role_name(access->rights);
+    io_printf(&ctx->io, "  %-10s  %s", words, access_reason_name(access->reason));
+    if (access->level > 1) {
+        io_printf(&ctx->io, ", administrator of level %u,", (unsigned)access->level);
+    }
+}
+
+static void access_print(struct cli_context *ctx, const meshsync_access *access)
+{
+    const uint64_t at_ms = access->decided_ms != 0 ? access->decided_ms : access->joined_ms;
+    print_hex(ctx, access->device, 8);
+    access_print_rights(ctx, access);
+    if (at_ms != 0) {
+        io_text(&ctx->io, " on ");
+        print_stamp(ctx, at_ms << 16);
+    }
+    if (access->decided_ms != 0 || access->invited_ms != 0) {
+        io_text(&ctx->io, " by ");
+        print_hex(ctx, access->decided_ms != 0 ? access->author : access->inviter, 8);
+    }
+    io_text(&ctx->io, access_is_self(ctx, access) ? "  this node\n" : "\n");
+}
+
+int cmd_access(struct cli_context *ctx, int argc, char **argv)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_access access = {.size = sizeof access};
+    meshsync_space *space = NULL;
+    (void)argc;
+    int code = find_space(ctx, argv[0], &space);
+    while (code == CLI_EXIT_DONE) {
+        meshsync_status status = meshsync_access_next(space, &access, &error);
+        if (status == MESHSYNC_E_END) {
+            return CLI_EXIT_DONE;
+        }
+        if (status != MESHSYNC_OK) {
+            return cli_error(ctx, status, &error);
+        }
+        if (!ctx->json) {
+            access_print(ctx, &access);
+        } else if (!json_line(ctx, access_json(ctx, &access, NULL))) {
+            return no_memory(ctx);
+        }
+    }
+    return code;
+}
+
+/* ---- access explain ---- */
+
+int access_who(struct cli_context *ctx, meshsync_space *space, const char *who,
+               uint8_t device[MESHSYNC_NODE_ID_BYTES])
+{
+    char text[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_access access = {.size = sizeof access};
+    meshsync_status status = MESHSYNC_OK;
+    int found = 0;
+    size_t len = strlen(who);
+    if (len == 0 || len >= sizeof text || strspn(who, "0123456789abcdefABCDEF") != len) {
+        return cli_fail(ctx, MESHSYNC_E_INVALID, "'%.80s' is no id of a device, nor its beginning",
+                        who);
+    }
+    if (len == sizeof text - 1) {
+        status = meshsync_hex_parse(who, device, MESHSYNC_NODE_ID_BYTES, &error);
+        return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+    }
+    while ((status = meshsync_access_next(space, &access, &error)) == MESHSYNC_OK) {
+        meshsync_hex_format(access.device, sizeof access.device, text);
+        if (strncasecmp(text, who, len) == 0) {
+            memcpy(device, access.device, sizeof access.device);
+            found++;
+        }
+    }
+    if (status != MESHSYNC_E_END) {
+        return cli_error(ctx, status, &error);
+    }
+    if (found == 0) {
+        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                        "no device of the space has an id that begins with %s: of others give the "
+                        "whole id",
+                        who);
+    }
+    return found == 1
+               ? CLI_EXIT_DONE
+               : cli_fail(ctx, MESHSYNC_E_INVALID,
+                          "%d devices have ids that begin with %s: give more of it", found, who);
+}
+
+int cmd_access_explain(struct cli_context *ctx, int argc, char **argv)
+{
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_access access = {.size = sizeof access};
+    meshsync_space *space = NULL;
+    const meshsync_bytes key = argc > 4 ? meshsync_bytes_of(argv[4]) : meshsync_bytes_of("");
+    const meshsync_path path = {&key, 1};
+    meshsync_access_question question = {.size = sizeof question,
+                                         .device = device,
+                                         .collection = argc > 3 ? argv[3] : NULL,
+                                         .path = argc > 4 ? &path : NULL};
+    int code = find_space(ctx, argv[0], &space);
+    for (size_t i = 0; i < ACCESS_ACTIONS_COUNT; i++) {
+        question.action = strcmp(access_actions[i].name, argv[2]) == 0 ? access_actions[i].action
+                                                                       : question.action;
+    }
+    if (code == CLI_EXIT_DONE && question.action == 0) {
+        return cli_fail(ctx, MESHSYNC_E_INVALID, "'%.80s' is not read, write, delete or invite",
+                        argv[2]);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = access_who(ctx, space, argv[1], device);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_status status = meshsync_access_explain(space, &question, &access, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    const bool allowed = access.allowed != 0;
+    if (!ctx->json) {
+        print_bytes(ctx, meshsync_bytes_of(access.words));
+        io_text(&ctx->io, "\n");
+    } else if (!json_line(ctx, access_json(ctx, &access, &allowed))) {
+        return no_memory(ctx);
+    }
+    return allowed ? CLI_EXIT_DONE : CLI_EXIT_FINDING;
+}

@@ -1,0 +1,157 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Named versions of a space. */
+#include <string.h>
+
+#include "commands.h"
+#include "helpers.h"
+
+static bool tag_set_text(json_t *line, const char *name, const char *text)
+{
+    return text[0] == '\0' || json_put(line, name, json_of_bytes(meshsync_bytes_of(text)));
+}
+
+static json_t *tag_json(const meshsync_tag *tag)
+{
+    json_t *line = json_object();
+    bool good = tag_set_text(line, "name", tag->name) && tag_set_text(line, "of", tag->of) &&
+                tag_set_text(line, "note", tag->note) &&
+                json_put(line, "hlc", json_of_stamp(tag->hlc)) &&
+                json_put(line, "device", json_of_hex(tag->device, sizeof tag->device)) &&
+                tag_set_text(line, "device_name", tag->device_name) &&
+                (tag->of[0] != '\0' ||
+                 json_put(line, "digest", json_of_hex(tag->digest, sizeof tag->digest))) &&
+                json_put(line, "clash", json_boolean(tag->clash != 0)) &&
+                json_put(line, "version", json_of_token(&tag->version));
+    if (!good) {
+        json_decref(line);
+        return NULL;
+    }
+    return line;
+}
+
+static void tag_print(struct cli_context *ctx, const meshsync_tag *tag)
+{
+    print_bytes(ctx, meshsync_bytes_of(tag->name));
+    if (tag->of[0] != '\0') {
+        io_text(&ctx->io, " -> ");
+        print_bytes(ctx, meshsync_bytes_of(tag->of));
+    }
+    io_text(&ctx->io, "  ");
+    print_stamp(ctx, tag->hlc);
+    io_text(&ctx->io, "  device ");
+    print_hex(ctx, tag->device, 4);
+    if (tag->device_name[0] != '\0') {
+        io_text(&ctx->io, " ");
+        print_bytes(ctx, meshsync_bytes_of(tag->device_name));
+    }
+    if (tag->note[0] != '\0') {
+        io_text(&ctx->io, "  ");
+        print_bytes(ctx, meshsync_bytes_of(tag->note));
+    }
+    io_text(&ctx->io, tag->clash != 0 ? "  (made twice, of different data: delete it, and give "
+                                        "each a name of its own)\n"
+                                      : "\n");
+}
+
+static int tag_list(struct cli_context *ctx, meshsync_space *space)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_tag tag = {.size = sizeof tag, .name = ""};
+    while (io_alive(&ctx->io)) {
+        meshsync_status status = meshsync_tag_next(space, tag.name, &tag, &error);
+        if (status == MESHSYNC_E_END) {
+            break;
+        }
+        if (status != MESHSYNC_OK) {
+            return cli_error(ctx, status, &error);
+        }
+        if (!ctx->json) {
+            tag_print(ctx, &tag);
+        } else if (!json_line(ctx, tag_json(&tag))) {
+            return no_memory(ctx);
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
+static int tag_check(struct cli_context *ctx, meshsync_space *space, const char *name)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_tag_report report = {.size = sizeof report};
+    meshsync_status status = meshsync_tag_check(space, name, &report, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (!ctx->json) {
+        char number[32];
+        io_printf(&ctx->io, "%s is here as its maker had it: %s entries, digest ", name,
+                  group_digits(report.entries, number));
+        print_hex(ctx, report.digest, sizeof report.digest);
+        io_text(&ctx->io, "\n");
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_object();
+    const bool good = json_put(line, "name", json_of_bytes(meshsync_bytes_of(name))) &&
+                      json_put(line, "entries", json_of_u64(report.entries)) &&
+                      json_put(line, "digest", json_of_hex(report.digest, sizeof report.digest));
+    if (!good) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+static int tag_write(struct cli_context *ctx, meshsync_space *space, const char *name)
+{
+    const char *of = cli_text(&ctx->args, CLI_OPT_OF);
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_token token = {.len = 0};
+    meshsync_status status =
+        cli_given(&ctx->args, CLI_OPT_DELETE) ? meshsync_tag_delete(space, name, &token, &error)
+        : of != NULL                          ? meshsync_tag_alias(space, name, of, &token, &error)
+                     : meshsync_tag_create(space, name, cli_text(&ctx->args, CLI_OPT_AT),
+                                           cli_text(&ctx->args, CLI_OPT_NOTE), &token, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (!ctx->json) {
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_object();
+    if (!json_put(line, "version", json_of_token(&token))) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+bool cmd_tag_reads(const struct cli_args *args)
+{
+    return args->argc < 2 || cli_given(args, CLI_OPT_CHECK);
+}
+
+int cmd_tag(struct cli_context *ctx, int argc, char **argv)
+{
+    const struct cli_args *args = &ctx->args;
+    const bool made = cli_given(args, CLI_OPT_AT) || cli_given(args, CLI_OPT_NOTE);
+    const int kinds = (made ? 1 : 0) + (cli_given(args, CLI_OPT_OF) ? 1 : 0) +
+                      (cli_given(args, CLI_OPT_DELETE) ? 1 : 0) +
+                      (cli_given(args, CLI_OPT_CHECK) ? 1 : 0);
+    meshsync_space *space = NULL;
+    if (kinds > 1) {
+        return cli_usage(ctx, "--at and --note go with a new tag, --as with an alias, and --delete "
+                              "and --check stand alone");
+    }
+    if (kinds > 0 && argc < 2) {
+        return cli_usage(ctx, "the NAME of the tag is missing");
+    }
+    int code = find_space(ctx, argv[0], &space);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    if (argc < 2) {
+        return tag_list(ctx, space);
+    }
+    return cli_given(args, CLI_OPT_CHECK) ? tag_check(ctx, space, argv[1])
+                                          : tag_write(ctx, space, argv[1]);
+}

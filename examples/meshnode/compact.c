@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Giving disk space back. */
+#include <inttypes.h>
+
+#include "commands.h"
+#include "helpers.h"
+
+static const char *compact_holder(int32_t held_by)
+{
+    switch (held_by) {
+    case MESHSYNC_HELD_BY_HISTORY: return "history";
+    case MESHSYNC_HELD_BY_TAG: return "tag";
+    case MESHSYNC_HELD_BY_PEER: return "peer";
+    default: return "other";
+    }
+}
+
+static json_t *compact_json(const meshsync_compact_report *report)
+{
+    const bool held = report->held_by != MESHSYNC_HELD_BY_NOTHING;
+    json_t *line = json_object();
+    bool good =
+        json_put(line, "changes", json_of_u64(report->changes)) &&
+        json_put(line, "bytes", json_of_u64(report->bytes)) &&
+        json_put(line, "looked_at", json_of_u64(report->looked_at)) &&
+        json_put(line, "readable_ms",
+                 report->readable_ms != 0 ? json_of_u64(report->readable_ms) : json_null()) &&
+        json_put(line, "held_by",
+                 held ? json_string(compact_holder(report->held_by)) : json_null()) &&
+        json_put(line, "held_ms", held ? json_of_u64(report->held_ms) : json_null()) &&
+        (report->name[0] == '\0' ||
+         json_put(line, "name", json_of_bytes(meshsync_bytes_of(report->name)))) &&
+        (report->held_by != MESHSYNC_HELD_BY_PEER ||
+         json_put(line, "device", json_of_hex(report->device, sizeof report->device)));
+    if (!good) {
+        json_decref(line);
+        return NULL;
+    }
+    return line;
+}
+
+/* Who or what holds the rest, and what to do about it. */
+static void compact_print_holder(struct cli_context *ctx, const meshsync_compact_report *report)
+{
+    const uint64_t stamp = report->held_ms << 16;
+    switch (report->held_by) {
+    case MESHSYNC_HELD_BY_NOTHING: return;
+    case MESHSYNC_HELD_BY_HISTORY:
+        io_text(&ctx->io, "kept:       all versions since ");
+        print_stamp(ctx, stamp);
+        io_text(&ctx->io, ", as --keep says\n");
+        return;
+    case MESHSYNC_HELD_BY_TAG:
+        io_text(&ctx->io, "kept:       what came after the tag ");
+        print_bytes(ctx, meshsync_bytes_of(report->name));
+        io_text(&ctx->io, ", made ");
+        print_stamp(ctx, stamp);
+        io_text(&ctx->io, "; without the tag more can go\n");
+        return;
+    case MESHSYNC_HELD_BY_PEER:
+        io_text(&ctx->io, "kept:       what device ");
+        print_hex(ctx, report->device, 4);
+        if (report->name[0] != '\0') {
+            io_text(&ctx->io, " ");
+            print_bytes(ctx, meshsync_bytes_of(report->name));
+        }
+        io_text(&ctx->io, " lacks, written since ");
+        print_stamp(ctx, stamp);
+        io_text(&ctx->io, "; let it sync once, or wait until that is 14 days ago\n");
+        return;
+    default: io_text(&ctx->io, "kept:       the rest, for a reason of a later version\n"); return;
+    }
+}
+
+static void compact_print(struct cli_context *ctx, const meshsync_compact_report *report, bool dry)
+{
+    char number[32];
+    if (dry) {
+        io_printf(&ctx->io, "to look at: %s changes; those of which nothing lives would go\n",
+                  group_digits(report->looked_at, number));
+    } else {
+        io_printf(&ctx->io, "forgotten:  %s changes", group_digits(report->changes, number));
+        io_printf(&ctx->io, " of %s\n", group_digits(report->looked_at, number));
+        io_printf(&ctx->io, "free now:   %s bytes, for new data\n",
+                  group_digits(report->bytes, number));
+    }
+    io_text(&ctx->io, "versions:   ");
+    if (report->readable_ms == 0) {
+        io_text(&ctx->io, "all can be read\n");
+    } else {
+        io_text(&ctx->io, "can be read from ");
+        print_stamp(ctx, report->readable_ms << 16);
+        io_text(&ctx->io, " on\n");
+    }
+    compact_print_holder(ctx, report);
+}
+
+bool cmd_space_compact_reads(const struct cli_args *args)
+{
+    return cli_given(args, CLI_OPT_DRY_RUN);
+}
+
+int cmd_space_compact(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    const char *keep = cli_text(&ctx->args, CLI_OPT_KEEP_SPAN);
+    meshsync_compact_options options = {.size = sizeof options,
+                                        .dry_run = cli_given(&ctx->args, CLI_OPT_DRY_RUN) ? 1 : 0};
+    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    if (keep != NULL && !parse_span(keep, &options.keep_ms)) {
+        return cli_usage(ctx, "--keep takes a span such as 30d, 12h or 90min, not '%.80s'", keep);
+    }
+    int code = find_space(ctx, argv[0], &space);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_status status = meshsync_space_compact(space, &options, &report, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (!ctx->json) {
+        compact_print(ctx, &report, options.dry_run != 0);
+        return CLI_EXIT_DONE;
+    }
+    return json_line(ctx, compact_json(&report)) ? CLI_EXIT_DONE : no_memory(ctx);
+}

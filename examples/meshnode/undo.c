@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Taking a mistake back. */
+#include <inttypes.h>
+
+#include "commands.h"
+#include "helpers.h"
+
+static json_t *undo_json(const meshsync_undo_report *report)
+{
+    const struct {
+        const char *name;
+        uint64_t number;
+    } members[] = {{"changes", report->changes},   {"changed", report->changed},
+                   {"restored", report->restored}, {"left", report->left},
+                   {"lost", report->lost},         {"added", report->added},
+                   {"commits", report->commits}};
+    json_t *line = json_object();
+    bool good = line != NULL;
+    for (size_t i = 0; i < sizeof members / sizeof members[0] && good; i++) {
+        good = json_put(line, members[i].name, json_of_u64(members[i].number));
+    }
+    if (good && report->version.len > 0) {
+        good = json_put(line, "version", json_of_token(&report->version));
+    }
+    if (!good) {
+        json_decref(line);
+        return NULL;
+    }
+    return line;
+}
+
+static void undo_print(struct cli_context *ctx, const meshsync_undo_report *report, bool dry)
+{
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    if (report->changes == 0) {
+        io_text(&ctx->io, "nothing was written that this selects\n");
+        return;
+    }
+    io_printf(&ctx->io, "selected commits:  %" PRIu64 "\n", report->changes);
+    io_printf(&ctx->io, "%s %" PRIu64 ", %" PRIu64 " of them with what was there before\n",
+              dry ? "places to change: " : "changed places:   ", report->changed, report->restored);
+    if (report->left > 0) {
+        io_printf(&ctx->io, "left places:       %" PRIu64 ", where newer writes stand\n",
+                  report->left);
+    }
+    if (report->lost > 0) {
+        io_printf(&ctx->io, "lost places:       %" PRIu64 ", whose old value cannot come back\n",
+                  report->lost);
+    }
+    if (report->added > 0) {
+        io_printf(&ctx->io,
+                  "removed counters:  %" PRIu64
+                  " %s their numbers back; if another node undoes the "
+                  "same now, run this again when the two have met\n",
+                  report->added, dry ? "would get" : "got");
+    }
+    if (report->version.len > 0) {
+        meshsync_token_format(&report->version, version);
+        io_printf(&ctx->io, "version:           %s\n", version);
+    }
+}
+
+int cmd_undo(struct cli_context *ctx, int argc, char **argv)
+{
+    const struct cli_args *args = &ctx->args;
+    const char *by = cli_text(args, CLI_OPT_BY);
+    const char *prefix = cli_text(args, CLI_OPT_PREFIX);
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    meshsync_undo_selection selection = {.size = sizeof selection,
+                                         .commit = argc > 1 ? argv[1] : NULL,
+                                         .to = cli_text(args, CLI_OPT_TO),
+                                         .device = by != NULL ? device : NULL,
+                                         .since = cli_text(args, CLI_OPT_SINCE_TIME),
+                                         .until = cli_text(args, CLI_OPT_UNTIL),
+                                         .collection = cli_text(args, CLI_OPT_COLLECTION),
+                                         .why = cli_text(args, CLI_OPT_WHY),
+                                         .dry_run = cli_given(args, CLI_OPT_DRY_RUN) ? 1 : 0};
+    meshsync_undo_report report = {.size = sizeof report};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    meshsync_token token;
+    if (selection.commit != NULL &&
+        meshsync_token_parse(selection.commit, &token, NULL) != MESHSYNC_OK) {
+        return cli_usage(ctx,
+                         "'%.80s' is not the version of a commit; 'undo SPACE --to VERSION' "
+                         "goes back to a version or a time",
+                         selection.commit);
+    }
+    if (prefix != NULL) {
+        selection.prefix = meshsync_bytes_of(prefix);
+    }
+    int code = find_space(ctx, argv[0], &space);
+    if (code == CLI_EXIT_DONE && by != NULL) {
+        code = access_who(ctx, space, by, device);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_status status = meshsync_undo(space, &selection, &report, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (!ctx->json) {
+        undo_print(ctx, &report, selection.dry_run != 0);
+        return CLI_EXIT_DONE;
+    }
+    return json_line(ctx, undo_json(&report)) ? CLI_EXIT_DONE : no_memory(ctx);
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/**
+ * @file compact.h
+ * @brief Give disk space back: forget changes of which nothing lives any more.
+ *
+ * A node keeps every change, so that it can show earlier versions and help others to catch up.
+ * Compacting a space forgets, at this node alone, the changes whose values were all deleted or
+ * written over. What lives stays, and so do versions that a tag names. See docs/compaction.md.
+ *
+ * Threads: every function here may be called from any thread.
+ */
+#ifndef MESHSYNC_COMPACT_H
+#define MESHSYNC_COMPACT_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include <meshsync/space.h>
+
+MESHSYNC_BEGIN_DECLS
+
+/** What keeps a node from forgetting more of a space. Programs should accept other numbers. */
+enum meshsync_held_by {
+    MESHSYNC_HELD_BY_NOTHING = 0, /**< Nothing: all changes were looked at. */
+    MESHSYNC_HELD_BY_HISTORY = 1, /**< The wish to keep a span of history. */
+    MESHSYNC_HELD_BY_TAG = 2,     /**< A tag: its version must stay readable. */
+    MESHSYNC_HELD_BY_PEER = 3     /**< A peer that was here lately and lacks changes since. */
+};
+
+/** What to forget. Fill it with zeros, set size, then set members. */
+typedef struct meshsync_compact_options {
+    size_t size;      /**< sizeof, set by the caller. */
+    uint64_t keep_ms; /**< Keep all versions of so many milliseconds before now; 0: none. */
+    int32_t dry_run;  /**< 1: forget nothing, only say what holds. */
+    int32_t reserved; /**< 0. */
+} meshsync_compact_options;
+
+/** What compacting a space did, and what it left. */
+typedef struct meshsync_compact_report {
+    size_t size;          /**< sizeof, set by the caller. */
+    uint64_t changes;     /**< Changes that were forgotten. */
+    uint64_t bytes;       /**< By how much the store uses less of its file than before. The file
+                               stays as large, and new data goes into it. */
+    uint64_t looked_at;   /**< Changes that were looked at, or in a dry run would be. */
+    uint64_t readable_ms; /**< Unix milliseconds from which on versions can be read; 0: all can. */
+    uint64_t held_ms;     /**< Unix milliseconds: when the tag was made, the first change that the
+                               peer lacks, or the beginning of the history to keep; 0: nothing
+                               holds. */
+    int32_t held_by;      /**< enum meshsync_held_by. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The peer that holds them; or zeros. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The tag that holds them, or the peer's name in the
+                                                 space; "": it has none. */
+    uint8_t reserved[3];                    /**< 0. */
+} meshsync_compact_report;
+
+/**
+ * Forget changes of a space of which nothing lives any more, as far as its tags, its peers and
+ * options->keep_ms allow. Reads and writes go on meanwhile.
+ *
+ * Only this node forgets. Nothing that was deleted comes back, here or elsewhere, and peers that
+ * lack changes still get all that lives. Reading a version from before readable_ms gives
+ * MESHSYNC_E_FORGOTTEN.
+ * When a node is lost or restored meanwhile: see docs/compaction.md, "Known limits".
+ *
+ * @param options  NULL: keep no history.
+ * @param report   May be NULL. Written on success only.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID        An argument is missing or not from here.
+ * @retval MESHSYNC_E_UNSUPPORTED    The space has administrators: a removal may need its history.
+ * @retval MESHSYNC_E_READ_ONLY      The node was opened for reading only; a dry run works.
+ * @retval MESHSYNC_E_STORE_CORRUPT  A change in the log is damaged. What was forgotten before
+ *                                   stays so. A running node gets the change back from a peer.
+ * @threads Any. Blocks for some seconds for each million changes, longer while others commit.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_space_compact(meshsync_space *space, const meshsync_compact_options *options,
+                       meshsync_compact_report *report, meshsync_error *error);
+
+MESHSYNC_END_DECLS
+
+#endif

@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/**
+ * @file write.hpp
+ * @brief Transactions in C++. write.h says more.
+ *
+ * Threads: one at a time may use a transaction.
+ */
+#ifndef MESHSYNC_WRITE_HPP
+#define MESHSYNC_WRITE_HPP
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string_view>
+
+#include <meshsync/read.hpp>
+
+namespace meshsync
+{
+inline namespace MESHSYNC_CPP
+{
+
+using milliseconds = std::chrono::milliseconds;
+
+namespace detail
+{
+inline std::uint64_t count(milliseconds time) noexcept
+{
+    return time.count() > 0 ? static_cast<std::uint64_t>(time.count()) : 0;
+}
+} // namespace detail
+
+/** Write only if nothing is there. */
+inline meshsync_condition if_absent() noexcept
+{
+    return {{}, MESHSYNC_IF_ABSENT, 0};
+}
+/** Write only if exactly what was seen is still there. */
+inline meshsync_condition if_context(std::string_view context) noexcept
+{
+    return {detail::bytes(context), MESHSYNC_IF_CONTEXT, 0};
+}
+/** Replace only what was seen. */
+inline meshsync_condition with_context(std::string_view context) noexcept
+{
+    return {detail::bytes(context), MESHSYNC_WITH_CONTEXT, 0};
+}
+
+/**
+ * Several writes that become visible at once, or not at all. The first that fails is remembered:
+ * nothing is written then, and commit() says why. Without commit() nothing is written either.
+ */
+class transaction
+{
+  public:
+    explicit transaction(meshsync_txn *raw) noexcept : raw_(raw) {}
+
+    transaction &put(std::string_view collection, const path &where, const value_view &value,
+                     const meshsync_condition &only = {})
+    {
+        if (value.too_large()) {
+            (void)refuse(MESHSYNC_E_LIMIT, "a number over INT64_MAX cannot be written");
+        }
+        return write(collection, where, [&](auto *name, auto *at, auto *error) {
+            return meshsync_txn_put(raw(), name, at, &value.raw(), &only, error);
+        });
+    }
+    /** Removes all that is at a path and below. */
+    transaction &erase(std::string_view collection, const path &where,
+                       const meshsync_condition &only = {})
+    {
+        return write(collection, where, [&](auto *name, auto *at, auto *error) {
+            return meshsync_txn_delete(raw(), name, at, &only, error);
+        });
+    }
+    /** Adds to a counter. */
+    transaction &add(std::string_view collection, const path &where, std::int64_t delta = 1)
+    {
+        return write(collection, where, [&](auto *name, auto *at, auto *error) {
+            return meshsync_txn_add(raw(), name, at, delta, error);
+        });
+    }
+    transaction &set_add(std::string_view collection, std::string_view key,
+                         std::string_view element)
+    {
+        return write(collection, key, [&](auto *name, auto *at, auto *error) {
+            return meshsync_txn_set_add(raw(), name, at->parts[0], detail::bytes(element), error);
+        });
+    }
+    transaction &set_remove(std::string_view collection, std::string_view key,
+                            std::string_view element)
+    {
+        return write(collection, key, [&](auto *name, auto *at, auto *error) {
+            return meshsync_txn_set_remove(raw(), name, at->parts[0], detail::bytes(element),
+                                           error);
+        });
+    }
+    /** Makes an empty map or set. */
+    transaction &touch(std::string_view collection, const path &where)
+    {
+        return write(collection, where, [&](auto *name, auto *at, auto *error) {
+            return meshsync_txn_touch(raw(), name, at, error);
+        });
+    }
+
+    /** Says why, and from what, the commit is made. */
+    transaction &explain(const meshsync_lineage &lineage)
+    {
+        if (error_.status == MESHSYNC_OK) {
+            (void)error_.good(meshsync_txn_explain(raw(), &lineage, &error_));
+        }
+        return *this;
+    }
+
+    /** Says that all it removes is meant, however much: no guard refuses it. */
+    transaction &mass() noexcept
+    {
+        mass_ = 1;
+        return *this;
+    }
+
+    /** The space with the writes of this transaction. */
+    result<snapshot> pin()
+    {
+        meshsync_snapshot *made = nullptr;
+        detail::words error;
+        if (!error.good(meshsync_txn_snapshot(raw(), &made, &error))) {
+            return error;
+        }
+        return snapshot(made, raw());
+    }
+
+    /**
+     * Gives the version that the commit made. @p ack is MESHSYNC_ACK_DURABLE, MESHSYNC_ACK_QUEUED, or
+     * a number of peers. With peers MESHSYNC_E_TIMEOUT means that the commit is durable here;
+     * version() names it.
+     */
+    result<meshsync_token> commit(std::int32_t ack = MESHSYNC_ACK_DURABLE,
+                                  milliseconds timeout = milliseconds(30000))
+    {
+        const meshsync_commit_options options = how(ack, timeout);
+        if (error_.status == MESHSYNC_OK &&
+            error_.good(meshsync_txn_commit(raw_.release(), &options, &version_, &error_))) {
+            return version_;
+        }
+        raw_.reset();
+        return error_;
+    }
+    /** Calls @p done with the result later, on a thread of the library. It must not block. */
+    result<void> commit_async(std::function<void(const result<meshsync_token> &)> done,
+                              std::int32_t ack = MESHSYNC_ACK_DURABLE,
+                              milliseconds timeout = milliseconds(30000))
+    {
+        using function = decltype(done);
+        const meshsync_commit_options options = how(ack, timeout);
+        if (error_.status == MESHSYNC_OK) {
+            auto kept = std::make_unique<function>(std::move(done));
+            if (error_.good(meshsync_txn_commit_async(raw_.release(), &options, &committed,
+                                                      kept.get(), &error_))) {
+                (void)kept.release();
+                return {};
+            }
+        }
+        raw_.reset();
+        return error_;
+    }
+    /** The result is an event of @p queue, with @p number in event->lsn. */
+    result<void> commit_queued(meshsync_queue *queue, std::uint64_t number,
+                               std::int32_t ack = MESHSYNC_ACK_DURABLE,
+                               milliseconds timeout = milliseconds(30000))
+    {
+        const meshsync_commit_options options = how(ack, timeout);
+        if (error_.status == MESHSYNC_OK &&
+            error_.good(
+                meshsync_txn_commit_queued(raw_.release(), &options, queue, number, &error_))) {
+            return {};
+        }
+        raw_.reset();
+        return error_;
+    }
+    /** What commit() made. */
+    const meshsync_token &version() const noexcept { return version_; }
+    meshsync_txn *raw() const noexcept { return raw_.get(); }
+
+  private:
+    transaction &refuse(meshsync_status status, std::string_view why) noexcept
+    {
+        if (error_.status == MESHSYNC_OK) {
+            error_ = detail::words(status, why);
+        }
+        return *this;
+    }
+    template <class Call>
+    transaction &write(std::string_view collection, const path &where, Call &&call)
+    {
+        if (error_.status == MESHSYNC_OK) {
+            const detail::name name(collection);
+            const meshsync_path at = where.raw();
+            (void)error_.good(call(static_cast<const char *>(name), &at, &error_));
+        }
+        return *this;
+    }
+    meshsync_commit_options how(std::int32_t ack, milliseconds timeout) const noexcept
+    {
+        return {sizeof(meshsync_commit_options), detail::count(timeout), ack, 0, mass_};
+    }
+    static void committed(void *user, meshsync_status status, const meshsync_token *version,
+                          const meshsync_error *error) noexcept
+    {
+        using function = std::function<void(const result<meshsync_token> &)>;
+        const std::unique_ptr<function> done(static_cast<function *>(user));
+        if (status == MESHSYNC_OK) {
+            (*done)(*version);
+        } else {
+            (*done)(*error);
+        }
+    }
+
+    detail::owned<meshsync_txn> raw_;
+    detail::words error_;
+    meshsync_token version_{};
+    std::uint64_t mass_ = 0;
+};
+
+} // namespace MESHSYNC_CPP
+} // namespace meshsync
+
+#endif

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Who may do what in a space, for the application to read. */
+#include <meshsync/access.h>
+
+#include <stdio.h>
+#include <string.h>
+
+#include "api/check.h"
+#include "state/state.h"
+
+enum {
+    ACCESS_ID_BYTES = 8, /* Of an id in words: enough to tell the devices of a space apart. */
+    ACCESS_ALL = MESHSYNC_ACTION_READ | MESHSYNC_ACTION_WRITE | MESHSYNC_ACTION_DELETE |
+                 MESHSYNC_ACTION_INVITE
+};
+
+/* ---- Words ---- */
+
+static const char *access_verb(uint64_t action)
+{
+    switch (action) {
+    case MESHSYNC_ACTION_READ: return "read";
+    case MESHSYNC_ACTION_WRITE: return "write";
+    case MESHSYNC_ACTION_DELETE: return "delete";
+    case MESHSYNC_ACTION_INVITE: return "invite others";
+    default: return "do everything";
+    }
+}
+
+/* All that the rights allow: "read, write". */
+static const char *access_verbs(uint64_t rights, char *words, size_t size)
+{
+    size_t len = 0;
+    if (rights == ACCESS_ALL) {
+        return "do everything";
+    }
+    for (uint64_t action = 1; action <= ACCESS_ALL; action *= 2) {
+        if ((rights & action) != 0) {
+            len += (size_t)snprintf(words + len, size - len, "%s%s", len > 0 ? ", " : "",
+                                    access_verb(action));
+        }
+    }
+    return len > 0 ? words : "do nothing";
+}
+
+static void access_why(const meshsync_access *access, char *words, size_t size)
+{
+    static const uint8_t nobody[MESHSYNC_NODE_ID_BYTES];
+    static const char *const reasons[] = {
+        [MESHSYNC_ACCESS_STRANGER] = "it did not join",
+        [MESHSYNC_ACCESS_UNINVITED] = "it joined with a ticket that has not reached this node yet",
+        [MESHSYNC_ACCESS_LATE] = "its ticket had expired when it joined",
+        [MESHSYNC_ACCESS_UNPROVEN] = "its proof of the ticket is wrong",
+        [MESHSYNC_ACCESS_INVITED] = "it joined with a ticket, which gives all rights",
+        [MESHSYNC_ACCESS_FOUNDER] = "it created the space",
+        [MESHSYNC_ACCESS_RECOVERY] = "it is the recovery key",
+        [MESHSYNC_ACCESS_DECIDED] = "an administrator decided so",
+        [MESHSYNC_ACCESS_REMOVED] = "an administrator removed it",
+        [MESHSYNC_ACCESS_LET_IN] = "a member let it in",
+        [MESHSYNC_ACCESS_CLOSED] = "whoever made its ticket may not invite any more",
+    };
+    static const char *const decided[] = {
+        [MESHSYNC_ACCESS_DECIDED] = "decided so",
+        [MESHSYNC_ACCESS_REMOVED] = "removed it",
+        [MESHSYNC_ACCESS_LET_IN] = "let it in",
+    };
+    char who[2 * ACCESS_ID_BYTES + 1];
+    if (access->reason == MESHSYNC_ACCESS_INVITED &&
+        memcmp(access->inviter, nobody, sizeof nobody) != 0) {
+        meshsync_hex_format(access->inviter, ACCESS_ID_BYTES, who);
+        (void)snprintf(words, size, "it joined with a ticket of %s%s", who,
+                       access->rights == ACCESS_ALL ? ", which gives all rights" : "");
+        return;
+    }
+    (void)snprintf(words, size, "%s", reasons[access->reason]);
+    if (access->decided_ms != 0 && access->reason >= MESHSYNC_ACCESS_DECIDED &&
+        access->reason <= MESHSYNC_ACCESS_LET_IN) {
+        meshsync_hex_format(access->author, ACCESS_ID_BYTES, who);
+        (void)snprintf(words, size, "%s %s", who, decided[access->reason]);
+    }
+}
+
+/* collection NULL: everywhere; action 0: all. */
+static void access_say(const meshsync_space *space, const char *collection, uint64_t action,
+                       meshsync_access *access)
+{
+    char device[2 * ACCESS_ID_BYTES + 1];
+    char why[128];
+    char verbs[64];
+    char where[MESHSYNC_NAME_BYTES_MAX + 16] = "in";
+    const char *may = access->allowed != 0 || action == 0 ? "may" : "may not";
+    const char *verb =
+        action != 0 ? access_verb(action) : access_verbs(access->rights, verbs, sizeof verbs);
+    meshsync_hex_format(access->device, ACCESS_ID_BYTES, device);
+    access_why(access, why, sizeof why);
+    if (collection != NULL && action != MESHSYNC_ACTION_INVITE) {
+        (void)snprintf(where, sizeof where, "in \"%s\" of", collection);
+    }
+    (void)snprintf(access->words, sizeof access->words, "%s %s %s %s \"%s\": %s", device, may, verb,
+                   where, space->name, why);
+}
+
+/* ---- Facts ---- */
+
+/* Fills in all but `allowed` and `words`. */
+static meshsync_status access_read(meshsync_node *node, struct msy_store_txn *txn, uint32_t space,
+                                   const uint8_t *device, meshsync_access *access)
+{
+    struct msy_access answer;
+    struct msy_ruling_coming coming;
+    uint8_t author[MESHSYNC_NODE_ID_BYTES];
+    meshsync_status status = msy_spaces_may(node, txn, space, device, &answer);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *access = (meshsync_access){.size = sizeof *access,
+                                .rights = answer.actions & ACCESS_ALL,
+                                .reason = (int32_t)answer.why,
+                                .level = answer.level < MSY_FOLD_LEVELS ? answer.level : 0};
+    memcpy(access->device, device, sizeof access->device);
+    if (answer.why == MSY_ACCESS_FOUNDER) {
+        status = msy_access_genesis(txn, space, &answer.member_lsn);
+    }
+    if (status == MESHSYNC_OK && answer.member_lsn != 0) {
+        status = msy_access_author(txn, space, answer.member_lsn, author, &access->joined_ms);
+    }
+    if (status == MESHSYNC_OK && answer.invite_lsn != 0) {
+        status =
+            msy_access_author(txn, space, answer.invite_lsn, access->inviter, &access->invited_ms);
+    }
+    if (status == MESHSYNC_OK && answer.decision_lsn != 0) {
+        status =
+            msy_access_author(txn, space, answer.decision_lsn, access->author, &access->decided_ms);
+        if (status == MESHSYNC_OK) {
+            status = msy_ruling_coming(txn, space, device, &coming);
+            memcpy(access->inviter, coming.inviter, sizeof access->inviter);
+            access->invited_ms = coming.invited_ms;
+            access->joined_ms = coming.joined_ms;
+        }
+    }
+    return status;
+}
+
+/* ---- Calls ---- */
+
+meshsync_status meshsync_access_next(meshsync_space *space, meshsync_access *access,
+                                     meshsync_error *error)
+{
+    meshsync_access full;
+    struct msy_store_txn *txn = NULL;
+    memset(&full, 0, sizeof full);
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_given(access, "access", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_read_sized(access, &full, sizeof full, "access", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_access_next(txn, space->number, full.device);
+    if (status == MESHSYNC_OK) {
+        uint8_t device[MESHSYNC_NODE_ID_BYTES];
+        memcpy(device, full.device, sizeof device);
+        status = access_read(space->node, txn, space->number, device, &full);
+    }
+    msy_node_end_read(txn);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "the devices of \"%s\": %s", space->name,
+                        status == MESHSYNC_E_END ? "there are no more" : meshsync_strerror(status));
+    }
+    full.allowed = full.rights != 0;
+    access_say(space, NULL, 0, &full);
+    return msy_check_write_sized(access, &full, sizeof full, "access", error);
+}
+
+static meshsync_status access_check(const meshsync_access_question *question, meshsync_error *error)
+{
+    uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes path;
+    uint64_t action = question->action;
+    if ((action & ACCESS_ALL) != action || action == 0 || (action & (action - 1)) != 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "question: action %llu is no meshsync_action",
+                        (unsigned long long)action);
+    }
+    meshsync_status status = msy_check_given(question->device, "question: device", error);
+    if (status == MESHSYNC_OK && question->collection != NULL) {
+        status = msy_check_name(question->collection, "name of the collection", error);
+    }
+    if (status != MESHSYNC_OK || question->path == NULL) {
+        return status;
+    }
+    return question->collection != NULL
+               ? msy_check_path(question->path, encoded, &path, error)
+               : msy_fail(error, MESHSYNC_E_INVALID, "question: a path needs a collection");
+}
+
+meshsync_status meshsync_access_explain(meshsync_space *space,
+                                        const meshsync_access_question *question,
+                                        meshsync_access *access, meshsync_error *error)
+{
+    meshsync_access full;
+    meshsync_access_question asked = {.size = sizeof asked};
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_given(question, "question", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_given(access, "access", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_read_sized(question, &asked, sizeof asked, "question", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = access_check(&asked, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = access_read(space->node, txn, space->number, asked.device, &full);
+    msy_node_end_read(txn);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "the rights in \"%s\": %s", space->name,
+                        meshsync_strerror(status));
+    }
+    full.allowed = (full.rights & asked.action) != 0;
+    access_say(space, asked.collection, asked.action, &full);
+    return msy_check_write_sized(access, &full, sizeof full, "access", error);
+}

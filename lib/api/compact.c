@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Forgetting changes of which nothing lives any more. */
+#include <meshsync/compact.h>
+
+#include <string.h>
+
+#include "api/check.h"
+
+_Static_assert(sizeof(meshsync_compact_report) ==
+                   offsetof(meshsync_compact_report, reserved) +
+                       sizeof(((meshsync_compact_report *)0)->reserved),
+               "no padding at the end");
+
+static meshsync_status compact_check(const meshsync_compact_options *given,
+                                     meshsync_compact_options *options, meshsync_error *error)
+{
+    meshsync_status status =
+        given == NULL ? MESHSYNC_OK
+                      : msy_check_read_sized(given, options, sizeof *options, "options", error);
+    if (status != MESHSYNC_OK || options->reserved == 0) {
+        return status;
+    }
+    return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "options: reserved is %d, not 0",
+                    (int)options->reserved);
+}
+
+meshsync_status meshsync_space_compact(meshsync_space *space,
+                                       const meshsync_compact_options *options,
+                                       meshsync_compact_report *report, meshsync_error *error)
+{
+    meshsync_compact_options full = {.size = sizeof full};
+    meshsync_compact_report done = {.size = sizeof done};
+    meshsync_error words;
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = compact_check(options, &full, error);
+    }
+    if (status == MESHSYNC_OK && report != NULL && report->size == 0) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "report: size is 0");
+    }
+    if (status == MESHSYNC_OK && full.dry_run == 0) {
+        status = msy_check_enter(space->node, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_compact_space(space, &full, &done, msy_check_words(&words));
+    status = msy_check_said(status, &words, "compacting the space", error);
+    if (full.dry_run == 0) {
+        msy_news_leave(&space->node->news);
+    }
+    return status == MESHSYNC_OK && report != NULL
+               ? msy_check_write_sized(report, &done, sizeof done, "report", error)
+               : status;
+}

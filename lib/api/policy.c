@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Policies of collections. */
+#include "api/check.h"
+
+enum { POLICY_PERCENT_DEFAULT = 50, POLICY_PERCENT_MAX = 99 };
+
+/* Checks the space and the name, and gives the space of the handle. */
+static meshsync_status policy_enter(meshsync_space *handle, const char *collection,
+                                    const void *policy, meshsync_space **space,
+                                    meshsync_error *error)
+{
+    meshsync_status status = msy_check_space(handle, space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_name(collection, "name of the collection", error);
+    }
+    return status == MESHSYNC_OK ? msy_check_given(policy, "policy", error) : status;
+}
+
+meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char *collection,
+                                               const meshsync_policy *policy, meshsync_error *error)
+{
+    meshsync_policy full = {.size = sizeof full};
+    meshsync_error words;
+    meshsync_status status = policy_enter(space, collection, policy, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_read_sized(policy, &full, sizeof full, "policy", error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (full.guard_percent > POLICY_PERCENT_MAX) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "policy: guard_percent is %llu, over %d",
+                        (unsigned long long)full.guard_percent, POLICY_PERCENT_MAX);
+    }
+    const struct msy_policy_guard guard = {.keys = full.guard_keys,
+                                           .percent = full.guard_keys > 0 && full.guard_percent == 0
+                                                          ? POLICY_PERCENT_DEFAULT
+                                                          : full.guard_percent};
+    status = msy_check_enter(space->node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_policy_set_guard(space, collection, &guard, msy_check_words(&words));
+    status = msy_check_said(status, &words, "changing the policy", error);
+    msy_news_leave(&space->node->news);
+    return status;
+}
+
+/* Without a record it is all zeros. */
+static meshsync_status policy_read(meshsync_space *space, const char *collection,
+                                   meshsync_policy *policy, meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_schema schema;
+    struct msy_policy found;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_schema_find(txn, space->number, msy_key_name(collection), &schema);
+    if (status == MESHSYNC_OK) {
+        status = msy_policy_find(txn, space->number, msy_key_name(collection), &found);
+        if (status == MESHSYNC_OK) {
+            policy->guard_keys = found.guard.keys;
+            policy->guard_percent = found.guard.percent;
+        }
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "collection \"%s\": %s", collection,
+                          status == MESHSYNC_E_NOT_FOUND ? "there is none" : "it cannot be read");
+}
+
+meshsync_status meshsync_collection_get_policy(meshsync_space *space, const char *collection,
+                                               meshsync_policy *policy, meshsync_error *error)
+{
+    meshsync_policy full = {.size = sizeof full};
+    meshsync_status status = policy_enter(space, collection, policy, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = policy_read(space, collection, &full, error);
+    }
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(policy, &full, sizeof full, "policy", error)
+               : status;
+}

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Snapshots: open, close, and what each is a snapshot of. */
+#include <string.h>
+
+#include "api/read.h"
+
+meshsync_status meshsync_snapshot_open(meshsync_space *space, meshsync_snapshot **snapshot,
+                                       meshsync_error *error)
+{
+    meshsync_status status = msy_check_given(snapshot, "snapshot", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *snapshot = NULL;
+    status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        meshsync_snapshot *made = NULL;
+        status = msy_snapshot_new(space, NULL, &made, error);
+        *snapshot = status == MESHSYNC_OK ? (meshsync_snapshot *)made->handle : NULL;
+    }
+    return status;
+}
+
+void meshsync_snapshot_close(meshsync_snapshot *snapshot)
+{
+    meshsync_status status = MESHSYNC_OK;
+    meshsync_snapshot *own =
+        (meshsync_snapshot *)msy_handle_get(snapshot, MSY_HANDLE_SNAPSHOT, &status, NULL);
+    if (own != NULL && !own->of_txn && msy_read_take_quietly(own, "a snapshot")) {
+        msy_snapshot_free(own);
+    }
+}
+
+meshsync_status meshsync_snapshot_share(meshsync_snapshot *snapshot, meshsync_snapshot **other,
+                                        meshsync_error *error)
+{
+    meshsync_snapshot *made = NULL;
+    meshsync_status status = msy_check_given(other, "other", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *other = NULL;
+    status = msy_read_take(snapshot, &snapshot, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = snapshot->of_txn
+                 ? msy_fail(error, MESHSYNC_E_INVALID, "the snapshot of a transaction has one user")
+                 : msy_snapshot_check(snapshot, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_snapshot_new(snapshot->space, snapshot, &made, error);
+    }
+    if (status == MESHSYNC_OK && snapshot->past) {
+        status = msy_snapshot_look_back(made, &snapshot->cut, error);
+        if (status != MESHSYNC_OK) {
+            msy_snapshot_free(made);
+        }
+    }
+    if (status == MESHSYNC_OK) {
+        *other = (meshsync_snapshot *)made->handle;
+    }
+    return msy_read_give(snapshot, status);
+}
+
+meshsync_status meshsync_snapshot_renew(meshsync_snapshot *snapshot, meshsync_error *error)
+{
+    meshsync_status status = msy_read_take(snapshot, &snapshot, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_space_here(snapshot->space, error);
+    if (status == MESHSYNC_OK && (snapshot->of_txn || snapshot->past)) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "the snapshot of %s stays as it is",
+                          snapshot->past ? "an earlier version" : "a transaction");
+    }
+    return msy_read_give(snapshot,
+                         status == MESHSYNC_OK ? msy_snapshot_renew(snapshot, error) : status);
+}
+
+meshsync_status meshsync_snapshot_hold(meshsync_snapshot *snapshot, meshsync_error *error)
+{
+    meshsync_status status = msy_read_take(snapshot, &snapshot, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_snapshot_check(snapshot, error);
+    if (status == MESHSYNC_OK && snapshot->of_txn) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "the snapshot of a transaction ends with it");
+    }
+    if (status == MESHSYNC_OK) {
+        msy_snapshot_hold(snapshot);
+    }
+    return msy_read_give(snapshot, status);
+}
+
+void meshsync_snapshot_let_go(meshsync_snapshot *snapshot)
+{
+    meshsync_status status = MESHSYNC_OK;
+    meshsync_snapshot *own =
+        (meshsync_snapshot *)msy_handle_get(snapshot, MSY_HANDLE_SNAPSHOT, &status, NULL);
+    if (own != NULL && msy_node_check(own->space->node, NULL) == MESHSYNC_OK) {
+        msy_snapshot_let_go(own);
+    }
+}
+
+/* ---- What it is a snapshot of ---- */
+
+/* Digests are kept for the state of now only. */
+static meshsync_status snapshot_has_digest(meshsync_snapshot *snapshot, const char *instead,
+                                           meshsync_error *error)
+{
+    meshsync_status status = msy_snapshot_check(snapshot, error);
+    return status != MESHSYNC_OK || !snapshot->past
+               ? status
+               : msy_fail(error, MESHSYNC_E_UNSUPPORTED,
+                          "the snapshot of an earlier version has no digest: %s", instead);
+}
+
+static meshsync_status snapshot_version(meshsync_snapshot *snapshot, meshsync_snapshot_info *info)
+{
+    struct msy_vector heads;
+    msy_vector_init(&heads, &snapshot->space->node->alloc);
+    meshsync_status status = msy_history_heads(snapshot->txn, snapshot->space->number, &heads);
+    info->heads = heads.count;
+    if (status == MESHSYNC_OK) {
+        status = msy_token_make(heads.tips, heads.count, &info->version);
+    }
+    msy_vector_fini(&heads);
+    return status;
+}
+
+static meshsync_status snapshot_info(meshsync_snapshot *snapshot, meshsync_snapshot_info *info,
+                                     meshsync_error *error)
+{
+    meshsync_snapshot_info full;
+    meshsync_digest digest = {.size = sizeof digest};
+    meshsync_status status =
+        snapshot_has_digest(snapshot, "meshsync_snapshot_cursor() names it", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memset(&full, 0, sizeof full);
+    status = msy_space_digest(snapshot->txn, snapshot->space->number, &digest);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "digest of the snapshot: %s", meshsync_strerror(status));
+    }
+    full.changes = digest.changes;
+    full.entries = digest.entries;
+    memcpy(full.digest, digest.digest, sizeof full.digest);
+    status = snapshot_version(snapshot, &full);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_LIMIT) {
+        return msy_fail(error, status, "heads of the snapshot: %s", meshsync_strerror(status));
+    }
+    meshsync_status written = msy_check_write_sized(info, &full, sizeof full, "info", error);
+    return written != MESHSYNC_OK || status == MESHSYNC_OK
+               ? written
+               : msy_fail(error, status,
+                          "the snapshot has %llu concurrent heads, more than a "
+                          "token can name; its digest is valid",
+                          (unsigned long long)full.heads);
+}
+
+meshsync_status meshsync_snapshot_get_info(meshsync_snapshot *snapshot,
+                                           meshsync_snapshot_info *info, meshsync_error *error)
+{
+    meshsync_status status = msy_check_given(info, "info", error);
+    if (status == MESHSYNC_OK) {
+        status = msy_read_take(snapshot, &snapshot, error);
+    }
+    return status == MESHSYNC_OK ? msy_read_give(snapshot, snapshot_info(snapshot, info, error))
+                                 : status;
+}
+
+static meshsync_status snapshot_collection(meshsync_snapshot *snapshot, const char *collection,
+                                           meshsync_collection_info *info, meshsync_error *error)
+{
+    meshsync_collection_info full;
+    meshsync_bytes name;
+    struct msy_schema schema;
+    meshsync_status status =
+        snapshot_has_digest(snapshot, "meshsync_collection_find() tells of the collection", error);
+    if (status == MESHSYNC_OK) {
+        status = msy_read_enter(snapshot, collection, &name, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_schema_find(snapshot->txn, snapshot->space->number, name, &schema);
+    if (status == MESHSYNC_OK) {
+        status = msy_collection_tell(snapshot->txn, snapshot->space->number, &schema, &full);
+    }
+    if (status == MESHSYNC_OK) {
+        return msy_check_write_sized(info, &full, sizeof full, "info", error);
+    }
+    return status == MESHSYNC_E_NOT_FOUND
+               ? msy_fail(error, status, "the snapshot has no collection \"%s\"", collection)
+               : msy_fail(error, status, "the schema of \"%s\" cannot be read", collection);
+}
+
+meshsync_status meshsync_snapshot_collection(meshsync_snapshot *snapshot, const char *collection,
+                                             meshsync_collection_info *info, meshsync_error *error)
+{
+    meshsync_status status = msy_check_given(info, "info", error);
+    if (status == MESHSYNC_OK) {
+        status = msy_read_take(snapshot, &snapshot, error);
+    }
+    return status == MESHSYNC_OK
+               ? msy_read_give(snapshot, snapshot_collection(snapshot, collection, info, error))
+               : status;
+}
+
+static meshsync_status snapshot_count(meshsync_snapshot *snapshot, const char *collection,
+                                      uint64_t *keys, meshsync_error *error)
+{
+    struct msy_walk walk;
+    meshsync_error words;
+    meshsync_bytes name;
+    meshsync_entry entry;
+    meshsync_status status = msy_read_enter(snapshot, collection, &name, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_walk_open(&walk, &snapshot->view, name, NULL, msy_check_words(&words));
+    if (status == MESHSYNC_OK) {
+        for (; status == MESHSYNC_OK; *keys += status == MESHSYNC_OK ? 1 : 0) {
+            status = msy_walk_next(&walk, &entry, &words);
+        }
+        msy_walk_close(&walk);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : msy_check_said(status, &words, "count", error);
+}
+
+meshsync_status meshsync_snapshot_count(meshsync_snapshot *snapshot, const char *collection,
+                                        uint64_t *keys, meshsync_error *error)
+{
+    meshsync_status status = msy_check_given(keys, "keys", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *keys = 0;
+    status = msy_read_take(snapshot, &snapshot, error);
+    return status == MESHSYNC_OK
+               ? msy_read_give(snapshot, snapshot_count(snapshot, collection, keys, error))
+               : status;
+}

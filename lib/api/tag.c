@@ -1,0 +1,442 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tags and aliases: making, moving, listing, deleting and proving them. */
+#include <meshsync/version.h>
+
+#include <string.h>
+
+#include "api/check.h"
+
+enum { TAG_TRIES_MAX = 8, TAG_CONTEXT_BYTES_MAX = 1 << 20 };
+/* The tips of a cut, and what else a record has. */
+enum { TAG_RECORD_BYTES_MAX = MSY_CUT_TIPS_MAX * 40 + 4096 };
+
+_Static_assert(sizeof(meshsync_tag) == offsetof(meshsync_tag, clash) + sizeof(int32_t),
+               "no padding at the end");
+
+/* A record to be written, and what was at its name before. */
+struct tag_draft {
+    meshsync_space *space;
+    const char *name;
+    struct msy_buf array; /* Of the record; empty: delete. */
+    struct msy_buf context;
+    bool exists;
+    struct msy_tag old; /* Its texts are valid; what the transaction lent is not. */
+};
+
+static void draft_init(struct tag_draft *draft, meshsync_space *space, const char *name)
+{
+    memset(draft, 0, sizeof *draft);
+    draft->space = space;
+    draft->name = name;
+    msy_buf_init(&draft->array, &space->node->alloc, TAG_RECORD_BYTES_MAX);
+    msy_buf_init(&draft->context, &space->node->alloc, TAG_CONTEXT_BYTES_MAX);
+}
+
+static void draft_fini(struct tag_draft *draft)
+{
+    msy_buf_fini(&draft->array);
+    msy_buf_fini(&draft->context);
+}
+
+/* Looks at what is there now. */
+static meshsync_status draft_look(struct tag_draft *draft, struct msy_store_txn *txn,
+                                  meshsync_error *error)
+{
+    const uint32_t space = draft->space->number;
+    const meshsync_bytes name = msy_key_name(draft->name);
+    msy_buf_reset(&draft->array);
+    msy_buf_reset(&draft->context);
+    meshsync_status status = msy_tag_find(txn, space, name, &draft->old);
+    draft->exists = status == MESHSYNC_OK;
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+        /* Also of records that this version cannot read. */
+        status = msy_tag_context(txn, space, name, &draft->context);
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "the tag \"%s\" cannot be read", draft->name);
+}
+
+/* E_CONFLICT: something else is there by now. */
+static meshsync_status draft_commit(struct tag_draft *draft, meshsync_token *token,
+                                    meshsync_error *error)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    const struct msy_intent intent = {
+        .type = draft->array.len > 0 ? MSY_INTENT_PUT : MSY_INTENT_DELETE,
+        .condition = draft->context.len > 0 ? MESHSYNC_IF_CONTEXT : MESHSYNC_IF_ABSENT,
+        .path = {path, msy_tag_path(path, msy_key_name(draft->name))},
+        .payload = msy_buf_bytes(&draft->array),
+        .context = msy_buf_bytes(&draft->context)};
+    return msy_admin_write(draft->space, &intent, token, error);
+}
+
+/* Fills in the record, or refuses. */
+typedef meshsync_status (*draft_fn)(struct tag_draft *draft, struct msy_store_txn *txn,
+                                    const void *wish, meshsync_error *error);
+
+static meshsync_status draft_try(struct tag_draft *draft, draft_fn fill, const void *wish,
+                                 meshsync_token *token, meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(draft->space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = draft_look(draft, txn, error);
+    if (status == MESHSYNC_OK) {
+        status = fill(draft, txn, wish, error);
+    }
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK ? draft_commit(draft, token, error) : status;
+}
+
+/* Tries again when another writer was faster. */
+static meshsync_status draft_write(meshsync_space *space, const char *name, draft_fn fill,
+                                   const void *wish, meshsync_token *token, meshsync_error *error)
+{
+    struct tag_draft draft;
+    meshsync_error words;
+    meshsync_status status = msy_check_enter(space->node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    draft_init(&draft, space, name);
+    status = MESHSYNC_E_CONFLICT;
+    for (int i = 0; i < TAG_TRIES_MAX && status == MESHSYNC_E_CONFLICT; i++) {
+        status = draft_try(&draft, fill, wish, token, msy_check_words(&words));
+    }
+    draft_fini(&draft);
+    status = msy_check_said(status, &words, "writing the tag", error);
+    msy_news_leave(&space->node->news);
+    return status;
+}
+
+/* ---- Tags ---- */
+
+struct tag_wish {
+    const char *version; /* NULL: now. */
+    const char *note;
+};
+
+/* The cut and its digest, as the record has them. */
+static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store_txn *txn,
+                                       const char *version, struct msy_buf *out,
+                                       uint8_t digest[MESHSYNC_DIGEST_BYTES], meshsync_error *error)
+{
+    const uint32_t space = draft->space->number;
+    struct msy_cut cut;
+    uint64_t entries = 0;
+    memset(digest, 0, MESHSYNC_DIGEST_BYTES);
+    if (version == NULL) {
+        meshsync_status status = msy_cut_write(txn, space, UINT64_MAX, out);
+        return status == MESHSYNC_OK ? msy_collections_digest(txn, space, digest, &entries)
+                                     : status;
+    }
+    if (!msy_moment_taken(version)) {
+        struct msy_tag other;
+        meshsync_status status = msy_tag_resolve(txn, space, version, &other, error);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        memcpy(digest, other.digest, MESHSYNC_DIGEST_BYTES);
+        const size_t start = msy_buf_begin(out);
+        (void)msy_mp_put_array(out, other.tips.count);
+        (void)msy_buf_append(out, other.tips.items.data, other.tips.items.len);
+        return msy_buf_end(out, start);
+    }
+    msy_cut_init(&cut, &draft->space->node->alloc);
+    meshsync_status status = msy_moment_find(txn, space, version, &cut, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_cut_write(txn, space, cut.last, out);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_cut_digest(&cut, txn, space, digest, &entries);
+    }
+    msy_cut_fini(&cut);
+    return status;
+}
+
+static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *txn,
+                                const void *user, meshsync_error *error)
+{
+    const struct tag_wish *wish = (const struct tag_wish *)user;
+    struct msy_buf *out = &draft->array;
+    uint8_t digest[MESHSYNC_DIGEST_BYTES];
+    if (draft->context.len > 0) {
+        return msy_fail(error, MESHSYNC_E_EXISTS,
+                        draft->old.of[0] == '\0'
+                            ? "there is a tag \"%s\", and tags never change: take another name, or "
+                              "delete it first"
+                            : "\"%s\" is an alias: take another name for the tag, and move the "
+                              "alias to it",
+                        draft->name);
+    }
+    size_t start = msy_buf_begin(out);
+    (void)msy_mp_put_array(out, 4);
+    (void)msy_mp_put_uint(out, 1);
+    meshsync_status status = msy_buf_end(out, start);
+    if (status == MESHSYNC_OK) {
+        status = tag_put_version(draft, txn, wish->version, out, digest, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    start = msy_buf_begin(out);
+    (void)msy_mp_put_bin(out, msy_bytes(digest, sizeof digest));
+    (void)msy_mp_put_str(out, msy_key_name(wish->note));
+    return msy_buf_end(out, start);
+}
+
+static meshsync_status tag_check_name(const char *name, meshsync_error *error)
+{
+    meshsync_status status = msy_check_name(name, "name of the tag", error);
+    return status != MESHSYNC_OK || !msy_moment_taken(name)
+               ? status
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "name of the tag: \"%s\" could be a time or a version token: begin it "
+                          "with a word",
+                          name);
+}
+
+static meshsync_status tag_check_note(const char *note, meshsync_error *error)
+{
+    const size_t len = strnlen(note, MESHSYNC_TAG_NOTE_BYTES_MAX + 1);
+    if (len > MESHSYNC_TAG_NOTE_BYTES_MAX) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "note: it has over %d bytes",
+                        MESHSYNC_TAG_NOTE_BYTES_MAX);
+    }
+    return msy_utf8_valid(msy_bytes(note, len))
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_INVALID, "note: it is not UTF-8");
+}
+
+meshsync_status meshsync_tag_create(meshsync_space *space, const char *name, const char *version,
+                                    const char *note, meshsync_token *token, meshsync_error *error)
+{
+    const struct tag_wish wish = {.version = version, .note = note == NULL ? "" : note};
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = tag_check_name(name, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = tag_check_note(wish.note, error);
+    }
+    return status == MESHSYNC_OK ? draft_write(space, name, tag_fill, &wish, token, error) : status;
+}
+
+/* ---- Aliases ---- */
+
+/* Would the name stand for itself? */
+static meshsync_status alias_check(struct msy_store_txn *txn, uint32_t space, const char *name,
+                                   const char *of, meshsync_error *error)
+{
+    char at[MESHSYNC_NAME_BYTES_MAX + 1] = {0};
+    struct msy_tag tag;
+    memcpy(at, of, strlen(of));
+    for (int i = 0; i <= MSY_TAG_ALIASES_MAX && at[0] != '\0'; i++) {
+        if (strcmp(at, name) == 0) {
+            return msy_fail(error, MESHSYNC_E_INVALID, "the alias \"%s\" would stand for itself",
+                            name);
+        }
+        meshsync_status status = msy_tag_find(txn, space, msy_key_name(at), &tag);
+        if (status != MESHSYNC_OK) {
+            break; /* Told below. */
+        }
+        memcpy(at, tag.of, sizeof at);
+    }
+    return msy_tag_resolve(txn, space, of, &tag, error);
+}
+
+static meshsync_status alias_fill(struct tag_draft *draft, struct msy_store_txn *txn,
+                                  const void *user, meshsync_error *error)
+{
+    const char *of = (const char *)user;
+    const bool alias = draft->exists && draft->old.of[0] != '\0' && !draft->old.clash;
+    if (draft->context.len > 0 && !alias) {
+        return msy_fail(error, MESHSYNC_E_EXISTS,
+                        "\"%s\" is a tag, and tags never change: take another name, or delete it "
+                        "first",
+                        draft->name);
+    }
+    meshsync_status status = alias_check(txn, draft->space->number, draft->name, of, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const size_t start = msy_buf_begin(&draft->array);
+    (void)msy_mp_put_array(&draft->array, 2);
+    (void)msy_mp_put_uint(&draft->array, 1);
+    (void)msy_mp_put_str(&draft->array, msy_key_name(of));
+    return msy_buf_end(&draft->array, start);
+}
+
+meshsync_status meshsync_tag_alias(meshsync_space *space, const char *name, const char *of,
+                                   meshsync_token *token, meshsync_error *error)
+{
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = tag_check_name(name, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_name(of, "name that the alias stands for", error);
+    }
+    return status == MESHSYNC_OK ? draft_write(space, name, alias_fill, of, token, error) : status;
+}
+
+/* ---- Deleting ---- */
+
+static meshsync_status delete_fill(struct tag_draft *draft, struct msy_store_txn *txn,
+                                   const void *user, meshsync_error *error)
+{
+    struct msy_tag tag = {.name = ""};
+    meshsync_status status = MESHSYNC_OK;
+    (void)user;
+    if (draft->context.len == 0) {
+        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no tag or alias \"%s\" here",
+                        draft->name);
+    }
+    while (status == MESHSYNC_OK) {
+        char after[sizeof tag.name];
+        memcpy(after, tag.name, sizeof after);
+        status = msy_tag_next(txn, draft->space->number, msy_key_name(after), &tag);
+        if (status == MESHSYNC_OK && strcmp(tag.of, draft->name) == 0) {
+            return msy_fail(error, MESHSYNC_E_STATE,
+                            "the alias \"%s\" stands for \"%s\": move it or delete it first",
+                            tag.name, draft->name);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status meshsync_tag_delete(meshsync_space *space, const char *name, meshsync_token *token,
+                                    meshsync_error *error)
+{
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_name(name, "name of the tag", error);
+    }
+    return status == MESHSYNC_OK ? draft_write(space, name, delete_fill, NULL, token, error)
+                                 : status;
+}
+
+/* ---- Listing ---- */
+
+static meshsync_status list_tell(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_tag *tag, meshsync_tag *full)
+{
+    const struct msy_leaf_entry record = {.lsn = tag->lsn};
+    struct msy_sibling_order order;
+    uint64_t at_ms = 0;
+    memcpy(full->name, tag->name, sizeof full->name);
+    memcpy(full->of, tag->of, sizeof full->of);
+    memcpy(full->digest, tag->digest, sizeof full->digest);
+    if (tag->note.len > 0) {
+        memcpy(full->note, tag->note.data, tag->note.len);
+    }
+    full->clash = tag->clash ? 1 : 0;
+    meshsync_status status = msy_control_order(txn, &record, &order);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const struct msy_tip tip = {.actor = order.actor, .seq = order.seq};
+    full->hlc = order.hlc;
+    (void)msy_token_make(&tip, 1, &full->version); /* One tip always fits. */
+    status = msy_access_author(txn, space, tag->lsn, full->device, &at_ms);
+    return status == MESHSYNC_OK ? msy_access_name(txn, space, full->device, full->device_name)
+                                 : status;
+}
+
+meshsync_status meshsync_tag_next(meshsync_space *space, const char *after, meshsync_tag *tag,
+                                  meshsync_error *error)
+{
+    meshsync_tag full;
+    struct msy_tag found;
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(after, "after", error);
+    }
+    if (status == MESHSYNC_OK && after[0] != '\0') {
+        status = msy_check_name(after, "after", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(tag, "tag", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_begin_read(space->node, &txn, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memset(&full, 0, sizeof full);
+    status = msy_tag_next(txn, space->number, msy_key_name(after), &found);
+    if (status == MESHSYNC_OK) {
+        status = list_tell(txn, space->number, &found, &full);
+    }
+    msy_node_end_read(txn);
+    if (status == MESHSYNC_OK) {
+        return msy_check_write_sized(tag, &full, sizeof full, "tag", error);
+    }
+    return status == MESHSYNC_E_END
+               ? msy_fail(error, status, "there are no more tags")
+               : msy_fail(error, status, "the tags of \"%s\" cannot be read", space->name);
+}
+
+/* ---- Proving ---- */
+
+static meshsync_status check_read(const meshsync_space *space, struct msy_store_txn *txn,
+                                  const char *name, meshsync_tag_report *full,
+                                  meshsync_error *error)
+{
+    struct msy_tag tag;
+    struct msy_cut cut;
+    meshsync_status status = msy_tag_resolve(txn, space->number, name, &tag, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memcpy(full->expected, tag.digest, sizeof full->expected);
+    msy_cut_init(&cut, &space->node->alloc);
+    status = msy_tag_cut(txn, space->number, &tag, &cut, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_cut_digest(&cut, txn, space->number, full->digest, &full->entries);
+        if (status != MESHSYNC_OK) {
+            (void)msy_fail(error, status, "the data at the tag \"%s\" cannot be read", name);
+        }
+    }
+    msy_cut_fini(&cut);
+    return status;
+}
+
+meshsync_status meshsync_tag_check(meshsync_space *space, const char *name,
+                                   meshsync_tag_report *report, meshsync_error *error)
+{
+    meshsync_tag_report full;
+    meshsync_error words;
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_name(name, "name of the tag", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(report, "report", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_node_begin_read(space->node, &txn, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memset(&full, 0, sizeof full);
+    status = check_read(space, txn, name, &full, msy_check_words(&words));
+    msy_node_end_read(txn);
+    if (status != MESHSYNC_OK) {
+        return msy_check_said(status, &words, "checking the tag", error);
+    }
+    status = msy_check_write_sized(report, &full, sizeof full, "report", error);
+    return status != MESHSYNC_OK || memcmp(full.digest, full.expected, sizeof full.digest) == 0
+               ? status
+               : msy_fail(error, MESHSYNC_E_CONFLICT,
+                          "what this node shows at the tag \"%s\" is not what its maker had: "
+                          "'verify' says whether its store is damaged",
+                          name);
+}

@@ -1,0 +1,288 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Taking changes back, step by step: each is an ordinary commit. */
+#include <meshsync/sync.h>
+#include <meshsync/undo.h>
+#include <meshsync/write.h>
+
+#include <stdio.h>
+#include <string.h>
+
+#include "api/check.h"
+
+/* Steps in a row that other writers may overtake, and bytes of the note in the lineage. */
+enum { UNDO_TRIES_MAX = 64, UNDO_NOTE_BYTES_MAX = 2048 };
+
+struct undo_run {
+    meshsync_space *space;
+    meshsync_undo_selection selection;
+    struct msy_undo_choice choice;
+    struct msy_cut cut; /* What `to` names. */
+    struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
+    struct msy_undo undo;
+    meshsync_undo_report report;
+    char note[UNDO_NOTE_BYTES_MAX];
+    size_t note_len;
+};
+
+/* ---- The selection ---- */
+
+/* Appends a word and its text to the note, as much as fits. */
+static void undo_say(struct undo_run *run, const char *word, const char *text)
+{
+    const size_t room = sizeof run->note - run->note_len;
+    if (text != NULL) {
+        const int len = snprintf(run->note + run->note_len, room, "%s%s %s",
+                                 run->note_len > 0 ? " " : "", word, text);
+        if (len > 0 && (size_t)len < room && msy_utf8_valid(msy_key_name(text))) {
+            run->note_len += (size_t)len;
+        }
+        run->note[run->note_len] = '\0';
+    }
+}
+
+static void undo_say_all(struct undo_run *run)
+{
+    const meshsync_undo_selection *selection = &run->selection;
+    char device[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    char prefix[2 * MESHSYNC_PATH_BYTES_MAX + 1];
+    undo_say(run, "commit", selection->commit);
+    undo_say(run, "to", selection->to);
+    if (selection->device != NULL) {
+        meshsync_hex_format(selection->device, MESHSYNC_NODE_ID_BYTES, device);
+        undo_say(run, "by", device);
+    }
+    undo_say(run, "since", selection->since);
+    undo_say(run, "until", selection->until);
+    undo_say(run, "collection", selection->collection);
+    if (selection->prefix.len > 0 && selection->prefix.len <= MESHSYNC_PATH_BYTES_MAX) {
+        const bool text = msy_utf8_valid(selection->prefix) &&
+                          memchr(selection->prefix.data, '\0', selection->prefix.len) == NULL;
+        if (text) {
+            memcpy(prefix, selection->prefix.data, selection->prefix.len);
+            prefix[selection->prefix.len] = '\0';
+        } else {
+            meshsync_hex_format(selection->prefix.data, selection->prefix.len, prefix);
+        }
+        undo_say(run, text ? "prefix" : "prefix-hex", prefix);
+    }
+}
+
+static meshsync_status undo_time(const char *text, const char *what, uint64_t *ms,
+                                 meshsync_error *error)
+{
+    return text == NULL || msy_moment_time(text, ms)
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "%s: \"%.64s\" is no time such as 2026-07-01T12:00Z", what, text);
+}
+
+static meshsync_status undo_commit(struct undo_run *run, meshsync_error *error)
+{
+    const meshsync_undo_selection *selection = &run->selection;
+    meshsync_token token;
+    if (selection->to != NULL || selection->device != NULL || selection->since != NULL ||
+        selection->until != NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "a commit is one change: to, device, since and until select others");
+    }
+    if (meshsync_token_parse(selection->commit, &token, NULL) != MESHSYNC_OK || token.len == 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "\"%.64s\" is not the version token of a commit; to go back to a version "
+                        "or a time, give it as \"to\"",
+                        selection->commit);
+    }
+    run->choice.commits = run->tips;
+    return msy_check_token(&token, run->tips, &run->choice.commits_count, error);
+}
+
+static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
+{
+    const meshsync_undo_selection *selection = &run->selection;
+    struct msy_undo_choice *choice = &run->choice;
+    meshsync_status status = MESHSYNC_OK;
+    if (selection->reserved != 0) {
+        return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "selection: reserved is %d, not 0",
+                        (int)selection->reserved);
+    }
+    if (selection->commit == NULL && selection->to == NULL && selection->device == NULL &&
+        selection->since == NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "nothing is selected: give a commit, a version to go back to, a device or "
+                        "a time");
+    }
+    choice->until_ms = UINT64_MAX;
+    choice->device = selection->device;
+    if (selection->collection != NULL) {
+        status = msy_check_name(selection->collection, "name of the collection", error);
+        choice->collection = msy_key_name(selection->collection);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_bytes(selection->prefix, "prefix", error);
+        choice->prefix = selection->prefix;
+    }
+    if (status == MESHSYNC_OK) {
+        status = undo_time(selection->since, "since", &choice->since_ms, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = undo_time(selection->until, "until", &choice->until_ms, error);
+    }
+    return status == MESHSYNC_OK && selection->commit != NULL ? undo_commit(run, error) : status;
+}
+
+static meshsync_status undo_choose(struct undo_run *run, meshsync_error *error)
+{
+    meshsync_space *space = run->space;
+    struct msy_store_txn *txn = NULL;
+    meshsync_error words;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    (void)msy_check_words(&words);
+    if (run->selection.to != NULL) {
+        run->choice.cut = &run->cut;
+        status = msy_moment_find(txn, space->number, run->selection.to, &run->cut, &words);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_undo_choose(&run->undo, txn, &run->choice, &words);
+    }
+    msy_node_end_read(txn);
+    return msy_check_said(status, &words, "selecting changes", error);
+}
+
+/* ---- Steps ---- */
+
+static meshsync_status undo_fill(struct undo_run *run, meshsync_txn *txn, meshsync_error *error)
+{
+    struct msy_store_txn *read = NULL;
+    meshsync_error words;
+    meshsync_status status = msy_node_begin_read(run->space->node, &read, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_undo_step(&run->undo, read, &txn->work.request);
+    msy_node_end_read(read);
+    return msy_check_said(status, msy_check_words(&words), "working out what to undo", error);
+}
+
+static meshsync_status undo_explain(const struct undo_run *run, meshsync_txn *txn,
+                                    meshsync_error *error)
+{
+    const meshsync_note note = {MSY_UNDO_NOTE, run->note};
+    const meshsync_lineage lineage = {
+        .size = sizeof lineage, .why = run->selection.why, .notes = &note, .notes_count = 1};
+    return msy_txn_explain(txn, &lineage, error);
+}
+
+/* One commit. *more: there may be more to do. E_CONFLICT: another writer was faster. */
+static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_error *error)
+{
+    meshsync_txn *txn = NULL;
+    meshsync_status status = msy_txn_begin(run->space, &txn, error);
+    *more = false;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = undo_fill(run, txn, error);
+    if (status == MESHSYNC_OK) {
+        status = undo_explain(run, txn, error);
+    }
+    *more = txn->work.request.intents_count > 0;
+    if (status != MESHSYNC_OK || !*more || run->selection.dry_run != 0) {
+        msy_txn_end(txn);
+    } else {
+        status =
+            meshsync_txn_commit((meshsync_txn *)txn->handle, NULL, &run->report.version, error);
+        run->report.commits += status == MESHSYNC_OK ? 1 : 0;
+    }
+    if (status == MESHSYNC_OK) {
+        msy_undo_done(&run->undo);
+    }
+    return status;
+}
+
+static meshsync_status undo_steps(struct undo_run *run, meshsync_error *error)
+{
+    uint32_t tries = 0;
+    bool more = true;
+    while (more) {
+        meshsync_status status = undo_step(run, &more, error);
+        tries = status == MESHSYNC_E_CONFLICT ? tries + 1 : 0;
+        if (status == MESHSYNC_E_CONFLICT && tries < UNDO_TRIES_MAX) {
+            msy_undo_again(&run->undo);
+            more = true;
+        } else if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)
+{
+    const struct msy_undo_told *told = &run->undo.told;
+    meshsync_status status = undo_choose(run, error);
+    if (status == MESHSYNC_OK) {
+        undo_say_all(run);
+        status = undo_steps(run, error);
+    }
+    run->report.changes = told->changes;
+    run->report.changed = told->changed;
+    run->report.restored = told->restored;
+    run->report.left = told->left;
+    run->report.lost = told->lost;
+    run->report.added = told->added;
+    return status;
+}
+
+static meshsync_status undo_run(struct undo_run *run, meshsync_undo_report *report,
+                                meshsync_error *error)
+{
+    meshsync_node *node = run->space->node;
+    meshsync_status status = msy_check_enter(node, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_undo_init(&run->undo, &node->alloc, run->space->number);
+    msy_cut_init(&run->cut, &node->alloc);
+    status = undo_all(run, error);
+    msy_cut_fini(&run->cut);
+    msy_undo_fini(&run->undo);
+    msy_news_leave(&node->news);
+    if (report != NULL && (status == MESHSYNC_OK || run->report.commits > 0)) {
+        meshsync_status told =
+            msy_check_write_sized(report, &run->report, sizeof run->report, "report",
+                                  status == MESHSYNC_OK ? error : NULL);
+        status = status == MESHSYNC_OK ? told : status;
+    }
+    return status;
+}
+
+meshsync_status meshsync_undo(meshsync_space *space, const meshsync_undo_selection *selection,
+                              meshsync_undo_report *report, meshsync_error *error)
+{
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(selection, "selection", error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct undo_run *run = (struct undo_run *)msy_new(&space->node->alloc, sizeof *run);
+    if (run == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "undo: no memory");
+    }
+    run->space = space;
+    run->selection.size = sizeof run->selection;
+    run->report.size = sizeof run->report;
+    status =
+        msy_check_read_sized(selection, &run->selection, sizeof run->selection, "selection", error);
+    if (status == MESHSYNC_OK) {
+        status = undo_check(run, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = undo_run(run, report, error);
+    }
+    msy_free(&space->node->alloc, run, sizeof *run);
+    return status;
+}

@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "couple/couple.h"
+
+#include <string.h>
+
+#include "log/log.h"
+#include "state/state.h"
+
+/* ---- What the mesh machine asks ---- */
+
+static meshsync_status port_is_member(void *user, struct msy_store_txn *txn, uint32_t space,
+                                      const uint8_t device[32], bool *has)
+{
+    struct msy_access access;
+    meshsync_status status = msy_judges_may((struct msy_judges *)user, txn, space, device, &access);
+    *has = access.member;
+    return status;
+}
+
+static meshsync_status port_may_join(void *user, struct msy_store_txn *txn, uint32_t space,
+                                     const struct msy_join_claim *claim, bool *may)
+{
+    return msy_judges_may_join((struct msy_judges *)user, txn, space, claim, may);
+}
+
+static meshsync_status port_removal(void *user, struct msy_store_txn *txn, uint32_t space,
+                                    const uint8_t device[32], uint64_t *lsn)
+{
+    struct msy_access access;
+    meshsync_status status = msy_judges_may((struct msy_judges *)user, txn, space, device, &access);
+    *lsn = access.why == MSY_ACCESS_REMOVED ? access.decision_lsn : 0;
+    return status;
+}
+
+static meshsync_status port_digest(void *user, struct msy_store_txn *txn, uint32_t space,
+                                   uint8_t digest[32])
+{
+    meshsync_digest whole = {.size = sizeof whole};
+    (void)user;
+    meshsync_status status = msy_space_digest(txn, space, &whole);
+    memcpy(digest, whole.digest, sizeof whole.digest);
+    return status;
+}
+
+static meshsync_status port_collection(void *user, struct msy_store_txn *txn, uint32_t space,
+                                       struct msy_mesh_collection *collection)
+{
+    struct msy_schema schema;
+    (void)user;
+    meshsync_status status = msy_schema_next(txn, space, msy_key_name(collection->name), &schema);
+    if (status == MESHSYNC_OK) {
+        memcpy(collection->name, schema.name, sizeof collection->name);
+        collection->priority = schema.priority;
+    }
+    return status;
+}
+
+static meshsync_status port_living_owed(void *user, struct msy_store_txn *txn, uint32_t space,
+                                        struct msy_buf *owed)
+{
+    (void)user;
+    return msy_living_owed(txn, space, owed);
+}
+
+static meshsync_status port_living_write(void *user, struct msy_store_txn *txn, uint32_t space,
+                                         meshsync_bytes ask, size_t bytes_max,
+                                         struct msy_buf *answer)
+{
+    (void)user;
+    return msy_living_write(txn, space, ask, bytes_max, answer);
+}
+
+static meshsync_status port_living_compare(void *user, struct msy_store_txn *txn, uint32_t space,
+                                           meshsync_bytes answer, const struct msy_mesh_roll *roll)
+{
+    const struct msy_living_pass pass = {.owed = roll->owed, .dead = roll->dead, .ask = roll->ask};
+    (void)user;
+    return msy_living_compare(txn, space, answer, &pass);
+}
+
+struct msy_mesh_ports msy_couple_ports(struct msy_judges *judges)
+{
+    return (struct msy_mesh_ports){.is_member = port_is_member,
+                                   .may_join = port_may_join,
+                                   .removal = port_removal,
+                                   .digest = port_digest,
+                                   .collection = port_collection,
+                                   .living_owed = port_living_owed,
+                                   .living_write = port_living_write,
+                                   .living_compare = port_living_compare,
+                                   .user = judges};
+}
+
+/* ---- From one machine to the other ---- */
+
+bool msy_couple_to_mesh(const struct msy_replica_effect *effect,
+                        const struct msy_replica_event *cause, uint64_t submit_id,
+                        struct msy_mesh_event *event)
+{
+    *event = (struct msy_mesh_event){.space = effect->space,
+                                     .tip = effect->tip,
+                                     .lsn_first = effect->lsn_first,
+                                     .lsn_last = effect->lsn_last};
+    switch (effect->type) {
+    case MSY_REPLICA_VERIFIED:
+        event->type = MSY_MESH_VERIFIED;
+        event->bytes = cause != NULL ? cause->bytes : event->bytes;
+        return cause != NULL;
+    case MSY_REPLICA_RECEIVED:
+        event->type = MSY_MESH_RECEIVED;
+        event->id = submit_id;
+        event->status = effect->status;
+        event->accepted_count = effect->accepted;
+        event->duplicate_count = effect->duplicate;
+        event->rejected_count = effect->rejected;
+        return cause != NULL;
+    case MSY_REPLICA_COMMITTED: event->type = MSY_MESH_COMMITTED; return true;
+    case MSY_REPLICA_SPACES: event->type = MSY_MESH_SPACES; return true;
+    case MSY_REPLICA_MISSING: event->type = MSY_MESH_MISSING; return true;
+    case MSY_REPLICA_LATER: event->type = MSY_MESH_LATER; return true;
+    case MSY_REPLICA_DONE: /* For the caller. */
+    case MSY_REPLICA_QUEUED:
+    case MSY_REPLICA_GUARD:
+    case MSY_REPLICA_ALARM:               /* For the application. */
+    case MSY_REPLICA_AHEAD: return false; /* See msy_couple_lacking(). */
+    }
+    return false;
+}
+
+bool msy_couple_to_replica(const struct msy_mesh_effect *effect, struct msy_replica_event *event)
+{
+    static const enum msy_replica_event_type loads[] = {
+        [MSY_MESH_LOAD_CHANGES] = MSY_REPLICA_CHANGES,
+        [MSY_MESH_LOAD_NAMES] = MSY_REPLICA_NAMES,
+        [MSY_MESH_LOAD_DEAD] = MSY_REPLICA_DEAD,
+        [MSY_MESH_LOAD_SETTLED] = MSY_REPLICA_SETTLED,
+    };
+    bool submit = effect->type == MSY_MESH_SUBMIT;
+    *event = (struct msy_replica_event){.type = submit ? loads[effect->load] : MSY_REPLICA_REMEMBER,
+                                        .space = effect->space,
+                                        .early = submit && effect->early ? 1 : 0,
+                                        .bytes = effect->bytes};
+    return submit || effect->type == MSY_MESH_REMEMBER;
+}
+
+static const char *couple_presence(uint64_t state)
+{
+    static const char *const names[] = {"", "alive", "suspect", "dead", "left"};
+    return names[state <= MESHSYNC_MEMBER_LEFT ? state : 0];
+}
+
+bool msy_couple_notice(const struct msy_mesh_effect *effect, struct msy_couple_notice *notice)
+{
+    bool good = effect->status == MESHSYNC_OK;
+    *notice = (struct msy_couple_notice){.space = effect->space, .device = effect->device};
+    if (effect->type == MSY_MESH_PEER) {
+        notice->type = good ? MESHSYNC_EVENT_PEER_UP : MESHSYNC_EVENT_PEER_DOWN;
+        notice->space = 0;
+        notice->words = good ? NULL : meshsync_strerror(effect->status);
+    } else if (effect->type == MSY_MESH_SYNCED) {
+        notice->type = MESHSYNC_EVENT_SYNCED;
+    } else if (effect->type == MSY_MESH_ALARM) {
+        notice->type = MESHSYNC_EVENT_ALARM;
+        notice->words = effect->text;
+    } else if (effect->type == MSY_MESH_MEMBER) {
+        notice->type = MESHSYNC_EVENT_MEMBER;
+        notice->space = 0;
+        notice->words = couple_presence(effect->id);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+void msy_couple_time(struct msy_replica *replica, const struct msy_peer_time *at_peers,
+                     uint64_t unix_ms, uint64_t mono_ms)
+{
+    struct msy_peer_time_range time = msy_peer_time_range(at_peers, unix_ms, mono_ms);
+    msy_replica_set_time(replica, time.at_least_ms, time.at_most_ms, time.agree);
+}
+
+bool msy_couple_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip)
+{
+    bool lacking = false;
+    return mesh != NULL && msy_mesh_lacking(mesh, space, tip, &lacking) == MESHSYNC_OK && lacking;
+}

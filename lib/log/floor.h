@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What a node has forgotten of a space. A change of which nothing lives any more leaves its name:
+ * actor, number and hash (log/called.h). So it is still known here: it is a duplicate when it
+ * comes again, a cause that is satisfied, and a victim that is dead.
+ *
+ * What a forgotten change had killed is noted at the changes that stay: their dead ops. A replay of
+ * the log passes over these ops, so it still gives the state. Of a space there is one floor: every
+ * change before it was looked at. From the floor on the log is whole.
+ *
+ * Each function costs one comparison in a store that never forgot anything.
+ */
+#ifndef MSY_LOG_FLOOR_H
+#define MSY_LOG_FLOOR_H
+
+#include "clock/dot.h"
+#include "store/store.h"
+
+struct msy_floor {
+    uint64_t lsn;  /* The first change that was not looked at; 0: nothing was ever forgotten. */
+    uint64_t past; /* Versions before this LSN cannot be read any more. At least lsn. */
+    uint64_t hlc;  /* No change before `past` has a greater stamp. */
+    uint64_t dead; /* How many ops are noted as dead in the space. Kept by the functions below. */
+};
+
+meshsync_status msy_floor_read(struct msy_store_txn *txn, uint32_t space, struct msy_floor *floor);
+/* Writes all but `dead`. */
+meshsync_status msy_floor_write(struct msy_store_txn *txn, uint32_t space,
+                                const struct msy_floor *floor);
+
+/* Whether an op of a whole change was killed by a change that is forgotten. *dead is false after a
+ * failure. */
+meshsync_status msy_history_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                 uint32_t index, bool *dead);
+/* Those of a part of a change: a bit for each op, the first op's is the lowest. */
+enum { MSY_DEAD_PART_OPS = 1024, MSY_DEAD_PART_BYTES = MSY_DEAD_PART_OPS / 8 };
+meshsync_status msy_history_dead_part(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                      uint32_t part, uint8_t bits[MSY_DEAD_PART_BYTES]);
+/* How many ops of a change are noted as dead. */
+meshsync_status msy_history_dead_count(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                       uint32_t *count);
+
+/* Notes that an op is dead. Doing it twice has no effect. */
+meshsync_status msy_floor_note_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                    uint32_t index);
+/* The same for several ops of a part. */
+meshsync_status msy_floor_note_part(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                    uint32_t part, const uint8_t bits[MSY_DEAD_PART_BYTES]);
+/* Removes the notes of a change. */
+meshsync_status msy_floor_drop_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn);
+/* Puts the name of a forgotten change at an LSN, in place of the whole change and its notes if they
+ * are there. The row in BY_ACTOR stays, or is the caller's. tip: its actor, number and hash. */
+meshsync_status msy_floor_put_name(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                   const struct msy_tip *tip, uint32_t flags);
+/* The same for a name that a peer told, also where those beside it are damaged. */
+meshsync_status msy_floor_take_name(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                    const struct msy_tip *tip);
+
+/*
+ * The last change of an actor is never forgotten, since its successor will build on it. It is
+ * remembered here when nothing of it lives any more, and looked at again when the floor passes the
+ * successor. lsn 0: none.
+ */
+meshsync_status msy_floor_spare(struct msy_store_txn *txn, uint32_t space,
+                                const struct msy_actor *actor, uint64_t lsn);
+meshsync_status msy_history_spared(struct msy_store_txn *txn, uint32_t space,
+                                   const struct msy_actor *actor, uint64_t *lsn);
+
+/*
+ * A node that takes names from another one does not know yet what those changes had killed. Until a
+ * node that knows has told which values live (state/living.h), it owes an answer for these names:
+ * up to which number for each actor. Meanwhile it compares no digest of the space. Whoever gets
+ * these names from it owes the same.
+ */
+meshsync_status msy_floor_owe(struct msy_store_txn *txn, uint32_t space,
+                              const struct msy_actor *actor, uint64_t seq);
+/* Up to which number an answer is owed for an actor; 0: for none. */
+meshsync_status msy_history_owed(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_actor *actor, uint64_t *seq);
+/* The next actor after `actor` for which an answer is owed; begin with zeros. E_END. */
+meshsync_status msy_history_next_owed(struct msy_store_txn *txn, uint32_t space,
+                                      struct msy_actor *actor, uint64_t *seq);
+/* Nothing is owed any more for an actor up to a number. */
+meshsync_status msy_floor_settle(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_actor *actor, uint64_t seq);
+
+#endif

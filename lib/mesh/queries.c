@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What is shown of the mesh machine: peers, counts, and whether it is at rest. */
+#include <string.h>
+
+#include "mesh/mesh.h"
+#include "peer/peer.h"
+#include "presence/presence.h"
+#include "sync/sync.h"
+
+static int32_t show_state(const struct msy_mesh_link *link)
+{
+    switch (link->state) {
+    case MSY_LINK_DIALING: return MESHSYNC_PEER_DIALING;
+    case MSY_LINK_GREETING: return MESHSYNC_PEER_GREETING;
+    case MSY_LINK_GONE:
+    case MSY_LINK_STATE_COUNT: return MESHSYNC_PEER_IDLE;
+    case MSY_LINK_LIVE: break;
+    }
+    return msy_sync_is_through(link) ? MESHSYNC_PEER_LIVE : MESHSYNC_PEER_SYNCING;
+}
+
+static void show_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                      meshsync_peer_info *info)
+{
+    info->state = show_state(link);
+    info->rtt_us = link->rtt_us;
+    info->last_heard_ms = link->heard_unix_ms;
+    info->bytes_in = link->bytes_in;
+    info->bytes_out = link->bytes_out;
+    info->in_bytes_per_s = link->flow_in.bytes_per_s;
+    info->out_bytes_per_s = link->flow_out.bytes_per_s;
+    info->outbound = link->accepted ? 0 : 1;
+    if (link->state == MSY_LINK_LIVE) {
+        info->has_id = 1;
+        memcpy(info->id, link->device, sizeof info->id);
+    }
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        if (link->channels[i]->state == MSY_CHANNEL_OPEN) {
+            info->spaces += 1;
+            info->behind_changes += msy_sync_behind(mesh, link->channels[i]);
+        }
+    }
+    info->lag_changes = link->state == MSY_LINK_LIVE ? msy_sync_lag(mesh, link) : UINT64_MAX;
+    memcpy(info->address, link->remote, sizeof info->address);
+}
+
+meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync_peer_info *info)
+{
+    size_t size = info->size;
+    memset(info, 0, sizeof *info);
+    info->size = size;
+    if (index < mesh->links_count) {
+        show_link(mesh, mesh->links[index], info);
+        return MESHSYNC_OK;
+    }
+    index -= mesh->links_count;
+    return msy_presence_address_at(mesh, index, info);
+}
+
+meshsync_status msy_mesh_member_at(struct msy_mesh *mesh, uint32_t index,
+                                   meshsync_member_info *info)
+{
+    return msy_presence_member_at(mesh, index, info);
+}
+
+meshsync_status msy_mesh_get_round(const struct msy_mesh *mesh, uint64_t id,
+                                   struct msy_pace_round *round)
+{
+    return msy_pace_round_get(mesh, id, round);
+}
+
+meshsync_status msy_mesh_holders(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
+                                 const uint8_t *peer, uint32_t *count)
+{
+    return msy_holds_count(mesh, space, tip, peer, count);
+}
+
+meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
+                                 bool *lacking)
+{
+    return msy_holds_lacking(mesh, space, tip, lacking);
+}
+
+void msy_mesh_get_peer_time(const struct msy_mesh *mesh, struct msy_peer_time *at_peers)
+{
+    msy_peer_time_get(mesh, at_peers);
+}
+
+/* --- counts ---------------------------------------------------------------------------------- */
+
+void msy_mesh_get_stats(const struct msy_mesh *mesh, struct msy_mesh_stats *stats)
+{
+    *stats = mesh->stats;
+    stats->sessions = msy_session_count(mesh);
+    msy_serve_get_stats(mesh, stats);
+}
+
+bool msy_mesh_quiet(const struct msy_mesh *mesh)
+{
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        if (mesh->links[i]->state == MSY_LINK_GREETING && mesh->spaces_count > 0) {
+            return false;
+        }
+    }
+    return msy_sync_quiet(mesh);
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "mesh/subjects.h"
+
+#include "presence/presence.h"
+#include "sync/sync.h"
+
+/* All subjects, in the order of each step. They are opened from the last to the first: a subject
+ * may need those after it. */
+static const struct msy_subject *const subjects[] = {
+    &msy_mesh_subject,
+    &msy_sync_subject,
+    &msy_presence_subject,
+};
+
+enum { SUBJECTS_COUNT = sizeof subjects / sizeof *subjects };
+
+meshsync_status msy_subjects_open(struct msy_mesh *mesh, const struct msy_mesh_options *options)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = SUBJECTS_COUNT; i > 0 && status == MESHSYNC_OK; i--) {
+        status = subjects[i - 1]->open(mesh, options);
+    }
+    return status;
+}
+
+void msy_subjects_end(struct msy_mesh *mesh)
+{
+    for (uint32_t i = 0; i < SUBJECTS_COUNT; i++) {
+        subjects[i]->end(mesh);
+    }
+}
+
+msy_on_event msy_subjects_event(enum msy_mesh_event_type type)
+{
+    msy_on_event found = NULL;
+    for (uint32_t i = 0; i < SUBJECTS_COUNT && found == NULL && (uint32_t)type < MSY_EVENT_TYPES;
+         i++) {
+        found = subjects[i]->event[type];
+    }
+    return found;
+}
+
+msy_on_message msy_subjects_message(uint8_t type)
+{
+    msy_on_message found = NULL;
+    for (uint32_t i = 0; i < SUBJECTS_COUNT && found == NULL && type < MSY_MESSAGE_TYPES; i++) {
+        found = subjects[i]->message[type];
+    }
+    return found;
+}
+
+void msy_subjects_due(struct msy_mesh *mesh)
+{
+    for (uint32_t i = 0; i < SUBJECTS_COUNT; i++) {
+        subjects[i]->due(mesh);
+    }
+}
+
+uint64_t msy_subjects_next_ms(const struct msy_mesh *mesh)
+{
+    uint64_t next_ms = MSY_NEVER;
+    for (uint32_t i = 0; i < SUBJECTS_COUNT; i++) {
+        next_ms = msy_min_u64(next_ms, subjects[i]->next_ms(mesh));
+    }
+    return next_ms;
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The subjects of the mesh machine, as one: see peer/subject.h for what each function does. */
+#ifndef MSY_MESH_SUBJECTS_H
+#define MSY_MESH_SUBJECTS_H
+
+#include "peer/peer.h"
+
+/* Links, sessions and spaces: mesh.c. */
+extern const struct msy_subject msy_mesh_subject;
+
+meshsync_status msy_subjects_open(struct msy_mesh *mesh, const struct msy_mesh_options *options);
+void msy_subjects_end(struct msy_mesh *mesh);
+/* What handles events or messages of this type; NULL: nothing does. */
+msy_on_event msy_subjects_event(enum msy_mesh_event_type type);
+msy_on_message msy_subjects_message(uint8_t type);
+void msy_subjects_due(struct msy_mesh *mesh);
+uint64_t msy_subjects_next_ms(const struct msy_mesh *mesh);
+
+#endif

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the callbacks of libuv say to the loop: that it has work, and that a handle is closed. */
+#include "net/network.h"
+
+void msy_network_due(struct msy_network *net)
+{
+    net->due = true;
+}
+
+void msy_network_handle_gone(struct msy_network *net)
+{
+    net->handles -= 1;
+    if (net->handles > 0 || net->phase != MSY_NET_ENDING) {
+        return;
+    }
+    net->phase = MSY_NET_ENDED;
+    if (net->mode == MSY_NET_LOOP) {
+        net->port.ended(net->port.node); /* The loop has no handles of this network any more. */
+    }
+}

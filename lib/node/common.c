@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What all parts of a node share: checks, the application's objects, reading, and notices. */
+#include "node/common.h"
+
+#include <string.h>
+
+/* ---- Checks ---- */
+
+meshsync_status msy_node_check(const meshsync_node *node, meshsync_error *error)
+{
+    if (!msy_process_mark_here(&node->mark)) {
+        return msy_fail(error, MESHSYNC_E_FORKED, "the node was opened by the parent process");
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_node_may_write(const meshsync_node *node, meshsync_error *error)
+{
+    if (node->read_only) {
+        return msy_fail(error, MESHSYNC_E_READ_ONLY, "the node was opened for reading only");
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_node_not_simulated(const meshsync_node *node, const char *instead,
+                                       meshsync_error *error)
+{
+    return node->simulation == NULL ? MESHSYNC_OK
+                                    : msy_fail(error, MESHSYNC_E_UNSUPPORTED,
+                                               "not for a simulated node: use %s", instead);
+}
+
+/* ---- The application's objects ---- */
+
+void msy_node_own(meshsync_node *node, struct msy_owned *owned)
+{
+    (void)pthread_mutex_lock(&node->lock);
+    owned->next = node->owned;
+    owned->link = &node->owned;
+    if (node->owned != NULL) {
+        node->owned->link = &owned->next;
+    }
+    node->owned = owned;
+    (void)pthread_mutex_unlock(&node->lock);
+}
+
+void msy_node_disown(meshsync_node *node, struct msy_owned *owned)
+{
+    (void)pthread_mutex_lock(&node->lock);
+    *owned->link = owned->next;
+    if (owned->next != NULL) {
+        owned->next->link = owned->link;
+    }
+    (void)pthread_mutex_unlock(&node->lock);
+}
+
+/* ---- Reading ---- */
+
+meshsync_status msy_node_begin_read(meshsync_node *node, struct msy_store_txn **txn,
+                                    meshsync_error *error)
+{
+    meshsync_status status = msy_store_begin(node->store, MSY_TXN_READ, txn);
+    return status == MESHSYNC_OK
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "reading the store: %s", meshsync_strerror(status));
+}
+
+void msy_node_end_read(struct msy_store_txn *txn)
+{
+    msy_store_abort(txn);
+}
+
+/* ---- Merge functions ---- */
+
+static meshsync_merge_fn node_find_merge(void *user, const char *name, uint32_t version,
+                                         void **fn_user)
+{
+    meshsync_node *node = (meshsync_node *)user;
+    for (const struct msy_merge_entry *at = atomic_load(&node->merges); at != NULL; at = at->next) {
+        if (at->version == version && strcmp(at->name, name) == 0) {
+            *fn_user = at->user;
+            return at->fn;
+        }
+    }
+    return NULL;
+}
+
+struct msy_merge_port msy_node_merges(meshsync_node *node)
+{
+    return (struct msy_merge_port){.find = node_find_merge, .user = node};
+}
+
+meshsync_status msy_node_add_merge(meshsync_node *node, const char *name, uint32_t version,
+                                   meshsync_merge_fn fn, void *user, meshsync_error *error)
+{
+    void *other = NULL;
+    struct msy_merge_entry *entry = (struct msy_merge_entry *)msy_new(&node->alloc, sizeof *entry);
+    if (entry == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "merge function: no memory");
+    }
+    entry->fn = fn;
+    entry->user = user;
+    entry->version = version;
+    memcpy(entry->name, name, strlen(name) + 1);
+    (void)pthread_mutex_lock(&node->lock);
+    bool known = node_find_merge(node, name, version, &other) != NULL;
+    if (!known) {
+        entry->next = atomic_load(&node->merges);
+        atomic_store(&node->merges, entry);
+    }
+    (void)pthread_mutex_unlock(&node->lock);
+    if (known) {
+        msy_free(&node->alloc, entry, sizeof *entry);
+        return msy_fail(error, MESHSYNC_E_EXISTS,
+                        "merge function \"%s\" version %u is registered already", name,
+                        (unsigned)version);
+    }
+    return MESHSYNC_OK;
+}
+
+/* ---- Notices ---- */
+
+void msy_node_notice(meshsync_node *node, meshsync_event_type type, uint32_t space,
+                     const uint8_t *device, const char *words)
+{
+    struct msy_notice notice = {.type = (int32_t)type, .space = space, .words = words};
+    if (device != NULL) {
+        memcpy(notice.device, device, sizeof notice.device);
+    }
+    msy_notices_tell(&node->notices, &notice);
+}
+
+bool msy_node_show(meshsync_node *node, const struct msy_replica_effects *effects)
+{
+    bool committed = false;
+    bool spaces = false;
+    for (uint32_t i = 0; i < effects->count; i++) {
+        /* Values that a peer knows to be dead are removed without a new record. */
+        committed =
+            committed || effects->items[i].type == MSY_REPLICA_COMMITTED ||
+            (effects->items[i].type == MSY_REPLICA_RECEIVED && effects->items[i].accepted > 0);
+        spaces = spaces || effects->items[i].type == MSY_REPLICA_SPACES;
+    }
+    if (spaces) {
+        (void)atomic_fetch_add(&node->schema_generation, 1);
+    }
+    if (committed) {
+        msy_notices_committed(&node->notices);
+    }
+    return committed || spaces;
+}
+
+void msy_node_clash(meshsync_node *node, uint32_t space, const char *words)
+{
+    msy_node_notice(node, MESHSYNC_EVENT_ALARM, space, NULL, words);
+    msy_log_write(&node->log, MSY_LOG_WARN, "replica",
+                  "programs disagree on the type or view of a collection of space %u: the list of "
+                  "collections shows it",
+                  (unsigned)space);
+}
+
+void msy_node_guard(meshsync_node *node, const struct msy_replica_effect *effect)
+{
+    char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_token version;
+    struct msy_notice notice = {.type = MESHSYNC_EVENT_GUARD,
+                                .space = effect->space,
+                                .number = effect->lsn_first,
+                                .words = effect->error.message};
+    (void)msy_token_make(&effect->tip, 1, &version); /* One tip always fits. */
+    memcpy(notice.device, effect->device, sizeof notice.device);
+    memcpy(notice.collection, effect->collection, sizeof notice.collection);
+    notice.version_len = version.len;
+    memcpy(notice.version, version.bytes, version.len);
+    msy_notices_tell(&node->notices, &notice);
+    (void)msy_base64url_encode(text, version.bytes, version.len);
+    msy_log_write(&node->log, MSY_LOG_WARN, "replica",
+                  "a peer removed %llu values of a guarded collection of space %u; version %s "
+                  "shows them",
+                  (unsigned long long)effect->lsn_first, (unsigned)effect->space, text);
+}
+
+void msy_node_alarm(meshsync_node *node, uint32_t space, const meshsync_error *error)
+{
+    if (error->status == MESHSYNC_E_TYPE) {
+        msy_node_clash(node, space, error->message);
+        return;
+    }
+    msy_node_notice(node, MESHSYNC_EVENT_ALARM, space, NULL, error->message);
+    msy_log_write(&node->log, MSY_LOG_ERROR, "replica", "%s", error->message);
+}
+
+void msy_node_say_full(const meshsync_node *node, meshsync_status status, meshsync_error *error)
+{
+    if (status == MESHSYNC_E_DISK_FULL) {
+        (void)msy_fail(error, status,
+                       "the disk of %.100s is full, nothing was written; make room there, and "
+                       "writing goes on by itself; deletes may still fit",
+                       node->options.path);
+    } else if (status == MESHSYNC_E_STORE_FULL) {
+        (void)msy_fail(error, status,
+                       "the store %.100s has reached its cap, nothing was written; open it with a "
+                       "greater store_bytes_max; deletes may still fit",
+                       node->options.path);
+    }
+}

@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/compact.h"
+
+#include <string.h>
+
+#include "node/steps.h"
+#include "system/clock.h"
+
+/* Pause between two rounds of the thread: a tenth of the history that stays, within these. */
+enum { COMPACT_ROUNDS = 10, COMPACT_ROUND_MS_MIN = 1000, COMPACT_ROUND_MS_MAX = 3600000 };
+
+/* ---- One space ---- */
+
+static meshsync_status compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
+                                       meshsync_error *error)
+{
+    struct msy_space_row_descriptor row;
+    meshsync_status status = msy_access_row(txn, space->number, &row);
+    const uint32_t version = status == MESHSYNC_OK ? row.version : 0;
+    msy_wipe(&row, sizeof row); /* It may hold the secret of an invitation. */
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "space \"%s\": %s", space->name, meshsync_strerror(status));
+    }
+    return version != 2
+               ? MESHSYNC_OK
+               : msy_fail(
+                     error, MESHSYNC_E_UNSUPPORTED,
+                     "\"%s\" has administrators, and when they remove a device its changes are "
+                     "taken out again, which needs all history: such spaces keep it",
+                     space->name);
+}
+
+/* For msy_keep_limit(). */
+static uint64_t compact_lag(void *user, const uint8_t device[MESHSYNC_NODE_ID_BYTES])
+{
+    meshsync_node *node = (meshsync_node *)user;
+    meshsync_peer_info info = {.size = sizeof info};
+    for (uint32_t i = 0; msy_network_peer_at(node->network, i, &info) == MESHSYNC_OK; i++) {
+        if (info.has_id != 0 && memcmp(info.id, device, sizeof info.id) == 0) {
+            return info.lag_changes;
+        }
+    }
+    return UINT64_MAX;
+}
+
+/* Finds out how far the space may forget, and who holds the rest. */
+static meshsync_status compact_plan(meshsync_space *space, const meshsync_compact_options *options,
+                                    struct msy_keep *keep, uint64_t *looked_at,
+                                    meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    struct msy_store_txn *txn = NULL;
+    struct msy_floor floor;
+    const struct msy_keep_wish wish = {
+        .now_ms = msy_clock_unix_of(node->simulation != NULL ? &node->simulation->clock : NULL),
+        .keep_ms = options->keep_ms,
+        .lag = compact_lag,
+        .user = node};
+    meshsync_status status = msy_node_begin_read(node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = compact_allowed(space, txn, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_keep_limit(txn, &node->alloc, space->number, &wish, keep, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_floor_read(txn, space->number, &floor);
+        if (status == MESHSYNC_OK) {
+            status = msy_keep_count(txn, space->number, floor.lsn, keep->lsn, looked_at);
+        }
+        if (status != MESHSYNC_OK) {
+            (void)msy_fail(error, status, "the log cannot be read: %s", meshsync_strerror(status));
+        }
+    }
+    msy_node_end_read(txn);
+    return status;
+}
+
+static meshsync_status compact_step(meshsync_node *node, const struct msy_replica_event *event,
+                                    struct msy_answer *answer, meshsync_error *error)
+{
+    struct msy_work *work = msy_work_new(node);
+    if (work == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the writer's work");
+    }
+    work->event = *event;
+    meshsync_status status = msy_writer_call(&node->writer, work, answer);
+    if (status != MESHSYNC_OK && error != NULL) {
+        *error = answer->error;
+    }
+    return status;
+}
+
+static meshsync_status compact_run(meshsync_space *space, uint64_t limit, uint64_t *changes,
+                                   meshsync_error *error)
+{
+    struct msy_steps steps;
+    struct msy_answer answer = {.space = space->number};
+    msy_steps_init(&steps, space->node);
+    const struct msy_replica_event event = {
+        .type = MSY_REPLICA_FORGET, .space = space->number, .lsn = limit, .brake = &steps.brake};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && answer.space != 0) {
+        msy_steps_begin(&steps);
+        status = compact_step(space->node, &event, &answer, error);
+        *changes += status == MESHSYNC_OK ? answer.received.accepted : 0;
+        msy_steps_end(&steps);
+    }
+    return status;
+}
+
+/* Bytes in use once all is in its place: what waits in memory would count twice. */
+static uint64_t compact_used(meshsync_node *node)
+{
+    struct msy_store_stats stats;
+    (void)msy_store_rest(node->store); /* The next commit reports an error. */
+    return msy_store_get_stats(node->store, &stats) == MESHSYNC_OK ? stats.used_bytes : 0;
+}
+
+static meshsync_status compact_since(meshsync_space *space, uint64_t *ms, meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_keep_since(txn, space->number, ms);
+        msy_node_end_read(txn);
+        if (status != MESHSYNC_OK) {
+            (void)msy_fail(error, status, "the log cannot be read: %s", meshsync_strerror(status));
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_options *options,
+                                  meshsync_compact_report *report, meshsync_error *error)
+{
+    struct msy_keep keep;
+    meshsync_status status = compact_plan(space, options, &keep, &report->looked_at, error);
+    if (status == MESHSYNC_OK && options->dry_run == 0 && report->looked_at > 0) {
+        const uint64_t before = compact_used(space->node);
+        status = compact_run(space, keep.lsn, &report->changes, error);
+        const uint64_t after = report->changes > 0 ? compact_used(space->node) : before;
+        report->bytes = after < before ? before - after : 0;
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    report->held_by = keep.held_by;
+    report->held_ms = keep.held_ms;
+    memcpy(report->device, keep.device, sizeof report->device);
+    memcpy(report->name, keep.name, sizeof report->name);
+    return compact_since(space, &report->readable_ms, error);
+}
+
+/* ---- By itself ---- */
+
+/* Failures are logged, and the next round tries again. */
+static void compact_all(meshsync_node *node)
+{
+    const meshsync_compact_options options = {.keep_ms = node->options.history_ms};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status != MESHSYNC_E_END && !msy_news_closing(&node->news); i++) {
+        meshsync_compact_report report = {.changes = 0};
+        meshsync_space *space = NULL;
+        meshsync_error error;
+        status = msy_spaces_at(node, i, &space, &error);
+        if (status != MESHSYNC_OK) {
+            continue;
+        }
+        status = msy_compact_space(space, &options, &report, &error);
+        if (status != MESHSYNC_OK && status != MESHSYNC_E_UNSUPPORTED &&
+            status != MESHSYNC_E_CANCELLED) {
+            msy_log_write(&node->log, MSY_LOG_WARN, "forget", "space %u: %s, tried again later",
+                          (unsigned)space->number, meshsync_strerror(status));
+        } else if (report.changes > 0) {
+            msy_log_write(&node->log, MSY_LOG_INFO, "forget",
+                          "space %u: %llu changes forgotten, %llu bytes free for new data",
+                          (unsigned)space->number, (unsigned long long)report.changes,
+                          (unsigned long long)report.bytes);
+        }
+    }
+}
+
+static void *compact_main(void *user)
+{
+    meshsync_node *node = (meshsync_node *)user;
+    uint64_t pause_ms = node->options.history_ms / COMPACT_ROUNDS;
+    pause_ms = pause_ms < COMPACT_ROUND_MS_MAX ? pause_ms : COMPACT_ROUND_MS_MAX;
+    pause_ms = pause_ms > COMPACT_ROUND_MS_MIN ? pause_ms : COMPACT_ROUND_MS_MIN;
+    while (msy_news_rest(&node->news, pause_ms)) {
+        compact_all(node);
+    }
+    return NULL;
+}
+
+meshsync_status msy_compact_start(meshsync_node *node, meshsync_error *error)
+{
+    if (node->options.history_ms == 0 || node->compacts) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_thread_start(&node->compactor, "meshsync-forget", false, compact_main, node, error);
+    node->compacts = status == MESHSYNC_OK;
+    return status;
+}
+
+void msy_compact_join(meshsync_node *node)
+{
+    if (node->compacts) {
+        (void)pthread_join(node->compactor, NULL);
+        node->compacts = false;
+    }
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Forgetting old changes: when the application asks, and by itself. */
+#ifndef MSY_NODE_COMPACT_H
+#define MSY_NODE_COMPACT_H
+
+#include <meshsync/compact.h>
+
+#include "node/common.h"
+
+/* options and report are whole. Blocks. Failures have words; what was forgotten before one stays
+ * so. */
+meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_options *options,
+                                  meshsync_compact_report *report, meshsync_error *error);
+
+/* Starts the thread that keeps only so much history as the option history_ms says. Nothing happens
+ * if that is 0, or if it runs. */
+meshsync_status msy_compact_start(meshsync_node *node, meshsync_error *error);
+/* Waits until the thread has ended, after msy_news_close() and the end of the writer. */
+void msy_compact_join(meshsync_node *node);
+
+#endif

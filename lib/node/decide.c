@@ -1,0 +1,512 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/decide.h"
+
+#include <stdio.h>
+#include <time.h>
+
+#include "base/array.h"
+#include "base/path.h"
+#include "node/foreign.h"
+#include "secure/recovery.h"
+#include "wire/value.h"
+
+enum {
+    DECIDE_RECORD_BYTES_MAX = 1 << 22, /* One that names as many changes as it may. */
+    DECIDE_ID_BYTES = 8,               /* Of an id in words. */
+    DECIDE_LEVEL_FOUNDER = 1,
+    DECIDE_WORDS_BYTES = 2 * MESHSYNC_NAME_BYTES_MAX
+};
+
+/* A device that records speak of. */
+struct decide_device {
+    uint8_t id[32];
+    uint8_t inviter[32]; /* Zeros: none, or not known. */
+    struct msy_access access;
+    bool goes;    /* It is put out, or may no longer invite. */
+    bool decided; /* The change has a decision about it. */
+};
+
+/* One decision, or several in one change, while they are made. */
+struct decide {
+    meshsync_space *space;
+    struct msy_store_txn *txn;
+    struct msy_judge *judge;       /* Owned, as all below. */
+    struct decide_device *devices; /* In ascending order. */
+    uint32_t devices_count, devices_cap;
+    struct msy_ruling ruling;
+    struct msy_buf items, array, payload;
+    struct msy_work *work;
+    uint8_t author[32]; /* This node, or the recovery key. */
+    uint32_t level;     /* Of the author. */
+    meshsync_error *error;
+};
+
+/* What is decided about a device. */
+struct decide_wish {
+    uint32_t actions;
+    uint32_t level;
+    bool out;
+    bool always; /* Also for all that the device wrote before. */
+};
+
+/* ---- Words ---- */
+
+/* The name that a device gave itself, or the beginning of its id. */
+static const char *decide_name(const struct decide *decide, const uint8_t device[32],
+                               char name[DECIDE_WORDS_BYTES])
+{
+    if (msy_access_name(decide->txn, decide->space->number, device, name) != MESHSYNC_OK ||
+        name[0] == '\0') {
+        meshsync_hex_format(device, DECIDE_ID_BYTES, name);
+    }
+    return name;
+}
+
+static meshsync_status decide_refuse_version(struct decide *decide)
+{
+    return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                    "\"%s\" is a space of version 1, where all members have all rights and nobody "
+                    "can be removed: make a new one of version 2, and invite those who shall stay",
+                    decide->space->name);
+}
+
+static const char *decide_day(uint64_t at_ms, char day[16])
+{
+    const time_t seconds = (time_t)(at_ms / 1000);
+    struct tm utc;
+    if (gmtime_r(&seconds, &utc) == NULL || strftime(day, 16, "%Y-%m-%d", &utc) == 0) {
+        return "?";
+    }
+    return day;
+}
+
+/* Who made this node what it is: ": anna-laptop decided so on 2026-05-03". */
+static void decide_why(struct decide *decide, const uint8_t device[32], char *words, size_t size)
+{
+    struct msy_access access;
+    uint8_t by[32];
+    uint64_t at_ms = 0;
+    char name[DECIDE_WORDS_BYTES];
+    char day[16];
+    words[0] = '\0';
+    msy_judge_why(decide->judge, device, &access);
+    if (access.decision_lsn != 0 &&
+        msy_access_author(decide->txn, decide->space->number, access.decision_lsn, by, &at_ms) ==
+            MESHSYNC_OK) {
+        (void)snprintf(words, size, ": %s decided so on %s", decide_name(decide, by, name),
+                       decide_day(at_ms, day));
+    }
+}
+
+/* Nobody decides about equals, or about anybody above. */
+static meshsync_status decide_check(struct decide *decide, const uint8_t device[32],
+                                    const struct decide_wish *wish)
+{
+    char name[DECIDE_WORDS_BYTES];
+    char why[2 * DECIDE_WORDS_BYTES];
+    const struct msy_fold_answer now = msy_judge_now(decide->judge, device);
+    if (decide->level >= MSY_FOLD_LEVELS) {
+        decide_why(decide, decide->author, why, sizeof why);
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                        "this device is no administrator of \"%s\"%s", decide->space->name, why);
+    }
+    if (memcmp(device, decide->author, sizeof decide->author) == 0) {
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                        "nobody decides about itself: an administrator above level %u can",
+                        (unsigned)decide->level);
+    }
+    if (now.level <= decide->level) {
+        decide_why(decide, device, why, sizeof why);
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                        "%s is an administrator of level %u%s%s: somebody above can do that",
+                        decide_name(decide, device, name), (unsigned)now.level,
+                        now.level == decide->level ? ", like you" : "", why);
+    }
+    if (wish->level <= decide->level) {
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                        "an administrator of level %u makes others of the levels %u to %d only",
+                        (unsigned)decide->level, (unsigned)decide->level + 1, MSY_FOLD_LEVELS - 1);
+    }
+    return MESHSYNC_OK;
+}
+
+/* ---- What is on record ---- */
+
+static meshsync_status decide_list(struct decide *decide)
+{
+    const uint8_t *id = NULL;
+    struct msy_ruling_coming coming;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK && (id = msy_judge_device(decide->judge, i)) != NULL;
+         i++) {
+        if (!msy_array_grow(&decide->space->node->alloc, &decide->devices, &decide->devices_cap,
+                            i + 1, sizeof *decide->devices)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        struct decide_device *device = &decide->devices[i];
+        memset(device, 0, sizeof *device);
+        memcpy(device->id, id, sizeof device->id);
+        decide->devices_count = i + 1;
+        msy_judge_why(decide->judge, id, &device->access);
+        status = msy_ruling_coming(decide->txn, decide->space->number, id, &coming);
+        memcpy(device->inviter, coming.inviter, sizeof device->inviter);
+    }
+    return status;
+}
+
+static struct decide_device *decide_find(struct decide *decide, const uint8_t id[32])
+{
+    for (uint32_t i = 0; i < decide->devices_count; i++) {
+        if (memcmp(decide->devices[i].id, id, sizeof decide->devices[i].id) == 0) {
+            return &decide->devices[i];
+        }
+    }
+    return NULL;
+}
+
+/* Marks also those that came in by a marked device, and by them. The founder never goes so. */
+static void decide_spread(struct decide *decide)
+{
+    bool more = true;
+    while (more) {
+        more = false;
+        for (uint32_t i = 0; i < decide->devices_count; i++) {
+            struct decide_device *device = &decide->devices[i];
+            const struct decide_device *inviter = device->goes || !device->access.member
+                                                      ? NULL
+                                                      : decide_find(decide, device->inviter);
+            if (inviter != NULL && inviter->goes && inviter != device) {
+                device->goes = true;
+                more = true;
+            }
+        }
+    }
+}
+
+/* ---- Making the change ---- */
+
+static void decide_fini(struct decide *decide)
+{
+    struct msy_alloc *alloc = &decide->space->node->alloc;
+    if (decide->work != NULL) {
+        decide->work->release(decide->work);
+    }
+    msy_buf_fini(&decide->payload);
+    msy_buf_fini(&decide->array);
+    msy_buf_fini(&decide->items);
+    msy_ruling_fini(&decide->ruling);
+    msy_free(alloc, decide->devices, decide->devices_cap * sizeof *decide->devices);
+    msy_judge_free(decide->judge);
+    if (decide->txn != NULL) {
+        msy_node_end_read(decide->txn);
+    }
+}
+
+/* author: NULL for this node. To be ended with decide_fini() in any case. */
+static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
+                                   const uint8_t *author, meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    struct msy_space_row_descriptor row;
+    memset(decide, 0, sizeof *decide);
+    decide->space = space;
+    decide->error = error;
+    memcpy(decide->author, author != NULL ? author : node->id, sizeof decide->author);
+    msy_ruling_init(&decide->ruling, &node->alloc);
+    msy_buf_init(&decide->items, &node->alloc, DECIDE_RECORD_BYTES_MAX);
+    msy_buf_init(&decide->array, &node->alloc, DECIDE_RECORD_BYTES_MAX);
+    msy_buf_init(&decide->payload, &node->alloc, DECIDE_RECORD_BYTES_MAX);
+    meshsync_status status = msy_node_begin_read(node, &decide->txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_access_row(decide->txn, space->number, &row);
+    const bool second = row.version == 2;
+    msy_wipe(&row, sizeof row);
+    if (status == MESHSYNC_OK && !second) {
+        return decide_refuse_version(decide);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_judge_new(&node->alloc, decide->txn, space->number, NULL, &decide->judge);
+    }
+    if (status == MESHSYNC_OK) {
+        decide->level = msy_judge_now(decide->judge, decide->author).level;
+        decide->work = msy_work_new(node);
+        status = decide->work != NULL ? decide_list(decide) : MESHSYNC_E_NO_MEMORY;
+    }
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(error, status, "the rights in \"%s\": %s", space->name,
+                                            meshsync_strerror(status));
+}
+
+static meshsync_status decide_record(struct decide *decide, const struct decide_wish *wish)
+{
+    struct msy_ruling *ruling = &decide->ruling;
+    struct msy_decision decision = {.out = wish->out,
+                                    .actions = wish->actions,
+                                    .level = wish->level,
+                                    .own = ruling->own,
+                                    .has_invite = ruling->has_invite,
+                                    .name = msy_key_name(ruling->name)};
+    memcpy(decision.invite, ruling->invite, sizeof decision.invite);
+    msy_buf_reset(&decide->array);
+    msy_buf_reset(&decide->payload);
+    meshsync_status status = msy_decision_tips(ruling->from, wish->always ? 0 : ruling->from_count,
+                                               &decide->items, &decision.from);
+    if (status == MESHSYNC_OK) {
+        status = msy_decision_write(&decision, &decide->array);
+    }
+    if (status == MESHSYNC_OK) {
+        const meshsync_value value = {.bytes = msy_buf_bytes(&decide->array),
+                                      .type = MESHSYNC_VALUE_MSGPACK};
+        status = msy_value_encode(&value, &decide->payload, NULL);
+    }
+    return status;
+}
+
+/* Adds a decision to the change. */
+static meshsync_status decide_put(struct decide *decide, const uint8_t device[32],
+                                  const struct decide_wish *wish)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("access")); /* Both have room. */
+    (void)msy_path_append(path, &len, sizeof path, msy_bytes(device, 32));
+    meshsync_status status =
+        msy_ruling_read(&decide->ruling, decide->txn, decide->space->number, device);
+    if (status == MESHSYNC_OK) {
+        status = decide_record(decide, wish);
+    }
+    const struct msy_intent intent = {.type = MSY_INTENT_PUT,
+                                      .condition = MESHSYNC_IF_ANY,
+                                      .path = {path, len},
+                                      .payload = msy_buf_bytes(&decide->payload)};
+    if (status == MESHSYNC_OK) {
+        status = msy_request_add(&decide->work->request, &intent);
+    }
+    struct decide_device *found = decide_find(decide, device);
+    if (found != NULL) {
+        found->decided = true;
+    }
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(decide->error, status, "the decision: %s", meshsync_strerror(status));
+}
+
+static meshsync_status decide_about(struct decide *decide, const uint8_t device[32],
+                                    const struct decide_wish *wish)
+{
+    meshsync_status status = decide_check(decide, device, wish);
+    return status == MESHSYNC_OK ? decide_put(decide, device, wish) : status;
+}
+
+/* Those that came by a ticket of a marked device are in by its right to invite, so they get a
+ * decision of their own, which says what they may do now. */
+static meshsync_status decide_keep(struct decide *decide)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < decide->devices_count && status == MESHSYNC_OK; i++) {
+        const struct decide_device *device = &decide->devices[i];
+        const struct decide_device *inviter = decide_find(decide, device->inviter);
+        const struct decide_wish wish = {
+            .actions = device->access.actions, .level = MSY_FOLD_LEVEL_OTHERS, .always = true};
+        if (!device->goes && !device->decided && device->access.member &&
+            device->access.why == MSY_ACCESS_INVITED && inviter != NULL && inviter->goes) {
+            status = decide_put(decide, device->id, &wish);
+        }
+    }
+    return status;
+}
+
+/* The same for one device that loses the right to invite. */
+static meshsync_status decide_keep_of(struct decide *decide, const uint8_t device[32])
+{
+    struct decide_device *found = decide_find(decide, device);
+    if (found != NULL) {
+        found->goes = true;
+    }
+    return decide_keep(decide);
+}
+
+static meshsync_status decide_commit(struct decide *decide)
+{
+    struct msy_work *work = decide->work;
+    struct msy_answer answer;
+    msy_node_end_read(decide->txn);
+    decide->txn = NULL;
+    decide->work = NULL; /* It is the writer's now. */
+    work->request.explicit_txn = true;
+    work->event.type = MSY_REPLICA_COMMIT;
+    work->event.space = decide->space->number;
+    work->event.request = &work->request;
+    meshsync_status status = msy_writer_call(&decide->space->node->writer, work, &answer);
+    if (status != MESHSYNC_OK && decide->error != NULL) {
+        *decide->error = answer.error;
+    }
+    return status;
+}
+
+/* ---- Calls ---- */
+
+meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
+                                 uint32_t level, meshsync_error *error)
+{
+    const struct decide_wish wish = {.actions = actions,
+                                     .level = level == 0 ? MSY_FOLD_LEVEL_OTHERS : level};
+    struct decide decide;
+    meshsync_status status = decide_init(&decide, space, NULL, error);
+    if (status == MESHSYNC_OK) {
+        status = decide_about(&decide, device, &wish);
+    }
+    if (status == MESHSYNC_OK && (actions & MSY_ACTION_INVITE) == 0) {
+        status = decide_keep_of(&decide, device);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_commit(&decide);
+    }
+    decide_fini(&decide);
+    return status;
+}
+
+static meshsync_status decide_revoke(struct decide *decide, const uint8_t device[32],
+                                     bool with_invited)
+{
+    const struct decide_wish out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
+    char name[DECIDE_WORDS_BYTES];
+    struct decide_device *found = decide_find(decide, device);
+    meshsync_status status = MESHSYNC_OK;
+    if (found == NULL || (!found->access.member && !with_invited)) {
+        return msy_fail(decide->error, MESHSYNC_E_NOT_FOUND, "%s is no member of \"%s\"",
+                        decide_name(decide, device, name), decide->space->name);
+    }
+    found->goes = true;
+    if (with_invited) {
+        decide_spread(decide);
+    }
+    for (uint32_t i = 0; i < decide->devices_count && status == MESHSYNC_OK; i++) {
+        if (decide->devices[i].goes) {
+            status = decide_about(decide, decide->devices[i].id, &out);
+        }
+    }
+    return status == MESHSYNC_OK ? decide_keep(decide) : status;
+}
+
+meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32],
+                                  bool with_invited, meshsync_error *error)
+{
+    struct decide decide;
+    meshsync_status status = decide_init(&decide, space, NULL, error);
+    if (status == MESHSYNC_OK) {
+        status = decide_revoke(&decide, device, with_invited);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_commit(&decide);
+    }
+    decide_fini(&decide);
+    return status;
+}
+
+meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32],
+                                   const uint8_t to[32], meshsync_error *error)
+{
+    const struct decide_wish out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
+    struct decide decide;
+    char name[DECIDE_WORDS_BYTES];
+    meshsync_status status = decide_init(&decide, space, NULL, error);
+    if (status == MESHSYNC_OK) {
+        const struct msy_fold_answer now = msy_judge_now(decide.judge, from);
+        const struct decide_wish wish = {.actions = now.actions, .level = now.level};
+        if (!now.member || memcmp(from, to, 32) == 0) {
+            status = msy_fail(error, now.member ? MESHSYNC_E_INVALID : MESHSYNC_E_NOT_FOUND,
+                              now.member ? "%s cannot replace itself" : "%s is no member of \"%s\"",
+                              decide_name(&decide, from, name), space->name);
+        }
+        if (status == MESHSYNC_OK) {
+            status = decide_about(&decide, to, &wish);
+        }
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_about(&decide, from, &out);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_keep_of(&decide, from);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_commit(&decide);
+    }
+    decide_fini(&decide);
+    return status;
+}
+
+/* The key decides as a device of its own, whose changes this node takes in like those of a
+ * peer. */
+static meshsync_status decide_recover(struct decide *decide, const uint8_t seed[32],
+                                      const uint8_t *instead)
+{
+    const struct decide_wish own = {.actions = MSY_ACTIONS_ALL, .level = DECIDE_LEVEL_FOUNDER};
+    const struct decide_wish out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
+    meshsync_status status = MESHSYNC_OK;
+    if (decide->level != 0) {
+        return msy_fail(decide->error, MESHSYNC_E_REFUSED, "this is not the recovery key of \"%s\"",
+                        decide->space->name);
+    }
+    status = decide_about(decide, decide->space->node->id, &own);
+    if (status == MESHSYNC_OK && instead != NULL) {
+        status = decide_about(decide, instead, &out);
+    }
+    if (status == MESHSYNC_OK && instead != NULL) {
+        status = decide_keep_of(decide, instead);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const struct msy_foreign foreign = {.space = decide->space,
+                                        .txn = decide->txn,
+                                        .seed = seed,
+                                        .request = &decide->work->request};
+    return msy_foreign_commit(&foreign, decide->error);
+}
+
+meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const uint8_t *instead,
+                                   meshsync_error *error)
+{
+    struct decide decide;
+    uint8_t seed[MSY_SIGN_SEED_BYTES];
+    uint8_t author[MSY_SIGN_PUBLIC_BYTES];
+    meshsync_status status = msy_recovery_read(key, seed, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_sign_public(author, seed);
+    status = decide_init(&decide, space, author, error);
+    if (status == MESHSYNC_OK) {
+        status = decide_recover(&decide, seed, instead);
+    }
+    decide_fini(&decide);
+    msy_wipe(seed, sizeof seed);
+    return status;
+}
+
+meshsync_status msy_decide_invited(meshsync_space *space, const uint8_t device[32],
+                                   uint8_t invited[32], meshsync_error *error)
+{
+    struct decide decide;
+    meshsync_status status = decide_init(&decide, space, NULL, error);
+    struct decide_device *found = decide_find(&decide, device);
+    if (found != NULL) {
+        found->goes = true;
+        decide_spread(&decide);
+        found->goes = false; /* It is not one of its own. */
+    }
+    if (status == MESHSYNC_OK) {
+        status = MESHSYNC_E_END;
+    }
+    for (uint32_t i = 0; i < decide.devices_count && status == MESHSYNC_E_END; i++) {
+        if (decide.devices[i].goes && memcmp(decide.devices[i].id, invited, 32) > 0) {
+            memcpy(invited, decide.devices[i].id, 32);
+            status = MESHSYNC_OK;
+        }
+    }
+    decide_fini(&decide);
+    return status;
+}

@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/invites.h"
+
+#include "base/path.h"
+#include "node/admin.h"
+#include "state/state.h"
+#include "wire/msgpack_check.h"
+
+enum {
+    INVITES_RECORD_BYTES_MAX = 512,
+    INVITES_OWN_MS = 10 * 60 * 1000 /* A ticket for a device of one's own is used at once. */
+};
+
+/* What is read before an invitation is made or ended. */
+struct invites_facts {
+    struct msy_space_row_descriptor row; /* It may hold a secret. */
+    struct msy_fold_answer now;          /* What this device may do; only in version 2. */
+};
+
+static meshsync_status invites_look(meshsync_space *space, struct msy_store_txn *txn,
+                                    struct invites_facts *facts)
+{
+    struct msy_access access;
+    memset(facts, 0, sizeof *facts);
+    meshsync_status status = msy_access_row(txn, space->number, &facts->row);
+    if (status == MESHSYNC_OK && facts->row.version == 2) {
+        status = msy_spaces_may(space->node, txn, space->number, space->node->id, &access);
+        facts->now = (struct msy_fold_answer){
+            .member = access.member, .actions = access.actions, .level = access.level};
+    }
+    return status;
+}
+
+static meshsync_status invites_read(meshsync_space *space, struct invites_facts *facts,
+                                    meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = invites_look(space, txn, facts);
+    msy_node_end_read(txn);
+    if (status == MESHSYNC_OK && facts->row.left) {
+        return msy_fail(error, MESHSYNC_E_STATE, "space \"%s\" was left", space->name);
+    }
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(error, status, "space \"%s\": %s", space->name,
+                                            meshsync_strerror(status));
+}
+
+/* ---- Making a ticket ---- */
+
+static meshsync_status invites_check(const meshsync_space *space, const struct invites_facts *facts,
+                                     const struct msy_invite_wish *wish, meshsync_error *error)
+{
+    if (facts->row.version != 2) {
+        return wish->uses == 0 && wish->actions == MSY_ACTIONS_ALL && !wish->own
+                   ? MESHSYNC_OK
+                   : msy_fail(error, MESHSYNC_E_REFUSED,
+                              "\"%s\" is a space of version 1: a ticket lets in any number of "
+                              "devices there, with all rights",
+                              space->name);
+    }
+    if (!facts->now.member || (!wish->own && (facts->now.actions & MSY_ACTION_INVITE) == 0)) {
+        return msy_fail(error, MESHSYNC_E_REFUSED, "this device may not invite others to \"%s\"",
+                        space->name);
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status invites_array(uint32_t version, const struct msy_invite_wish *wish,
+                                     struct msy_buf *array)
+{
+    const struct msy_decision_invite invite = {.expires_ms = wish->expires_ms,
+                                               .uses = wish->uses,
+                                               .actions = wish->actions,
+                                               .own = wish->own};
+    const uint64_t fields[] = {1, 0, wish->expires_ms, 0}; /* Version, role, expiry, uses. */
+    if (version == 2) {
+        return msy_decision_write_invite(&invite, array);
+    }
+    meshsync_status status = msy_mp_put_array(array, 4);
+    for (size_t i = 0; i < 4 && status == MESHSYNC_OK; i++) {
+        status = msy_mp_put_uint(array, fields[i]);
+    }
+    return status;
+}
+
+static meshsync_status invites_record(meshsync_space *space, const uint8_t id[32], uint32_t version,
+                                      const struct msy_invite_wish *wish, meshsync_error *error)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    struct msy_buf array;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("invite")); /* Both have room. */
+    (void)msy_path_append(path, &len, sizeof path, msy_bytes(id, 32));
+    msy_buf_init(&array, &space->node->alloc, INVITES_RECORD_BYTES_MAX);
+    meshsync_status status = invites_array(version, wish, &array);
+    const struct msy_intent intent = {.type = MSY_INTENT_PUT,
+                                      .condition = MESHSYNC_IF_ANY,
+                                      .path = {path, len},
+                                      .payload = msy_buf_bytes(&array)};
+    if (status == MESHSYNC_OK) {
+        status = msy_admin_write(space, &intent, NULL, error);
+    } else {
+        (void)msy_fail(error, status, "invitation: %s", meshsync_strerror(status));
+    }
+    msy_buf_fini(&array);
+    return status;
+}
+
+static void invites_addresses(meshsync_node *node, struct msy_ticket *ticket)
+{
+    while (node->remember != NULL && ticket->addresses_count < MSY_TICKET_ADDRESSES_MAX &&
+           msy_remember_listen_at(node->remember, ticket->addresses_count,
+                                  ticket->addresses[ticket->addresses_count])) {
+        ticket->addresses_count += 1;
+    }
+}
+
+static void invites_ticket(meshsync_node *node, const struct msy_space_row_descriptor *row,
+                           uint64_t expires_ms, struct msy_ticket *ticket)
+{
+    memset(ticket, 0, sizeof *ticket);
+    ticket->version = row->version;
+    memcpy(ticket->space, row->id, sizeof ticket->space);
+    memcpy(ticket->founder, row->founder, sizeof ticket->founder);
+    memcpy(ticket->nonce, row->nonce, sizeof ticket->nonce);
+    memcpy(ticket->discovery, row->discovery, sizeof ticket->discovery);
+    memcpy(ticket->name, row->name, sizeof ticket->name);
+    ticket->expires_ms = expires_ms;
+    node->entropy.fill(node->entropy.user, ticket->invite_seed, sizeof ticket->invite_seed);
+    invites_addresses(node, ticket);
+}
+
+meshsync_status msy_invites_make(meshsync_space *space, const struct msy_invite_wish *wished,
+                                 char *text, meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    const struct msy_clock *clock = node->simulation != NULL ? &node->simulation->clock : NULL;
+    struct msy_invite_wish wish = *wished;
+    struct invites_facts facts;
+    struct msy_ticket ticket;
+    uint8_t id[MSY_SIGN_PUBLIC_BYTES];
+    if (wish.own) {
+        wish.uses = wish.uses == 0 ? 1 : wish.uses;
+        wish.expires_ms =
+            wish.expires_ms == 0 ? msy_clock_unix_of(clock) + INVITES_OWN_MS : wish.expires_ms;
+    }
+    meshsync_status status = invites_read(space, &facts, error);
+    if (status == MESHSYNC_OK) {
+        status = invites_check(space, &facts, &wish, error);
+    }
+    if (status == MESHSYNC_OK) {
+        invites_ticket(node, &facts.row, wish.expires_ms, &ticket);
+        msy_sign_public(id, ticket.invite_seed);
+        status = invites_record(space, id, facts.row.version, &wish, error);
+        if (status == MESHSYNC_OK) {
+            status = msy_ticket_encode(&ticket, text, error);
+        }
+        msy_ticket_wipe(&ticket);
+    }
+    msy_wipe(&facts, sizeof facts);
+    return status;
+}
+
+/* ---- Looking at them ---- */
+
+static meshsync_status invites_show(meshsync_node *node, struct msy_store_txn *txn, uint32_t space,
+                                    meshsync_invite *invite)
+{
+    const struct msy_clock *clock = node->simulation != NULL ? &node->simulation->clock : NULL;
+    struct msy_ruling_invite found;
+    struct msy_access maker;
+    uint64_t used = 0;
+    meshsync_status status = msy_ruling_invite(txn, space, invite->id, &found);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_ruling_used(&node->alloc, txn, space, invite->id, &found, &used);
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_may(node, txn, space, found.author, &maker);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    invite->made_ms = found.made_ms;
+    invite->expires_ms = found.expires_ms;
+    invite->uses = found.uses;
+    invite->used = used;
+    invite->rights = found.actions & maker.actions;
+    invite->own = found.own ? 1 : 0;
+    invite->open = (found.expires_ms == 0 || msy_clock_unix_of(clock) <= found.expires_ms) &&
+                   (found.uses == 0 || used < found.uses) && maker.actions != 0 &&
+                   (found.own || (maker.actions & MSY_ACTION_INVITE) != 0);
+    memcpy(invite->inviter, found.author, sizeof invite->inviter);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
+                                 meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    do { /* What others wrote there may be no invitation. */
+        status = msy_ruling_next(txn, space->number, "invite", invite->id);
+        if (status == MESHSYNC_OK) {
+            status = invites_show(space->node, txn, space->number, invite);
+        }
+    } while (status == MESHSYNC_E_NOT_FOUND);
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "the invitations of \"%s\": %s", space->name,
+                          status == MESHSYNC_E_END ? "there are no more"
+                                                   : meshsync_strerror(status));
+}
+
+/* ---- Ending one ---- */
+
+meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32],
+                                     meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    const struct msy_clock *clock = node->simulation != NULL ? &node->simulation->clock : NULL;
+    struct msy_store_txn *txn = NULL;
+    struct invites_facts facts;
+    struct msy_ruling_invite found;
+    char text[17];
+    meshsync_status status = invites_read(space, &facts, error);
+    msy_wipe(&facts.row.invite_seed, sizeof facts.row.invite_seed);
+    if (status == MESHSYNC_OK) {
+        status = msy_node_begin_read(node, &txn, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (facts.row.version != 2) {
+        msy_node_end_read(txn);
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "\"%s\" is a space of version 1: tickets cannot be withdrawn there",
+                        space->name);
+    }
+    status = msy_ruling_invite(txn, space->number, id, &found);
+    msy_node_end_read(txn);
+    meshsync_hex_format(id, 8, text);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "invitation %s: %s", text, meshsync_strerror(status));
+    }
+    if (memcmp(found.author, node->id, sizeof found.author) != 0) {
+        meshsync_hex_format(found.author, 8, text);
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "%s made this ticket, and only that device can withdraw it", text);
+    }
+    /* It is valid to the end of the millisecond that it names. */
+    const struct msy_invite_wish wish = {.expires_ms = msy_clock_unix_of(clock) - 1,
+                                         .uses = found.uses,
+                                         .actions = found.actions,
+                                         .own = found.own};
+    return invites_record(space, id, 2, &wish, error);
+}

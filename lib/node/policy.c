@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/policy.h"
+
+#include "base/path.h"
+#include "node/admin.h"
+#include "wire/msgpack_check.h"
+
+enum { POLICY_BYTES_MAX = 1 << 20, POLICY_ELEMENTS = 7 };
+
+/* [1, history, amount, ttl ms, guard keys, guard percent, labels]. old: NULL, or what is kept. */
+static meshsync_status policy_array(const struct msy_policy *old,
+                                    const struct msy_policy_guard *guard, struct msy_buf *array)
+{
+    const size_t start = msy_buf_begin(array);
+    (void)msy_mp_put_array(array, old != NULL ? old->count : POLICY_ELEMENTS);
+    (void)msy_mp_put_uint(array, 1);
+    if (old != NULL) {
+        (void)msy_buf_append(array, old->first.data, old->first.len);
+    } else {
+        for (uint32_t i = 0; i < 3; i++) {
+            (void)msy_mp_put_uint(array, 0); /* All is kept, without an end. */
+        }
+    }
+    (void)msy_mp_put_uint(array, guard->keys);
+    (void)msy_mp_put_uint(array, guard->percent);
+    (void)(old != NULL ? msy_buf_append(array, old->last.data, old->last.len)
+                       : msy_mp_put_array(array, 0));
+    return msy_buf_end(array, start);
+}
+
+/* Writes the new record into array, which stays empty when there is nothing to change. */
+static meshsync_status policy_make(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
+                                   const struct msy_policy_guard *guard, struct msy_buf *array)
+{
+    struct msy_schema schema;
+    struct msy_policy old;
+    meshsync_status status = msy_schema_find(txn, space, name, &schema);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_policy_find(txn, space, name, &old);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        return guard->keys == 0 ? MESHSYNC_OK : policy_array(NULL, guard, array);
+    }
+    const bool same = status == MESHSYNC_OK && old.guard.keys == guard->keys &&
+                      old.guard.percent == guard->percent;
+    return status != MESHSYNC_OK || same ? status : policy_array(&old, guard, array);
+}
+
+static meshsync_status policy_write(meshsync_space *space, meshsync_bytes name,
+                                    meshsync_bytes array, meshsync_error *error)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("policy"));
+    (void)msy_path_append(path, &len, sizeof path, name);
+    const struct msy_intent record = {.type = MSY_INTENT_PUT,
+                                      .condition = MESHSYNC_IF_ANY,
+                                      .path = {path, len},
+                                      .payload = array};
+    return msy_admin_write(space, &record, NULL, error);
+}
+
+meshsync_status msy_policy_set_guard(meshsync_space *space, const char *collection,
+                                     const struct msy_policy_guard *guard, meshsync_error *error)
+{
+    const meshsync_bytes name = msy_key_name(collection);
+    struct msy_store_txn *txn = NULL;
+    struct msy_buf array;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_buf_init(&array, &space->node->alloc, POLICY_BYTES_MAX);
+    status = policy_make(txn, space->number, name, guard, &array);
+    msy_node_end_read(txn);
+    if (status != MESHSYNC_OK) {
+        (void)msy_fail(error, status, "collection \"%s\": %s", collection,
+                       status == MESHSYNC_E_NOT_FOUND ? "there is none" : "it cannot be read");
+    } else if (array.len > 0) {
+        status = policy_write(space, name, msy_buf_bytes(&array), error);
+    }
+    msy_buf_fini(&array);
+    return status;
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The door of this room: one link, one space on it, and how to write to it. For the subjects of the
+ * mesh machine. */
+#ifndef MSY_PEER_PEER_H
+#define MSY_PEER_PEER_H
+
+#include "peer/bounds.h"
+#include "peer/channel.h"
+#include "peer/effect.h"
+#include "peer/events.h"
+#include "peer/lazy.h"
+#include "peer/link.h"
+#include "peer/machine.h"
+#include "peer/metered.h"
+#include "peer/space.h"
+#include "peer/subject.h"
+#include "peer/wake.h"
+#include "peer/write.h"
+
+#endif

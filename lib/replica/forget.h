@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Changes of which nothing lives any more are forgotten but for their names (log/floor.h). */
+#ifndef MSY_REPLICA_FORGET_H
+#define MSY_REPLICA_FORGET_H
+
+#include "replica/machine.h"
+
+/* NULL allowed. */
+void msy_forget_free(struct msy_forget *forget);
+/* The event FORGET: goes on from the space's floor, in the order of the log. */
+meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *space,
+                           const struct msy_replica_event *event);
+
+#endif

@@ -1,0 +1,665 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "replica/guard.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/error.h"
+#include "replica/common.h"
+#include "replica/range.h"
+#include "state/state.h"
+
+enum { GUARD_MINUTE_MS = 60000, GUARD_WINDOW_MS = MSY_GUARD_MINUTES * GUARD_MINUTE_MS };
+#define GUARD_OLD_MS (UINT64_C(7) * 24 * 60 * GUARD_MINUTE_MS)
+enum { GUARD_ROW_BYTES = 8 + 4 * MSY_GUARD_MINUTES, GUARD_KEY_BYTES = 7 + 4 + 4 };
+
+/* ---- What is guarded ---- */
+
+/* META: "removed", be32 space, be32 collection -> be64 minute, be32 for it and each one before. */
+static meshsync_bytes guard_key(uint8_t key[GUARD_KEY_BYTES], const struct msy_guard *guard)
+{
+    const meshsync_bytes name = msy_key_name(MSY_META_REMOVED);
+    memcpy(key, name.data, name.len);
+    msy_put_be32(key + name.len, guard->space);
+    msy_put_be32(key + name.len + 4, guard->collection);
+    return msy_bytes(key, GUARD_KEY_BYTES);
+}
+
+static meshsync_status guard_read(struct msy_replica *replica, struct msy_guard *guard)
+{
+    uint8_t key[GUARD_KEY_BYTES];
+    meshsync_bytes value;
+    meshsync_status status =
+        msy_store_get(replica->txn, MSY_TABLE_META, guard_key(key, guard), &value);
+    if (status != MESHSYNC_OK || value.len != GUARD_ROW_BYTES) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    guard->minute = msy_get_be64(value.data);
+    for (uint32_t i = 0; i < MSY_GUARD_MINUTES; i++) {
+        guard->removed[i] = msy_get_be32(value.data + 8 + 4 * (size_t)i);
+    }
+    return MESHSYNC_OK;
+}
+
+/* Guards are in order of this. */
+static uint64_t guard_id(uint32_t space, uint32_t collection)
+{
+    return (uint64_t)space << 32 | collection;
+}
+
+static int guard_compare(const void *item, const void *key)
+{
+    const struct msy_guard *guard = (const struct msy_guard *)item;
+    const uint64_t id = guard_id(guard->space, guard->collection);
+    const uint64_t wanted = *(const uint64_t *)key;
+    return id < wanted ? -1 : id > wanted;
+}
+
+static bool guard_at(const struct msy_replica *replica, uint32_t space, uint32_t collection,
+                     uint32_t *at)
+{
+    const uint64_t id = guard_id(space, collection);
+    return msy_array_find(replica->guards, replica->guards_count, sizeof *replica->guards, &id,
+                          guard_compare, at);
+}
+
+static meshsync_status guard_insert(struct msy_replica *replica, uint32_t at,
+                                    const struct msy_collection_state *collection)
+{
+    if (!msy_array_grow(replica->alloc, &replica->guards, &replica->guards_cap,
+                        replica->guards_count + 1, sizeof *replica->guards)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_array_open(replica->guards, replica->guards_count, at, sizeof *replica->guards);
+    replica->guards_count += 1;
+    struct msy_guard *guard = &replica->guards[at];
+    memset(guard, 0, sizeof *guard);
+    guard->space = collection->space;
+    guard->collection = collection->number;
+    memcpy(guard->name, collection->name, sizeof guard->name);
+    return guard_read(replica, guard);
+}
+
+/* Reads the policy of a collection, if a control record may have changed since the last time. What
+ * was removed lately stays known. Moves guards. */
+static meshsync_status guard_learn(struct msy_replica *replica, struct msy_space_state *space,
+                                   meshsync_bytes name)
+{
+    struct msy_collection_state *collection = NULL;
+    struct msy_policy policy;
+    uint32_t at = 0;
+    if (name.len == 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_replica_collection(replica, space, name, false, &collection);
+    if (status != MESHSYNC_OK || collection->guards_seen == space->controls) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    status = msy_policy_find(replica->txn, space->number, name, &policy);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    const uint64_t keys = status == MESHSYNC_OK ? policy.guard.keys : 0;
+    bool there = guard_at(replica, space->number, collection->number, &at);
+    if (!there && keys > 0) {
+        status = guard_insert(replica, at, collection);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        there = true;
+    }
+    if (there) {
+        replica->guards[at].type = collection->type;
+        replica->guards[at].keys = keys;
+        replica->guards[at].percent = keys > 0 ? policy.guard.percent : 0;
+    }
+    collection->guards_seen = space->controls;
+    return MESHSYNC_OK;
+}
+
+/* NULL: the collection has none. Its policy was read. */
+static struct msy_guard *guard_find(struct msy_replica *replica, struct msy_space_state *space,
+                                    meshsync_bytes name)
+{
+    struct msy_collection_state *collection = NULL;
+    uint32_t at = 0;
+    return name.len > 0 &&
+                   msy_replica_collection(replica, space, name, false, &collection) ==
+                       MESHSYNC_OK &&
+                   guard_at(replica, space->number, collection->number, &at) &&
+                   replica->guards[at].keys > 0
+               ? &replica->guards[at]
+               : NULL;
+}
+
+/* Has the space any guard at all? */
+static meshsync_status guard_refresh(struct msy_replica *replica, struct msy_space_state *space)
+{
+    struct msy_policy policy = {.name = ""};
+    meshsync_status status = MESHSYNC_OK;
+    if (space->guards_controls == space->controls) {
+        return MESHSYNC_OK;
+    }
+    space->guarded = false;
+    while (status == MESHSYNC_OK && !space->guarded) {
+        char after[sizeof policy.name];
+        memcpy(after, policy.name, sizeof after);
+        status = msy_policy_next(replica->txn, space->number, msy_key_name(after), &policy);
+        space->guarded = status == MESHSYNC_OK && policy.guard.keys > 0;
+    }
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+        return status;
+    }
+    space->guards_controls = space->controls;
+    return MESHSYNC_OK;
+}
+
+void msy_guard_fini(struct msy_replica *replica)
+{
+    msy_free(replica->alloc, replica->guards, replica->guards_cap * sizeof *replica->guards);
+    replica->guards = NULL;
+    replica->guards_count = 0;
+    replica->guards_cap = 0;
+}
+
+/* ---- What was removed lately ---- */
+
+static void guard_pass_time(struct msy_guard *guard, uint64_t minute)
+{
+    if (minute <= guard->minute) {
+        return; /* Also when the clock was set back: nothing is forgotten early. */
+    }
+    const uint64_t passed = minute - guard->minute;
+    const uint32_t gone = passed < MSY_GUARD_MINUTES ? (uint32_t)passed : MSY_GUARD_MINUTES;
+    memmove(guard->removed + gone, guard->removed,
+            (MSY_GUARD_MINUTES - gone) * sizeof guard->removed[0]);
+    memset(guard->removed, 0, gone * sizeof guard->removed[0]);
+    guard->minute = minute;
+    guard->live_known = 0;
+}
+
+static uint64_t guard_lately(const struct msy_guard *guard)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < MSY_GUARD_MINUTES; i++) {
+        sum += guard->removed[i];
+    }
+    return sum;
+}
+
+static void guard_add(struct msy_guard *guard, uint64_t count)
+{
+    const uint64_t sum = guard->removed[0] + count;
+    guard->removed[0] = sum < UINT32_MAX ? (uint32_t)sum : UINT32_MAX;
+    guard->live_known -= count < guard->live_known ? count : guard->live_known;
+    guard->dirty = true;
+}
+
+meshsync_status msy_guard_write(struct msy_replica *replica)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < replica->guards_count && status == MESHSYNC_OK; i++) {
+        struct msy_guard *guard = &replica->guards[i];
+        uint8_t key[GUARD_KEY_BYTES];
+        uint8_t row[GUARD_ROW_BYTES];
+        if (!guard->dirty) {
+            continue;
+        }
+        msy_put_be64(row, guard->minute);
+        for (uint32_t k = 0; k < MSY_GUARD_MINUTES; k++) {
+            msy_put_be32(row + 8 + 4 * (size_t)k, guard->removed[k]);
+        }
+        guard->dirty = false;
+        status = msy_store_put(replica->txn, MSY_TABLE_META, guard_key(key, guard),
+                               msy_bytes(row, sizeof row), MSY_PUT_ANY);
+    }
+    return status;
+}
+
+/* ---- What lives ---- */
+
+struct guard_scan {
+    uint64_t found, enough;
+};
+
+/* NOLINTBEGIN(readability-non-const-parameter): the type of msy_range_fn. */
+static meshsync_status guard_scan_leaf(void *user, meshsync_bytes key, struct msy_leaf *leaf,
+                                       bool *changed)
+/* NOLINTEND(readability-non-const-parameter) */
+{
+    struct guard_scan *scan = (struct guard_scan *)user;
+    (void)key;
+    (void)changed;
+    scan->found += msy_leaf_empty(leaf) ? 0 : 1;
+    return scan->found < scan->enough ? MESHSYNC_OK : MESHSYNC_E_END;
+}
+
+/* How many places of the collection live, or at least `enough`. Where each has one dot the digest
+ * has counted them. Others are counted, up to twice of what is needed, so that the next deletions
+ * need no count. */
+static meshsync_status guard_live(struct msy_replica *replica, struct msy_guard *guard,
+                                  uint64_t enough, uint64_t *live)
+{
+    struct msy_ws_digest *digest = NULL;
+    struct guard_scan scan = {.enough = 2 * enough};
+    meshsync_status status = MESHSYNC_OK;
+    if (guard->type == MESHSYNC_REGISTER || guard->type == MESHSYNC_SET) {
+        status = msy_writeset_digest(&replica->set, guard->space, guard->collection, &digest);
+        *live = status == MESHSYNC_OK ? digest->entries : 0;
+        return status;
+    }
+    if (guard->live_known < enough) {
+        status = msy_range_each(replica, guard->space, guard->collection, msy_bytes(NULL, 0),
+                                guard_scan_leaf, &scan);
+        guard->live_known = scan.found;
+    }
+    *live = guard->live_known;
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Is it too much to remove so many, after `earlier` ones? *of: how many there were. */
+static meshsync_status guard_judge(struct msy_replica *replica, struct msy_guard *guard,
+                                   uint64_t count, uint64_t earlier, uint64_t *of)
+{
+    const uint64_t all = count + earlier;
+    uint64_t live = 0;
+    *of = 0;
+    if (count == 0 || all <= guard->keys) {
+        return MESHSYNC_OK;
+    }
+    /* With so many before all of it the share would be allowed. */
+    const uint64_t needed =
+        guard->percent > 0 ? (all * 100 + guard->percent - 1) / guard->percent : UINT64_MAX / 4;
+    meshsync_status status = guard_live(replica, guard, needed - earlier, &live);
+    if (status != MESHSYNC_OK || live + earlier >= needed) {
+        return status;
+    }
+    *of = live + earlier > all ? live + earlier : all;
+    return MESHSYNC_E_REFUSED;
+}
+
+/* ---- What a request or change would remove ---- */
+
+enum guard_what { GUARD_PUTS, GUARD_ERASES, GUARD_CLEARS };
+
+struct guard_item {
+    struct msy_guard *guard;
+    meshsync_bytes path;
+    meshsync_bytes context; /* ERASES: only these dots; data NULL: all, or the first `kills`. */
+    uint32_t kills;         /* Of a peer's op; UINT32_MAX: all. */
+    uint32_t order;
+    enum guard_what what;
+};
+
+static int guard_order(const void *a, const void *b)
+{
+    const struct guard_item *left = (const struct guard_item *)a;
+    const struct guard_item *right = (const struct guard_item *)b;
+    if (left->guard != right->guard) {
+        return left->guard < right->guard ? -1 : 1;
+    }
+    const int order = msy_bytes_compare(left->path, right->path);
+    return order != 0 ? order : (left->order < right->order ? -1 : 1);
+}
+
+/* The items of one collection, sorted. */
+struct guard_group {
+    struct msy_replica *replica;
+    const struct guard_item *items;
+    uint32_t count;
+    uint32_t cleared; /* Order of the removal whose leaves are visited. */
+    uint64_t removed;
+};
+
+/* Is something put at a path after the removal at hand? */
+static bool guard_put_again(const struct guard_group *group, meshsync_bytes path)
+{
+    uint32_t low = 0;
+    uint32_t high = group->count;
+    while (low < high) { /* The first item behind the path. */
+        const uint32_t middle = low + (high - low) / 2;
+        if (msy_bytes_compare(group->items[middle].path, path) <= 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    const struct guard_item *last = low > 0 ? &group->items[low - 1] : NULL;
+    return last != NULL && last->what == GUARD_PUTS && last->order > group->cleared &&
+           msy_bytes_equal(last->path, path);
+}
+
+/* NOLINTBEGIN(readability-non-const-parameter): the type of msy_range_fn. */
+static meshsync_status guard_count_leaf(void *user, meshsync_bytes key, struct msy_leaf *leaf,
+                                        bool *changed)
+/* NOLINTEND(readability-non-const-parameter) */
+{
+    struct guard_group *group = (struct guard_group *)user;
+    const meshsync_bytes path =
+        msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES);
+    (void)changed;
+    group->removed += !msy_leaf_empty(leaf) && !guard_put_again(group, path) ? 1 : 0;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status guard_count_erased(struct guard_group *group, const struct guard_item *item)
+{
+    struct msy_ws_leaf *leaf = NULL;
+    meshsync_status status = msy_writeset_leaf(&group->replica->set, item->guard->space,
+                                               item->guard->collection, item->path, &leaf);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    bool dies = !msy_leaf_empty(&leaf->leaf) && leaf->leaf.entries_count <= item->kills;
+    for (uint32_t i = 0; i < leaf->leaf.entries_count && dies && item->context.data != NULL; i++) {
+        dies =
+            msy_context_has(item->context, leaf->leaf.entries[i].lsn, leaf->leaf.entries[i].index);
+    }
+    group->removed += dies ? 1 : 0;
+    return MESHSYNC_OK;
+}
+
+/* How many places live now, and would not afterwards. */
+static meshsync_status guard_count(struct guard_group *group)
+{
+    meshsync_bytes cleared = {NULL, 0};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < group->count && status == MESHSYNC_OK; i++) {
+        const struct guard_item *item = &group->items[i];
+        if (cleared.data != NULL && item->path.len >= cleared.len &&
+            memcmp(item->path.data, cleared.data, cleared.len) == 0) {
+            continue; /* Counted with what is above it. */
+        }
+        if (item->what == GUARD_CLEARS) {
+            cleared = item->path;
+            for (uint32_t k = i; k < group->count && msy_bytes_equal(group->items[k].path, cleared);
+                 k++) {
+                group->cleared =
+                    group->items[k].what == GUARD_CLEARS ? group->items[k].order : group->cleared;
+            }
+            status = msy_range_each(group->replica, item->guard->space, item->guard->collection,
+                                    item->path, guard_count_leaf, group);
+        } else if (item->what == GUARD_ERASES &&
+                   (i + 1 == group->count || !msy_bytes_equal(item[1].path, item->path))) {
+            status = guard_count_erased(group, item);
+        }
+    }
+    return status;
+}
+
+typedef meshsync_status (*guard_group_fn)(struct msy_replica *replica, struct msy_guard *guard,
+                                          uint64_t removed, void *user);
+
+/* Counts collection by collection. */
+static meshsync_status guard_each(struct msy_replica *replica, struct guard_item *items,
+                                  uint32_t count, guard_group_fn each, void *user)
+{
+    meshsync_status status = MESHSYNC_OK;
+    qsort(items, count, sizeof *items, guard_order);
+    for (uint32_t first = 0; first < count && status == MESHSYNC_OK;) {
+        struct guard_group group = {.replica = replica, .items = items + first};
+        while (first < count && items[first].guard == group.items[0].guard) {
+            first += 1;
+            group.count += 1;
+        }
+        status = guard_count(&group);
+        if (status == MESHSYNC_OK) {
+            status = each(replica, group.items[0].guard, group.removed, user);
+        }
+    }
+    return status;
+}
+
+/* ---- Requests ---- */
+
+/* What an intent does to a guarded collection. False: nothing that counts. */
+static bool guard_item_of(struct msy_replica *replica, struct msy_space_state *space,
+                          const struct msy_intent *intent, struct guard_item *item)
+{
+    *item = (struct guard_item){.path = intent->path, .kills = UINT32_MAX, .what = GUARD_PUTS};
+    if (intent->collection.len == 0) {
+        return false;
+    }
+    item->guard = guard_find(replica, space, intent->collection);
+    if (item->guard == NULL) {
+        return false;
+    }
+    const bool whole = item->guard->type == MESHSYNC_SET || item->guard->type == MESHSYNC_MAP;
+    if (intent->type == MSY_INTENT_DELETE || intent->type == MSY_INTENT_SET_REMOVE) {
+        item->what = GUARD_ERASES;
+        if (intent->condition == MESHSYNC_WITH_CONTEXT) {
+            item->context = intent->context;
+        } else if (whole && intent->type == MSY_INTENT_DELETE) {
+            item->what = GUARD_CLEARS;
+        }
+    }
+    return true;
+}
+
+/* Does the request remove anything? Reads the policies of its collections. */
+static meshsync_status guard_removes(struct msy_replica *replica, struct msy_space_state *space,
+                                     const struct msy_request *request, bool *removes)
+{
+    struct msy_intent intent;
+    meshsync_bytes last = {NULL, 0};
+    meshsync_status status = MESHSYNC_OK;
+    size_t position = 0;
+    *removes = false;
+    while (status == MESHSYNC_OK && msy_request_next(request, &position, &intent)) {
+        if (intent.type != MSY_INTENT_DELETE && intent.type != MSY_INTENT_SET_REMOVE) {
+            continue;
+        }
+        *removes = true;
+        if (!msy_bytes_equal(last, intent.collection)) {
+            last = intent.collection;
+            status = guard_learn(replica, space, last);
+        }
+    }
+    return status;
+}
+
+static const char *guard_unit(int32_t type)
+{
+    return type == MESHSYNC_SET ? "elements" : type == MESHSYNC_MAP ? "fields" : "keys";
+}
+
+static meshsync_status guard_allow(struct msy_replica *replica, struct msy_guard *guard,
+                                   uint64_t removed, void *user)
+{
+    meshsync_error *error = (meshsync_error *)user;
+    char before[64] = "";
+    uint64_t of = 0;
+    guard_pass_time(guard, replica->now_ms / GUARD_MINUTE_MS);
+    const uint64_t earlier = guard_lately(guard);
+    meshsync_status status = guard_judge(replica, guard, removed, earlier, &of);
+    guard->asked = removed;
+    if (status != MESHSYNC_E_REFUSED) {
+        return status;
+    }
+    if (earlier > 0) {
+        (void)snprintf(before, sizeof before, ", %llu of them in the last ten minutes",
+                       (unsigned long long)earlier);
+    }
+    const uint64_t gone = removed + earlier;
+    return msy_fail(error, status,
+                    "%llu of %llu %s of \"%s\" would be gone%s; the guard allows %llu, or %llu %%: "
+                    "commit with the option mass if it is meant",
+                    (unsigned long long)gone, (unsigned long long)of, guard_unit(guard->type),
+                    guard->name, before, (unsigned long long)guard->keys,
+                    (unsigned long long)guard->percent);
+}
+
+meshsync_status msy_guard_check(struct msy_replica *replica, struct msy_space_state *space,
+                                const struct msy_request *request, meshsync_error *error)
+{
+    struct msy_intent intent;
+    size_t position = 0;
+    uint32_t count = 0;
+    bool removes = false;
+    meshsync_status status = guard_refresh(replica, space);
+    if (status != MESHSYNC_OK || !space->guarded || request->mass) {
+        return status;
+    }
+    status = guard_removes(replica, space, request, &removes);
+    if (status != MESHSYNC_OK || !removes) {
+        return status;
+    }
+    struct guard_item *items = (struct guard_item *)msy_arena_take(
+        &replica->set.arena, request->intents_count * sizeof *items);
+    if (items == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; msy_request_next(request, &position, &intent); i++) {
+        if (guard_item_of(replica, space, &intent, &items[count])) {
+            items[count].order = i;
+            count += 1;
+        }
+    }
+    for (uint32_t i = 0; i < replica->guards_count; i++) {
+        replica->guards[i].asked = 0;
+    }
+    status = guard_each(replica, items, count, guard_allow, error);
+    for (uint32_t i = 0; i < replica->guards_count && status == MESHSYNC_OK; i++) {
+        if (replica->guards[i].asked > 0) {
+            guard_add(&replica->guards[i], replica->guards[i].asked);
+        }
+    }
+    return status;
+}
+
+/* ---- Changes of peers ---- */
+
+struct guard_seen {
+    const struct msy_space_state *space;
+    const struct msy_change *change;
+};
+
+/* The last change that the space has now: what came before a deletion can be read there. */
+static meshsync_status guard_last(const struct msy_replica *replica,
+                                  const struct msy_space_state *space, struct msy_tip *last)
+{
+    uint64_t last_lsn = 0;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < space->heads.count && status == MESHSYNC_OK; i++) {
+        const struct msy_tip *head = &space->heads.tips[i];
+        uint64_t lsn = 0;
+        status = msy_history_find(replica->txn, space->number, &head->actor, head->seq, head->hash,
+                                  &lsn);
+        if (lsn > last_lsn) { /* Nothing builds on it yet, so that it is among these. */
+            *last = *head;
+            last_lsn = lsn;
+        }
+    }
+    return status == MESHSYNC_OK ? msy_history_chain(replica->txn, space->number, &last->actor,
+                                                     last->seq, &last->actor)
+                                 : status;
+}
+
+static meshsync_status guard_tell(struct msy_replica *replica, const struct msy_guard *guard,
+                                  uint64_t removed, uint64_t of, const struct guard_seen *seen)
+{
+    const struct msy_change_header *header = &seen->change->header;
+    struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_GUARD);
+    if (effect == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    effect->space = guard->space;
+    effect->tip = guard->others_before;
+    effect->lsn_first = removed;
+    memcpy(effect->collection, guard->name, sizeof effect->collection);
+    (void)msy_fail(&effect->error, MESHSYNC_E_REFUSED,
+                   "a peer removed %llu of %llu %s of \"%s\": the version before shows them",
+                   (unsigned long long)removed, (unsigned long long)of, guard_unit(guard->type),
+                   guard->name);
+    if (header->seq == 1) {
+        memcpy(effect->device, header->device, sizeof effect->device);
+        return MESHSYNC_OK;
+    }
+    return msy_replica_device(replica, guard->space, &header->actor, effect->device);
+}
+
+static meshsync_status guard_note(struct msy_replica *replica, struct msy_guard *guard,
+                                  uint64_t removed, void *user)
+{
+    const struct guard_seen *seen = (const struct guard_seen *)user;
+    const uint64_t ms = msy_hlc_ms(seen->change->header.hlc);
+    const uint64_t from_ms = guard->others_from_ms;
+    uint64_t of = 0;
+    meshsync_status status = MESHSYNC_OK;
+    if (removed == 0 || ms + GUARD_OLD_MS < replica->now_ms) {
+        return MESHSYNC_OK; /* Who joins a space gets all that was ever removed. */
+    }
+    if (ms > from_ms + GUARD_WINDOW_MS || ms + GUARD_WINDOW_MS < from_ms) {
+        guard->others_from_ms = ms;
+        guard->others_removed = 0;
+        guard->others_told = false;
+        status = guard_last(replica, seen->space, &guard->others_before);
+    }
+    if (status == MESHSYNC_OK && !guard->others_told) {
+        status = guard_judge(replica, guard, removed, guard->others_removed, &of);
+    }
+    guard->others_removed += removed;
+    if (status != MESHSYNC_E_REFUSED) {
+        return status;
+    }
+    guard->others_told = true; /* Once for all of these ten minutes. */
+    return guard_tell(replica, guard, guard->others_removed, of, seen);
+}
+
+/* The same of an op as of an intent. */
+static bool guard_item_of_op(struct msy_replica *replica, struct msy_space_state *space,
+                             const struct msy_change *change, uint32_t index,
+                             struct guard_item *item)
+{
+    const struct msy_op *op = &change->ops[index];
+    const meshsync_bytes name = change->collections[op->collection];
+    *item = (struct guard_item){.guard = guard_find(replica, space, name),
+                                .path = op->path,
+                                .kills = UINT32_MAX,
+                                .order = index,
+                                .what = GUARD_PUTS};
+    if (op->kind == MSY_OP_CLEAR) {
+        item->what = GUARD_CLEARS;
+    } else if (op->kind == MSY_OP_RESET) {
+        item->what = GUARD_ERASES;
+    } else if (op->kind == MSY_OP_ERASE) {
+        item->what = GUARD_ERASES;
+        item->kills = op->kills_count;
+    }
+    return item->guard != NULL;
+}
+
+meshsync_status msy_guard_look(struct msy_replica *replica, struct msy_space_state *space,
+                               const struct msy_change *change)
+{
+    struct guard_seen seen = {.space = space, .change = change};
+    uint32_t count = 0;
+    bool removes = false;
+    meshsync_status status = guard_refresh(replica, space);
+    if (status != MESHSYNC_OK || !space->guarded || space->row.joining) {
+        return status;
+    }
+    for (uint32_t i = 0; i < change->ops_count && !removes; i++) {
+        const uint32_t kind = change->ops[i].kind;
+        removes = kind == MSY_OP_ERASE || kind == MSY_OP_CLEAR || kind == MSY_OP_RESET;
+    }
+    for (uint32_t i = 0; i < change->collections_count && removes && status == MESHSYNC_OK; i++) {
+        status = guard_learn(replica, space, change->collections[i]);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (!removes) {
+        return MESHSYNC_OK;
+    }
+    struct guard_item *items =
+        (struct guard_item *)msy_arena_take(&replica->set.arena, change->ops_count * sizeof *items);
+    if (items == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < change->ops_count; i++) {
+        count += guard_item_of_op(replica, space, change, i, &items[count]) ? 1 : 0;
+    }
+    return guard_each(replica, items, count, guard_note, &seen);
+}

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "replica/judging.h"
+
+#include "base/array.h"
+#include "base/path.h"
+
+/* Is it one of the records that judges are made of? */
+static bool judging_makes(meshsync_bytes path)
+{
+    static const char *const words[] = {"access", "genesis", "invite", "member"};
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes word;
+    bool found = false;
+    bool good = msy_path_next(&path, scratch, &word);
+    for (size_t i = 0; i < sizeof words / sizeof words[0] && good && !found; i++) {
+        found = msy_bytes_equal(word, msy_key_name(words[i]));
+    }
+    return found;
+}
+
+bool msy_judging_exempts(meshsync_bytes path)
+{
+    return msy_control_always(msy_bytes(NULL, 0), path);
+}
+
+bool msy_judging_frees(struct msy_fold_answer answer)
+{
+    const uint32_t edits = MSY_ACTION_WRITE | MSY_ACTION_DELETE;
+    return answer.member && (answer.actions & edits) == edits;
+}
+
+void msy_judging_touch(struct msy_space_state *space, meshsync_bytes path)
+{
+    if (space->row.version == 2 && !space->judge_stale) {
+        space->judge_stale = judging_makes(path);
+    }
+}
+
+void msy_judging_forked(struct msy_space_state *space)
+{
+    space->judge_forked = space->row.version == 2;
+    space->judge_stale = space->judge_stale || space->judge_forked;
+}
+
+/* Answers are kept beside those of msy_replica_is_member(), which was asked just before. */
+static bool judging_is_free(struct msy_replica *replica, const struct msy_space_state *space,
+                            const uint8_t device[32])
+{
+    uint64_t at = msy_get_be64(device) ^ space->number;
+    struct msy_access_slot *slot = &replica->access[at & (MSY_DEVICE_CACHE_SLOTS - 1)];
+    if (space->judge == NULL || slot->space != space->number || slot->controls == 0 ||
+        memcmp(slot->device, device, sizeof slot->device) != 0) {
+        return space->judge != NULL && msy_judge_steady(space->judge, device) &&
+               msy_judging_frees(msy_judge_now(space->judge, device));
+    }
+    if (slot->judged != space->judged) {
+        slot->judged = space->judged;
+        slot->free = msy_judge_steady(space->judge, device) &&
+                     msy_judging_frees(msy_judge_now(space->judge, device));
+    }
+    return slot->free;
+}
+
+meshsync_status msy_judging_note(struct msy_replica *replica, struct msy_space_state *space,
+                                 const uint8_t device[32], uint64_t lsn)
+{
+    if (space->row.version != 2 || judging_is_free(replica, space, device)) {
+        return MESHSYNC_OK; /* If that is no longer so at the end, all its changes are looked at. */
+    }
+    if (!msy_array_grow(replica->alloc, &space->noted, &space->noted_cap, space->noted_count + 1,
+                        sizeof *space->noted)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    space->noted[space->noted_count] = lsn;
+    space->noted_count += 1;
+    return MESHSYNC_OK;
+}

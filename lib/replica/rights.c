@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "replica/rights.h"
+
+#include <stdio.h>
+
+#include "base/error.h"
+#include "base/path.h"
+#include "replica/standing.h"
+#include "state/state.h"
+
+enum { RIGHTS_ID_BYTES = 8, RIGHTS_WORDS_BYTES = 160, RIGHTS_DAY_MS = 86400000 };
+
+meshsync_status msy_rights_begin(struct msy_commit *at)
+{
+    const uint8_t *device = msy_identity_public(at->replica->identity);
+    at->rights = (struct msy_access){.member = true, .actions = MSY_ACTIONS_ALL};
+    if (at->space->row.version != 2 || at->space->row.joining) {
+        return MESHSYNC_OK; /* Who was not let in yet may write: it counts when he is. */
+    }
+    meshsync_status status = msy_standing_now(at->replica, at->space, device, &at->rights);
+    if (status == MESHSYNC_E_STORE_CORRUPT) { /* Nobody can say; it is judged once that is known. */
+        at->rights = (struct msy_access){.member = true, .actions = MSY_ACTIONS_ALL};
+        status = MESHSYNC_OK;
+    }
+    return status;
+}
+
+/* ---- Words ---- */
+
+/* A day of the Gregorian calendar, as 2026-05-03 (after Howard Hinnant, days_to_civil). */
+static void rights_day(uint64_t unix_ms, char *words, size_t size)
+{
+    const uint64_t days = unix_ms / RIGHTS_DAY_MS + 719468;
+    const uint64_t era = days / 146097;
+    const uint64_t of_era = days % 146097;
+    const uint64_t year = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
+    const uint64_t of_year = of_era - (365 * year + year / 4 - year / 100);
+    const uint64_t month = (5 * of_year + 2) / 153; /* From March. */
+    const uint64_t shown = month < 10 ? month + 3 : month - 9;
+    (void)snprintf(words, size, "%04u-%02u-%02u",
+                   (unsigned)(year + era * 400 + (shown <= 2 ? 1 : 0)), (unsigned)shown,
+                   (unsigned)(of_year - (153 * month + 2) / 5 + 1));
+}
+
+/* " by NAME on DAY" of the change at an LSN; nothing if that is not to be known. */
+static void rights_by(const struct msy_commit *at, uint64_t lsn, char words[RIGHTS_WORDS_BYTES])
+{
+    struct msy_store_txn *txn = at->replica->txn;
+    const uint32_t space = at->space->number;
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    char day[40];
+    uint8_t device[32];
+    uint64_t at_ms = 0;
+    words[0] = 0;
+    if (lsn == 0 || msy_access_author(txn, space, lsn, device, &at_ms) != MESHSYNC_OK) {
+        return;
+    }
+    if (msy_access_name(txn, space, device, name) != MESHSYNC_OK || name[0] == 0) {
+        for (uint32_t i = 0; i < RIGHTS_ID_BYTES; i++) {
+            (void)snprintf(name + (size_t)2 * i, 3, "%02x", device[i]);
+        }
+    }
+    rights_day(at_ms, day, sizeof day);
+    (void)snprintf(words, RIGHTS_WORDS_BYTES, " by %s on %s", name, day);
+}
+
+static meshsync_status rights_out(const struct msy_commit *at, meshsync_error *error)
+{
+    char by[RIGHTS_WORDS_BYTES];
+    rights_by(at, at->rights.decision_lsn, by);
+    if (at->rights.why == MSY_ACCESS_REMOVED) {
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "this device was removed from \"%s\"%s; what is here stays readable",
+                        at->space->row.name, by);
+    }
+    return msy_fail(error, MESHSYNC_E_REFUSED,
+                    "this device is not in \"%s\" any more: whoever invited it may not invite now; "
+                    "an administrator can let it in again",
+                    at->space->row.name);
+}
+
+static meshsync_status rights_refuse(const struct msy_commit *at, const struct msy_intent *intent,
+                                     const char *verb, meshsync_error *error)
+{
+    char by[RIGHTS_WORDS_BYTES];
+    if (!at->rights.member) {
+        return rights_out(at, error);
+    }
+    rights_by(at, at->rights.decision_lsn, by);
+    if (intent->collection.len == 0) {
+        return msy_fail(error, MESHSYNC_E_REFUSED, "you may not %s in \"%s\"%s%s", verb,
+                        at->space->row.name, by[0] != 0 ? ": decided" : "", by);
+    }
+    return msy_fail(error, MESHSYNC_E_REFUSED, "you may not %s \"%.*s\" in \"%s\"%s%s", verb,
+                    (int)intent->collection.len, (const char *)intent->collection.data,
+                    at->space->row.name, by[0] != 0 ? ": decided" : "", by);
+}
+
+/* ---- What an intent needs ---- */
+
+static bool rights_word(meshsync_bytes path, const char *word)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes first;
+    return msy_path_next(&path, scratch, &first) && msy_bytes_equal(first, msy_key_name(word));
+}
+
+/* An invitation for devices of one's own needs nothing but to be in. */
+static bool rights_own_invite(const struct msy_intent *intent)
+{
+    struct msy_decision_invite invite;
+    meshsync_bytes array;
+    return msy_control_array(intent->payload, &array) && msy_decision_read_invite(array, &invite) &&
+           invite.own;
+}
+
+meshsync_status msy_rights_check(const struct msy_commit *at, const struct msy_intent *intent,
+                                 meshsync_error *error)
+{
+    const uint32_t actions = at->rights.member ? at->rights.actions : 0;
+    const bool control = intent->collection.len == 0;
+    if (at->rights.member && actions == MSY_ACTIONS_ALL) {
+        return MESHSYNC_OK;
+    }
+    if (control && (rights_word(intent->path, "member") || rights_word(intent->path, "ahead"))) {
+        return MESHSYNC_OK; /* Whoever writes that says it of himself. */
+    }
+    if (control && rights_word(intent->path, "invite")) {
+        return at->rights.member &&
+                       ((actions & MSY_ACTION_INVITE) != 0 || rights_own_invite(intent))
+                   ? MESHSYNC_OK
+                   : rights_refuse(at, intent, "invite others", error);
+    }
+    if (control && rights_word(intent->path, "access")) {
+        return at->rights.member ? MESHSYNC_OK : rights_out(at, error);
+    }
+    struct msy_exact exact;
+    bool removes = intent->type == MSY_INTENT_DELETE || intent->type == MSY_INTENT_SET_REMOVE ||
+                   (intent->type == MSY_INTENT_EXACT && msy_exact_read(intent->context, &exact) &&
+                    (exact.kind == MSY_OP_ERASE || exact.kind == MSY_OP_RESET));
+    if (!removes && (actions & MSY_ACTION_WRITE) == 0) {
+        return rights_refuse(at, intent, control ? "change collections" : "write", error);
+    }
+    /* What is written into a map may take the place of what lives above and below. */
+    removes = removes || (!control && at->collection->type == MESHSYNC_MAP);
+    return !removes || (actions & MSY_ACTION_DELETE) != 0
+               ? MESHSYNC_OK
+               : rights_refuse(at, intent, "delete from", error);
+}

@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Opens the node that an application gets: its calls go to the writer of a simulated node, on
+ * virtual time.
+ */
+#include <string.h>
+
+#include "base/error.h"
+#include "sim/cluster.h"
+
+static uint64_t app_mono_ms(void *user)
+{
+    const struct msy_sim_node *node = user;
+    return node->sim->now_us / 1000;
+}
+
+static uint64_t app_unix_ms(void *user)
+{
+    return msy_sim_node_unix_ms(user);
+}
+
+/* Copies work for the writer, which may still need it when the application's node is gone. */
+static meshsync_status app_copy(const struct msy_work *asked, struct msy_sim_work *work)
+{
+    const struct msy_request *request = &asked->request;
+    meshsync_status status =
+        msy_buf_append(&work->request.bytes, request->bytes.data, request->bytes.len);
+    if (status == MESHSYNC_OK) {
+        status = msy_buf_append(&work->bytes, asked->event.bytes.data, asked->event.bytes.len);
+    }
+    size_t meta_at = work->bytes.len;
+    if (status == MESHSYNC_OK) {
+        status = msy_buf_append(&work->bytes, request->meta.data, request->meta.len);
+    }
+    work->request.intents_count = request->intents_count;
+    work->request.explicit_txn = request->explicit_txn;
+    work->event = asked->event;
+    work->event.early = 0; /* Answers come after the commit. */
+    work->event.request = &work->request;
+    work->event.bytes = msy_bytes(work->bytes.data, meta_at);
+    if (work->bytes.len > meta_at) {
+        work->request.meta = msy_bytes(work->bytes.data + meta_at, work->bytes.len - meta_at);
+    }
+    return status;
+}
+
+static meshsync_status app_put(void *user, struct msy_work *asked)
+{
+    struct msy_sim_node *node = user;
+    if (!node->up) {
+        return MESHSYNC_E_CANCELLED;
+    }
+    struct msy_sim_work *work = msy_sim_work_new(node);
+    if (work == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    meshsync_status status = app_copy(asked, work);
+    if (status != MESHSYNC_OK) {
+        msy_sim_work_free(node, work);
+        return status;
+    }
+    work->asked = asked;
+    msy_sim_work_push(node, work);
+    return MESHSYNC_OK;
+}
+
+static void app_call(void *user, struct msy_work *asked)
+{
+    struct msy_sim_node *node = user;
+    const struct msy_answer *answer = asked->answer;
+    node->app_calls += 1;
+    meshsync_status status = app_put(node, asked);
+    if (status != MESHSYNC_OK) {
+        msy_work_answer(asked, status, NULL, 0, NULL);
+        asked->release(asked);
+    }
+    while (!atomic_load(&answer->done)) {
+        msy_sim_writer_run(node); /* Work before this goes first. */
+    }
+    if (node->up && node->work_first == NULL && node->landing_count == 0) {
+        node->writer_token += 1; /* The queued event of the writer has nothing left to do. */
+    }
+    node->app_calls -= 1; /* The caller still uses the node, so it is not freed here. */
+}
+
+static void app_get_stats(void *user, struct msy_replica_stats *stats)
+{
+    const struct msy_sim_node *node = user;
+    memset(stats, 0, sizeof *stats);
+    if (node->up) {
+        msy_replica_get_stats(node->replica, stats);
+    }
+}
+
+static void app_cancel(struct msy_sim_node *node, struct msy_sim_work *work)
+{
+    const struct msy_replica_effect cancelled = {.type = MSY_REPLICA_DONE,
+                                                 .status = MESHSYNC_E_CANCELLED};
+    if (work->asked != NULL) {
+        msy_sim_app_answer(node, work, &cancelled);
+    }
+}
+
+static void app_closing(void *user)
+{
+    struct msy_sim_node *node = user;
+    node->app_ended = false; /* Being freed. */
+    for (uint32_t i = 0; i < node->landing_count; i++) {
+        app_cancel(node, node->landing[i]);
+    }
+    for (struct msy_sim_work *work = node->work_first; work != NULL; work = work->next) {
+        app_cancel(node, work);
+    }
+    node->app = NULL;
+}
+
+meshsync_status meshsync_sim_node(meshsync_sim *sim, uint32_t number, meshsync_node **out,
+                                  meshsync_error *error)
+{
+    struct msy_sim_node *node = msy_sim_node(sim, number);
+    meshsync_options options;
+    *out = NULL;
+    if (node == NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "there is no node %u", number);
+    }
+    if (!node->up) {
+        return msy_fail(error, MESHSYNC_E_STATE, "node %u is down: use meshsync_sim_restart()",
+                        number);
+    }
+    msy_sim_app_finish(node);
+    if (node->app == NULL) {
+        node->simulation = (struct msy_simulation){
+            .clock = {.mono_ms = app_mono_ms, .unix_ms = app_unix_ms, .user = node},
+            .store = node->store,
+            .identity = node->identity,
+            .entropy = msy_prng_entropy(&node->prng),
+            .user = node,
+            .call = app_call,
+            .put = app_put,
+            .get_stats = app_get_stats,
+            .closing = app_closing};
+        meshsync_options_init(&options, sizeof options);
+        meshsync_status status =
+            msy_simulation_open(&options, &node->simulation, &node->app, error);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        msy_sim_app_machine(node);
+    }
+    *out = node->app->handle;
+    return MESHSYNC_OK;
+}

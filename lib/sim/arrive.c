@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What arrives over the network: it is told to the mesh machine of the node. */
+#include <string.h>
+
+#include "sim/cluster.h"
+
+/* The port of the first connection, and how many packets a full flow reports at a time. */
+enum { ARRIVE_PORT_FIRST = 50000, ARRIVE_DRAINED_EVERY = 4 };
+
+static void arrive_link_down(struct meshsync_sim *sim, const struct msy_sim_end *end,
+                             const char *words)
+{
+    struct msy_mesh_event event = {.type = MSY_MESH_LINK_DOWN,
+                                   .link = end->link,
+                                   .status = MESHSYNC_E_UNREACHABLE,
+                                   .text = words};
+    msy_sim_node_mesh(sim->nodes[end->node], &event);
+}
+
+void msy_sim_arrive_beacon(struct meshsync_sim *sim, const struct msy_sim_event *event)
+{
+    struct msy_sim_node *node = sim->nodes[event->node];
+    bool heard = event->type == MSY_SIM_HEARD;
+    const struct msy_sim_node *from = heard ? sim->nodes[event->side] : node;
+    char host[MESHSYNC_ADDRESS_BYTES_MAX];
+    if (!node->up || node->life != event->life) {
+        return;
+    }
+    msy_sim_address(from->index, 0, host, sizeof host);
+    *strrchr(host, ':') = '\0';
+    struct msy_mesh_event said = {.type = heard ? MSY_MESH_BEACON_IN : MSY_MESH_BEACON_FROM,
+                                  .text = host};
+    if (heard) {
+        said.bytes = msy_bytes(from->beacon, from->beacon_len);
+    }
+    msy_sim_node_mesh(node, &said);
+}
+
+static void arrive_on_connect(struct meshsync_sim *sim, struct msy_sim_connection *connection)
+{
+    struct msy_sim_end *here = &connection->ends[1];
+    struct msy_sim_node *node = sim->nodes[here->node];
+    uint64_t back_us = msy_sim_net_latency(sim, msy_sim_net_path(sim, connection, 1));
+    bool open =
+        !msy_sim_net_path(sim, connection, 0)->cut && !msy_sim_net_path(sim, connection, 1)->cut;
+    if (!open || !node->powered) {
+        here->state = MSY_SIM_END_GONE;
+        msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 0, MSY_SIM_CONNECT_MS_MAX * 1000);
+        return;
+    }
+    if (!node->up) {
+        here->state = MSY_SIM_END_GONE;
+        msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 0, back_us);
+        return;
+    }
+    char address[MESHSYNC_ADDRESS_BYTES_MAX];
+    msy_sim_address(connection->ends[0].node,
+                    ARRIVE_PORT_FIRST + (uint32_t)(connection->id % 10000), address,
+                    sizeof address);
+    struct msy_mesh_event event = {.type = MSY_MESH_LINK_UP, .accepted = 1, .text = address};
+    here->life = node->life;
+    here->link = node->link_next;
+    connection->flows[1].due_us = sim->now_us + back_us; /* No data overtakes the answer. */
+    node->link_next += 2;
+    here->state = MSY_SIM_END_UP;
+    event.link = here->link;
+    sim->stats.connections += 1;
+    msy_sim_net_arrange(sim, connection, MSY_SIM_ANSWER, 0, back_us);
+    msy_sim_node_mesh(node, &event);
+}
+
+static void arrive_on_answer(struct meshsync_sim *sim, struct msy_sim_connection *connection)
+{
+    char address[MESHSYNC_ADDRESS_BYTES_MAX];
+    struct msy_mesh_event event = {
+        .type = MSY_MESH_LINK_UP, .link = connection->ends[0].link, .text = address};
+    if (!msy_sim_net_alive(sim, &connection->ends[0])) {
+        msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, 1, 1);
+        return;
+    }
+    msy_sim_address(connection->ends[1].node, MSY_SIM_PORT, address, sizeof address);
+    msy_sim_node_mesh(sim->nodes[connection->ends[0].node], &event);
+}
+
+/* Tells the node how many bytes are unsent, like a socket: those that the network has not taken
+ * yet. */
+static void arrive_tell_drained(struct meshsync_sim *sim, struct msy_sim_connection *connection,
+                                uint32_t side)
+{
+    struct msy_mesh_event event = {.type = MSY_MESH_LINK_DRAINED,
+                                   .link = connection->ends[side].link,
+                                   .out_bytes = connection->flows[side].bytes.len};
+    if (msy_sim_net_alive(sim, &connection->ends[side])) {
+        msy_sim_node_mesh(sim->nodes[connection->ends[side].node], &event);
+    }
+}
+
+/* Handles a packet that reached a missing end. */
+static void arrive_refuse(struct meshsync_sim *sim, struct msy_sim_connection *connection,
+                          uint32_t side)
+{
+    const struct msy_sim_end *end = &connection->ends[1 - side];
+    if (sim->nodes[end->node]->powered && !msy_sim_net_path(sim, connection, 1 - side)->cut) {
+        msy_sim_net_arrange(sim, connection, MSY_SIM_BROKEN, side,
+                            msy_sim_net_latency(sim, msy_sim_net_path(sim, connection, 1 - side)));
+    }
+}
+
+static void arrive_corrupt(struct meshsync_sim *sim, struct msy_sim_path *path, uint8_t *data,
+                           size_t len)
+{
+    if (path->corrupt == 0 || len == 0) {
+        return;
+    }
+    path->corrupt -= 1;
+    data[msy_prng_below(&sim->prng, len)] ^= (uint8_t)(1 + msy_prng_below(&sim->prng, 255));
+    sim->stats.corruptions += 1;
+}
+
+static void arrive_deliver(struct meshsync_sim *sim, struct msy_sim_connection *connection,
+                           uint32_t side, const struct msy_sim_piece *piece)
+{
+    struct msy_sim_flow *flow = &connection->flows[side];
+    struct msy_sim_end *end = &connection->ends[1 - side];
+    uint64_t id = connection->id;
+    if (!msy_sim_net_alive(sim, end)) {
+        msy_buf_consume(&flow->bytes, piece->len);
+        arrive_refuse(sim, connection, side);
+        return;
+    }
+    arrive_corrupt(sim, msy_sim_net_path(sim, connection, side), flow->bytes.data, piece->len);
+    struct msy_sim_node *node = sim->nodes[end->node];
+    sim->stats.reordered += piece->sent_us < node->sent_us_last ? 1 : 0;
+    node->sent_us_last = piece->sent_us > node->sent_us_last ? piece->sent_us : node->sent_us_last;
+    sim->stats.bytes += piece->len;
+    if (piece->len > 0) {
+        struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES,
+                                       .link = end->link,
+                                       .bytes = msy_bytes(flow->bytes.data, piece->len)};
+        /* The step may send on this connection, so the bytes that it reads must not move. */
+        struct msy_buf lent = flow->bytes;
+        msy_buf_init(&flow->bytes, &sim->alloc, MSY_SIM_FLOW_BYTES_MAX);
+        msy_sim_node_mesh(sim->nodes[end->node], &event);
+        if (msy_sim_net_find(sim, id) == NULL) {
+            msy_buf_fini(&lent);
+            return;
+        }
+        msy_buf_consume(&lent, piece->len);
+        if (flow->bytes.len > 0 &&
+            msy_buf_append(&lent, flow->bytes.data, flow->bytes.len) != MESHSYNC_OK) {
+            msy_sim_break(sim, MESHSYNC_E_NO_MEMORY, "a connection's bytes");
+        }
+        msy_buf_fini(&flow->bytes);
+        flow->bytes = lent;
+    }
+    if (piece->last && msy_sim_net_find(sim, id) != NULL && msy_sim_net_alive(sim, end)) {
+        struct msy_sim_end gone = *end;
+        end->state = MSY_SIM_END_GONE;
+        msy_sim_net_settle(sim, connection);
+        arrive_link_down(sim, &gone, "closed by the peer");
+        return;
+    }
+    if (flow->bytes.len == 0 || flow->count % ARRIVE_DRAINED_EVERY == 0) {
+        arrive_tell_drained(sim, connection, side);
+    }
+}
+
+static void arrive_on_flow(struct meshsync_sim *sim, struct msy_sim_connection *connection,
+                           uint32_t side)
+{
+    struct msy_sim_flow *flow = &connection->flows[side];
+    uint64_t id = connection->id;
+    flow->scheduled = false;
+    if (flow->count == 0 || msy_sim_net_path(sim, connection, side)->cut) {
+        return; /* A cut: continue when the direction is open again. */
+    }
+    struct msy_sim_piece piece = flow->pieces[flow->first];
+    flow->first += 1;
+    flow->count -= 1;
+    arrive_deliver(sim, connection, side, &piece);
+    connection = msy_sim_net_find(sim, id);
+    if (connection != NULL) {
+        msy_sim_net_schedule(sim, connection, side);
+    }
+}
+
+static void arrive_on_broken(struct meshsync_sim *sim, struct msy_sim_connection *connection,
+                             uint32_t side)
+{
+    struct msy_sim_end gone = connection->ends[side];
+    bool alive = msy_sim_net_alive(sim, &gone);
+    connection->ends[side].state = MSY_SIM_END_GONE;
+    msy_sim_net_settle(sim, connection);
+    if (alive) {
+        arrive_link_down(sim, &gone, "connection lost");
+    }
+}
+
+void msy_sim_arrive(struct meshsync_sim *sim, const struct msy_sim_event *event)
+{
+    struct msy_sim_connection *connection = msy_sim_net_find(sim, event->token);
+    if (connection == NULL) {
+        return;
+    }
+    switch (event->type) {
+    case MSY_SIM_CONNECT: arrive_on_connect(sim, connection); return;
+    case MSY_SIM_ANSWER: arrive_on_answer(sim, connection); return;
+    case MSY_SIM_FLOW: arrive_on_flow(sim, connection, event->side); return;
+    case MSY_SIM_BROKEN: arrive_on_broken(sim, connection, event->side); return;
+    case MSY_SIM_TIMER:
+    case MSY_SIM_SECOND:
+    case MSY_SIM_ANEW:
+    case MSY_SIM_BACK:
+    case MSY_SIM_BEACON:
+    case MSY_SIM_HEARD:
+    case MSY_SIM_WRITER: return; /* Not an event of the network. */
+    }
+}

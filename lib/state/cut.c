@@ -1,0 +1,498 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "state/cut.h"
+
+#include <stdlib.h>
+
+#include "base/limits.h"
+#include "base/path.h"
+#include "log/log.h"
+#include "secure/crypto.h"
+#include "state/control.h"
+#include "wire/change.h"
+#include "wire/msgpack_check.h"
+
+enum { CUT_GAPS_BYTES_MAX = 1 << 30, CUT_PREFIX_BYTES = 8 };
+/* Ops that a cut lacks whose paths are remembered, and bytes for their bits: 32 for each op. */
+enum { CUT_TOUCHED_OPS_MAX = 16384, CUT_TOUCHED_BYTES = CUT_TOUCHED_OPS_MAX * 4 };
+
+void msy_cut_init(struct msy_cut *cut, struct msy_alloc *alloc)
+{
+    msy_buf_init(&cut->gaps, alloc, CUT_GAPS_BYTES_MAX);
+    msy_buf_init(&cut->touched, alloc, CUT_TOUCHED_BYTES);
+    msy_cut_until(cut, 0);
+}
+
+void msy_cut_fini(struct msy_cut *cut)
+{
+    msy_buf_fini(&cut->gaps);
+    msy_buf_fini(&cut->touched);
+}
+
+void msy_cut_until(struct msy_cut *cut, uint64_t last)
+{
+    msy_buf_reset(&cut->gaps);
+    msy_buf_reset(&cut->touched);
+    cut->from = last + 1;
+    cut->last = last;
+    cut->proven = 0;
+}
+
+meshsync_status msy_cut_copy(struct msy_cut *to, const struct msy_cut *from)
+{
+    msy_cut_until(to, from->last);
+    to->from = from->from;
+    to->proven = from->proven;
+    meshsync_status status = msy_buf_append(&to->gaps, from->gaps.data, from->gaps.len);
+    return status == MESHSYNC_OK
+               ? msy_buf_append(&to->touched, from->touched.data, from->touched.len)
+               : status;
+}
+
+bool msy_cut_has(const struct msy_cut *cut, uint64_t lsn)
+{
+    if (lsn < cut->from || lsn > cut->last) {
+        return lsn < cut->from;
+    }
+    const uint64_t at = lsn - cut->from;
+    return at / 8 >= cut->gaps.len || (cut->gaps.data[at / 8] >> (at % 8) & 1) == 0;
+}
+
+static bool cut_counts(const void *user, uint64_t lsn, bool holds)
+{
+    return holds && msy_cut_has((const struct msy_cut *)user, lsn);
+}
+
+meshsync_status msy_cut_kept(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space)
+{
+    struct msy_floor floor;
+    meshsync_status status = msy_floor_read(txn, space, &floor);
+    const bool kept =
+        cut->from >= floor.lsn && (cut->last + 1 >= floor.past || cut->proven == floor.past);
+    return status == MESHSYNC_OK && !kept ? MESHSYNC_E_FORGOTTEN : status;
+}
+
+void msy_cut_apply(const struct msy_cut *cut, struct msy_without *without)
+{
+    without->from = cut->from;
+    without->until = cut->last + 1;
+    without->counts = cut->gaps.len > 0 ? cut_counts : NULL;
+    without->absent = cut->gaps.len > 0;
+    without->user = cut;
+}
+
+/* ---- Which paths the missing changes wrote ---- */
+
+static uint8_t *cut_bit(const struct msy_cut *cut, meshsync_bytes key, uint8_t *bit)
+{
+    static const uint8_t seed[16] = "paths beside cut";
+    const uint64_t hash = msy_hash_short(seed, key);
+    *bit = (uint8_t)(1u << (hash & 7));
+    return &cut->touched.data[(hash >> 3) % CUT_TOUCHED_BYTES];
+}
+
+void msy_cut_enter(const struct msy_cut *cut, meshsync_bytes key, struct msy_without *without)
+{
+    bool touched = cut->touched.len == 0;
+    /* What was removed above a path is gone there, too. */
+    for (size_t len = MSY_STATE_PREFIX_BYTES; len < key.len && !touched;) {
+        uint8_t bit = 0;
+        len += msy_path_first_bytes(msy_bytes(key.data + len, key.len - len));
+        touched = (*cut_bit(cut, msy_bytes(key.data, len), &bit) & bit) != 0;
+    }
+    without->from = touched ? cut->from : cut->last + 1;
+}
+
+/* *left: of the ops that are remembered. */
+static meshsync_status cut_touch_change(struct msy_cut *cut, struct msy_store_txn *txn,
+                                        uint32_t space, uint64_t lsn, struct msy_change *change,
+                                        uint32_t *left)
+{
+    struct msy_record record;
+    meshsync_status status = msy_history_record(txn, lsn, &record);
+    if (status == MESHSYNC_OK) {
+        status = msy_change_parse(change, record.change, NULL);
+    }
+    if (status != MESHSYNC_OK || change->ops_count > *left) {
+        *left = 0;
+        return status;
+    }
+    *left -= change->ops_count;
+    for (uint32_t i = 0; i < change->ops_count; i++) {
+        const struct msy_op *op = &change->ops[i];
+        uint8_t bytes[MSY_KEY_BYTES_MAX];
+        uint32_t number = 0;
+        uint8_t bit = 0;
+        status = msy_control_number(txn, space, change->collections[op->collection], &number);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        uint8_t *byte = cut_bit(cut, msy_key_state(bytes, space, number, op->path), &bit);
+        *byte |= bit;
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status cut_touch(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space)
+{
+    struct msy_alloc *alloc = cut->gaps.alloc;
+    struct msy_change *change = (struct msy_change *)msy_new(alloc, sizeof *change);
+    uint32_t left = CUT_TOUCHED_OPS_MAX;
+    meshsync_status status =
+        change == NULL ? MESHSYNC_E_NO_MEMORY : msy_buf_reserve(&cut->touched, CUT_TOUCHED_BYTES);
+    if (status != MESHSYNC_OK) {
+        msy_free(alloc, change, sizeof *change);
+        return status;
+    }
+    msy_change_init(change, alloc);
+    memset(cut->touched.data, 0, CUT_TOUCHED_BYTES);
+    for (uint64_t lsn = cut->from; lsn <= cut->last && status == MESHSYNC_OK && left > 0; lsn++) {
+        if (!msy_cut_has(cut, lsn)) {
+            status = cut_touch_change(cut, txn, space, lsn, change, &left);
+        }
+    }
+    cut->touched.len = left > 0 ? CUT_TOUCHED_BYTES : 0;
+    msy_change_fini(change);
+    msy_free(alloc, change, sizeof *change);
+    return status;
+}
+
+/* ---- From tips to the log ---- */
+
+bool msy_cut_take(struct msy_cursor *cursor, struct msy_decision_list *tips)
+{
+    struct msy_tip tip;
+    meshsync_bytes raw;
+    if (!msy_mp_raw(cursor, &raw)) {
+        return false;
+    }
+    struct msy_cursor array;
+    msy_cursor_init(&array, raw);
+    if (!msy_mp_array(&array, &tips->count) || tips->count == 0 || tips->count > MSY_CUT_TIPS_MAX) {
+        return false;
+    }
+    tips->items = msy_bytes(array.at, msy_cursor_left(&array));
+    for (struct msy_decision_list left = *tips; left.count > 0;) {
+        if (!msy_decision_next_tip(&left, &tip)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static meshsync_status cut_mark(struct msy_cut *cut, struct msy_store_txn *txn, uint64_t lsn)
+{
+    struct msy_record record;
+    if (msy_store_forgot(txn)) {
+        meshsync_status status = msy_history_record_raw(txn, lsn, &record);
+        if (status != MESHSYNC_OK || msy_record_forgotten(&record)) {
+            /* What it had killed is dead here, and not in the cut. */
+            return status == MESHSYNC_OK ? MESHSYNC_E_FORGOTTEN : status;
+        }
+    }
+    const uint64_t at = lsn - cut->from;
+    if (at / 8 >= cut->gaps.len) {
+        const size_t more = (size_t)(at / 8 + 1) - cut->gaps.len;
+        meshsync_status status = msy_buf_reserve(&cut->gaps, more);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        memset(cut->gaps.data + cut->gaps.len, 0, more);
+        cut->gaps.len += more;
+    }
+    cut->gaps.data[at / 8] |= (uint8_t)(1u << at % 8);
+    return MESHSYNC_OK;
+}
+
+/* Marks what the log has beside the cut up to its last change. A stream to a peer that had exactly
+ * the cut would have these changes first. */
+static meshsync_status cut_find_gaps(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                                     const struct msy_vector *tips, struct msy_vector *now)
+{
+    struct msy_stream stream;
+    msy_stream_init(&stream, tips->alloc);
+    meshsync_status status = msy_history_vector(txn, space, now);
+    if (status == MESHSYNC_OK) {
+        status = msy_stream_plan(&stream, txn, space, tips, now->tips, now->count);
+    }
+    while (status == MESHSYNC_OK && stream.count > 0 && stream.segments[0].next_lsn <= cut->last) {
+        const uint64_t lsn = stream.segments[0].next_lsn;
+        cut->from = cut->gaps.len == 0 ? lsn : cut->from;
+        status = cut_mark(cut, txn, lsn);
+        if (status == MESHSYNC_OK) {
+            status = msy_stream_advance(&stream, txn);
+        }
+    }
+    msy_stream_fini(&stream);
+    return status;
+}
+
+/* Names each tip as this node's log does now: its actor may have forked since. */
+static meshsync_status cut_find_tips(struct msy_store_txn *txn, uint32_t space,
+                                     struct msy_decision_list left, struct msy_vector *tips,
+                                     uint64_t *last, uint64_t *missing)
+{
+    struct msy_tip tip;
+    while (msy_decision_next_tip(&left, &tip)) {
+        uint64_t lsn = 0;
+        meshsync_status status = msy_history_find(txn, space, &tip.actor, tip.seq, tip.hash, &lsn);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            *missing += 1;
+            continue;
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_history_name(txn, space, &tip);
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_vector_raise(tips, &tip);
+        }
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        *last = lsn > *last ? lsn : *last;
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                             const struct msy_decision_list *tips, uint64_t *missing)
+{
+    struct msy_vector named;
+    struct msy_vector now;
+    struct msy_floor floor;
+    uint64_t last = 0;
+    *missing = 0;
+    msy_vector_init(&named, cut->gaps.alloc);
+    msy_vector_init(&now, cut->gaps.alloc);
+    meshsync_status status = cut_find_tips(txn, space, *tips, &named, &last, missing);
+    msy_cut_until(cut, last);
+    if (status == MESHSYNC_OK && *missing == 0) {
+        status = cut_find_gaps(cut, txn, space, &named, &now);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_floor_read(txn, space, &floor);
+    }
+    if (status == MESHSYNC_OK && *missing == 0 && cut->from < floor.lsn) {
+        status = MESHSYNC_E_FORGOTTEN;
+    }
+    if (status == MESHSYNC_OK && cut->gaps.len > 0) {
+        status = cut_touch(cut, txn, space);
+    }
+    msy_vector_fini(&now);
+    msy_vector_fini(&named);
+    return status;
+}
+
+/* ---- From the log to tips ---- */
+
+/* Of a change that is in the log. */
+static meshsync_status cut_lsn(struct msy_store_txn *txn, uint32_t space,
+                               const struct msy_actor *chain, uint64_t seq, uint64_t *lsn)
+{
+    meshsync_status status = msy_history_find(txn, space, chain, seq, NULL, lsn);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+/* The last change that a chain has up to an LSN, of which its first one is. */
+static meshsync_status cut_search(struct msy_store_txn *txn, uint32_t space, uint64_t last,
+                                  uint64_t first_seq, struct msy_tip *tip)
+{
+    struct msy_record record;
+    uint64_t low = first_seq;
+    uint64_t lsn = 0;
+    while (low < tip->seq) {
+        const uint64_t middle = low + (tip->seq - low + 1) / 2;
+        meshsync_status status = cut_lsn(txn, space, &tip->actor, middle, &lsn);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (lsn <= last) {
+            low = middle;
+        } else {
+            tip->seq = middle - 1;
+        }
+    }
+    meshsync_status status = cut_lsn(txn, space, &tip->actor, tip->seq, &lsn);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_record_raw(txn, lsn, &record);
+    }
+    if (status == MESHSYNC_OK) {
+        memcpy(tip->hash, record.hash, sizeof tip->hash);
+    }
+    return status;
+}
+
+/* Follows a tip back to the last of its device's changes up to an LSN. seq 0: there is none. */
+static meshsync_status cut_go_back(struct msy_store_txn *txn, uint32_t space, uint64_t last,
+                                   struct msy_tip *tip, bool *left_chain)
+{
+    for (;;) {
+        struct msy_epoch epoch;
+        uint64_t lsn = 0;
+        meshsync_status status = cut_lsn(txn, space, &tip->actor, tip->seq, &lsn);
+        if (status != MESHSYNC_OK || lsn <= last) {
+            return status;
+        }
+        status = msy_history_epoch(txn, space, &tip->actor, &epoch);
+        if (status == MESHSYNC_OK) {
+            status = cut_lsn(txn, space, &tip->actor, epoch.first_seq, &lsn);
+        }
+        if (status != MESHSYNC_OK || lsn <= last) {
+            return status == MESHSYNC_OK ? cut_search(txn, space, last, epoch.first_seq, tip)
+                                         : status;
+        }
+        *left_chain = true;
+        tip->seq = 0;
+        if (!epoch.has_predecessor) {
+            return MESHSYNC_OK;
+        }
+        *tip = epoch.predecessor;
+    }
+}
+
+static meshsync_status cut_drop_implied(struct msy_store_txn *txn, uint32_t space,
+                                        struct msy_vector *tips)
+{
+    for (uint32_t i = 0; i < tips->count && tips->count > 1;) {
+        const struct msy_tip tip = tips->tips[i];
+        bool implied = false;
+        msy_vector_drop(tips, &tip.actor);
+        meshsync_status status =
+            msy_history_covers(txn, space, tips, &tip.actor, tip.seq, &implied);
+        if (status == MESHSYNC_OK && !implied) {
+            status = msy_vector_raise(tips, &tip);
+            i++;
+        }
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+struct cut_of_device {
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    struct msy_tip tip;
+};
+
+static int cut_order_devices(const void *a, const void *b)
+{
+    return memcmp(((const struct cut_of_device *)a)->device,
+                  ((const struct cut_of_device *)b)->device, MESHSYNC_NODE_ID_BYTES);
+}
+
+/* Where a device was cloned, two of its chains may go back to one, whose tip then implies the
+ * other. Only tips of one device do that. */
+static meshsync_status cut_keep_greatest(struct msy_store_txn *txn, uint32_t space,
+                                         struct cut_of_device *all, uint32_t count,
+                                         struct msy_vector *tips)
+{
+    struct msy_vector own;
+    meshsync_status status = MESHSYNC_OK;
+    qsort(all, count, sizeof *all, cut_order_devices);
+    msy_vector_init(&own, tips->alloc);
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK;) {
+        const uint32_t first = i;
+        msy_vector_reset(&own);
+        for (; i < count && status == MESHSYNC_OK && cut_order_devices(&all[first], &all[i]) == 0;
+             i++) {
+            status = msy_vector_raise(&own, &all[i].tip);
+        }
+        if (status == MESHSYNC_OK) {
+            status = cut_drop_implied(txn, space, &own);
+        }
+        for (uint32_t k = 0; k < own.count && status == MESHSYNC_OK; k++) {
+            status = msy_vector_raise(tips, &own.tips[k]);
+        }
+    }
+    msy_vector_fini(&own);
+    return status;
+}
+
+static meshsync_status cut_thin(struct msy_store_txn *txn, uint32_t space, struct msy_vector *tips)
+{
+    const uint32_t count = tips->count;
+    struct cut_of_device *all =
+        (struct cut_of_device *)msy_new_array(tips->alloc, count + 1, sizeof *all);
+    meshsync_status status = all != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        struct msy_epoch epoch;
+        status = msy_history_epoch(txn, space, &tips->tips[i].actor, &epoch);
+        memcpy(all[i].device, epoch.device, sizeof all[i].device);
+        all[i].tip = tips->tips[i];
+    }
+    if (status == MESHSYNC_OK) {
+        msy_vector_reset(tips);
+        status = cut_keep_greatest(txn, space, all, count, tips);
+    }
+    msy_free(tips->alloc, all, (count + 1) * sizeof *all);
+    return status;
+}
+
+static meshsync_status cut_tips_at(struct msy_store_txn *txn, uint32_t space, uint64_t last,
+                                   struct msy_vector *tips)
+{
+    struct msy_vector now;
+    bool left_chain = false;
+    msy_vector_init(&now, tips->alloc);
+    meshsync_status status = msy_history_vector(txn, space, &now);
+    for (uint32_t i = 0; i < now.count && status == MESHSYNC_OK; i++) {
+        struct msy_tip tip = now.tips[i];
+        status = cut_go_back(txn, space, last, &tip, &left_chain);
+        if (status == MESHSYNC_OK && tip.seq > 0) {
+            status = msy_vector_raise(tips, &tip);
+        }
+    }
+    msy_vector_fini(&now);
+    return status == MESHSYNC_OK && left_chain ? cut_thin(txn, space, tips) : status;
+}
+
+static int cut_order(const void *a, const void *b)
+{
+    const struct msy_tip *left = (const struct msy_tip *)a;
+    const struct msy_tip *right = (const struct msy_tip *)b;
+    const int order = msy_actor_compare(&left->actor, &right->actor);
+    if (order != 0 || left->seq == right->seq) {
+        return order != 0 ? order : memcmp(left->hash, right->hash, CUT_PREFIX_BYTES);
+    }
+    return left->seq < right->seq ? -1 : 1;
+}
+
+/* Changes know actors only, and their forks may be known by other names elsewhere. */
+static meshsync_status cut_put_tips(struct msy_store_txn *txn, uint32_t space,
+                                    struct msy_vector *tips, struct msy_buf *out)
+{
+    for (uint32_t i = 0; i < tips->count; i++) {
+        struct msy_actor *actor = &tips->tips[i].actor;
+        meshsync_status status = msy_history_actor(txn, space, actor, actor);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    if (tips->count > 1) {
+        qsort(tips->tips, tips->count, sizeof *tips->tips, cut_order);
+    }
+    const size_t start = msy_buf_begin(out);
+    (void)msy_mp_put_array(out, tips->count);
+    for (uint32_t i = 0; i < tips->count; i++) {
+        const struct msy_tip *tip = &tips->tips[i];
+        (void)msy_mp_put_array(out, 3);
+        (void)msy_mp_put_bin(out, msy_bytes(tip->actor.id, sizeof tip->actor.id));
+        (void)msy_mp_put_uint(out, tip->seq);
+        (void)msy_mp_put_bin(out, msy_bytes(tip->hash, CUT_PREFIX_BYTES));
+    }
+    return msy_buf_end(out, start);
+}
+
+meshsync_status msy_cut_write(struct msy_store_txn *txn, uint32_t space, uint64_t last,
+                              struct msy_buf *out)
+{
+    struct msy_vector tips;
+    msy_vector_init(&tips, out->alloc);
+    meshsync_status status = cut_tips_at(txn, space, last, &tips);
+    if (status == MESHSYNC_OK) {
+        status = tips.count <= MSY_CUT_TIPS_MAX ? cut_put_tips(txn, space, &tips, out)
+                                                : MESHSYNC_E_LIMIT;
+    }
+    msy_vector_fini(&tips);
+    return status;
+}

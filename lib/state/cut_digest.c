@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The digest of all collections as they are in a cut. That of now is kept up to date by each
+ * commit; this one looks at every value, as a reader of the cut would, so it proves what is read.
+ * Declared in state/cut.h.
+ */
+#include "state/cut.h"
+
+#include "log/log.h"
+#include "secure/crypto.h"
+#include "state/state.h"
+#include "wire/change.h"
+
+enum { SUM_NAMES = 1024 }; /* A power of two. */
+
+struct sum_name {
+    uint64_t lsn;
+    struct msy_actor actor;
+    uint64_t seq;
+};
+
+struct sum {
+    const struct msy_cut *cut;
+    struct msy_store_txn *txn; /* Lent. */
+    uint32_t space;
+    struct msy_without without;
+    struct msy_leaf leaf;
+    struct msy_change change;        /* Scratch. */
+    struct msy_change_header header; /* Scratch. */
+    struct msy_lthash dots;          /* Of the collection at hand. */
+    uint64_t entries;
+    struct sum_name names[SUM_NAMES]; /* A large change has the dots of many leaves. */
+};
+
+static void sum_add(struct sum *sum, const struct msy_dot *dot, const uint8_t *op_hash)
+{
+    uint8_t key[32];
+    uint8_t nonce[12];
+    memcpy(key, op_hash, MSY_LEAF_HASH_BYTES);
+    memcpy(key + MSY_LEAF_HASH_BYTES, dot->actor.id, sizeof dot->actor.id);
+    msy_put_be64(nonce, dot->seq);
+    msy_put_be32(nonce + 8, dot->index);
+    msy_lthash_add(&sum->dots, key, nonce);
+    sum->entries += 1;
+}
+
+/* Adds an op whose hash no leaf has. */
+static meshsync_status sum_op(struct sum *sum, const struct msy_back_change *found,
+                              const struct msy_back_op *op)
+{
+    const struct msy_op_place place = {.index = op->index, .at = op->at};
+    const struct msy_dot dot = {.actor = found->actor, .seq = found->seq, .index = op->index};
+    uint8_t hash[MSY_CHANGE_HASH_BYTES];
+    meshsync_status status = msy_change_parse_some(&sum->change, found->bytes, &place, 1);
+    if (status == MESHSYNC_OK) {
+        status = msy_change_some_hashes(&msy_hasher_default, &sum->change, &place, hash);
+    }
+    if (status == MESHSYNC_OK) {
+        sum_add(sum, &dot, hash);
+    }
+    return status;
+}
+
+/* Increments and resets have no entries, and count for ever. */
+static meshsync_status sum_counter(struct sum *sum, meshsync_bytes path, uint64_t lsn)
+{
+    while (lsn != 0) {
+        struct msy_back_change *found = NULL;
+        const struct msy_back_op *ops = NULL;
+        uint32_t count = 0;
+        uint64_t before = 0;
+        meshsync_status status = msy_back_change(&sum->without.back, lsn, &found);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        msy_back_ops(found, msy_key_name(sum->without.collection), path, &ops, &count);
+        for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+            struct msy_back_said said;
+            msy_back_read(found, &ops[i], &said);
+            before = ops[i].before > before ? ops[i].before : before;
+            if ((said.kind == MSY_OP_ADD || said.kind == MSY_OP_RESET) && found->counts &&
+                msy_cut_has(sum->cut, lsn)) {
+                status = sum_op(sum, found, &ops[i]);
+            }
+        }
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        lsn = before;
+    }
+    return MESHSYNC_OK;
+}
+
+/* An entry that came back has no hash. */
+static meshsync_status sum_revived(struct sum *sum, meshsync_bytes path,
+                                   const struct msy_leaf_entry *entry)
+{
+    struct msy_back_change *found = NULL;
+    const struct msy_back_op *ops = NULL;
+    uint32_t count = 0;
+    meshsync_status status = msy_back_change(&sum->without.back, entry->lsn, &found);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_back_ops(found, msy_key_name(sum->without.collection), path, &ops, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        if (ops[i].index == entry->index) {
+            return sum_op(sum, found, &ops[i]);
+        }
+    }
+    return msy_store_suspect(sum->txn, entry->lsn, MESHSYNC_E_STORE_CORRUPT);
+}
+
+static meshsync_status sum_entry(struct sum *sum, const struct msy_leaf_entry *entry)
+{
+    struct sum_name *name = &sum->names[entry->lsn & (SUM_NAMES - 1)];
+    if (name->lsn != entry->lsn) {
+        struct msy_record record;
+        meshsync_status status = msy_history_record(sum->txn, entry->lsn, &record);
+        if (status == MESHSYNC_OK) {
+            status = msy_control_header(&record, &sum->header);
+        }
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        *name = (struct sum_name){
+            .lsn = entry->lsn, .actor = sum->header.actor, .seq = sum->header.seq};
+    }
+    const struct msy_dot dot = {.actor = name->actor, .seq = name->seq, .index = entry->index};
+    sum_add(sum, &dot, entry->op_hash);
+    return MESHSYNC_OK;
+}
+
+static meshsync_status sum_leaf(struct sum *sum, meshsync_bytes key, meshsync_bytes value)
+{
+    static const uint8_t none[MSY_LEAF_HASH_BYTES];
+    const meshsync_bytes path =
+        msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES);
+    meshsync_status status =
+        msy_store_doubt_leaf(sum->txn, key, msy_leaf_read(&sum->leaf, key, value));
+    const uint64_t last = sum->leaf.last_lsn;
+    const bool counter = sum->leaf.has_counter;
+    if (status == MESHSYNC_OK) {
+        status = msy_without(&sum->without, key, &sum->leaf);
+    }
+    for (uint32_t i = 0; i < sum->leaf.entries_count && status == MESHSYNC_OK; i++) {
+        const struct msy_leaf_entry *entry = &sum->leaf.entries[i];
+        status = memcmp(entry->op_hash, none, sizeof none) == 0 ? sum_revived(sum, path, entry)
+                                                                : sum_entry(sum, entry);
+    }
+    return status == MESHSYNC_OK && counter ? sum_counter(sum, path, last) : status;
+}
+
+static meshsync_status sum_collection(struct sum *sum, uint32_t number, uint8_t digest[32])
+{
+    uint8_t prefix[MSY_STATE_PREFIX_BYTES];
+    struct msy_store_each row = {
+        .txn = sum->txn, .table = MSY_TABLE_STATE, .prefix = msy_bytes(prefix, sizeof prefix)};
+    const meshsync_bytes sums = {sum->dots.sums, sizeof sum->dots.sums};
+    msy_put_be32(prefix, sum->space);
+    msy_put_be32(prefix + 4, number);
+    memset(&sum->dots, 0, sizeof sum->dots);
+    sum->entries = 0;
+    while (msy_store_each(&row)) {
+        row.status = sum_leaf(sum, row.key, row.value);
+    }
+    msy_hash(digest, 32, &sums, 1);
+    return row.status;
+}
+
+static meshsync_status sum_all(struct sum *sum, uint8_t running[MESHSYNC_DIGEST_BYTES],
+                               uint64_t *entries)
+{
+    uint8_t prefix[5] = {0};
+    struct msy_store_each row = {
+        .txn = sum->txn, .table = MSY_TABLE_NAMES, .prefix = msy_bytes(prefix, sizeof prefix)};
+    msy_put_be32(prefix, sum->space);
+    while (msy_store_each(&row)) {
+        uint8_t digest[32];
+        row.status = row.value.len == 4 ? sum_collection(sum, msy_get_be32(row.value.data), digest)
+                                        : MESHSYNC_E_STORE_CORRUPT;
+        if (row.status == MESHSYNC_OK && sum->entries > 0) {
+            msy_digest_add(running, msy_bytes(row.key.data + 5, row.key.len - 5), digest);
+            *entries += sum->entries;
+        }
+    }
+    return row.status;
+}
+
+meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                               uint8_t digest[MESHSYNC_DIGEST_BYTES], uint64_t *entries)
+{
+    struct msy_alloc *alloc = cut->gaps.alloc;
+    struct sum *sum = (struct sum *)msy_new(alloc, sizeof *sum);
+    memset(digest, 0, MESHSYNC_DIGEST_BYTES);
+    *entries = 0;
+    if (sum == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    sum->cut = cut;
+    sum->txn = txn;
+    sum->space = space;
+    msy_leaf_init(&sum->leaf, alloc);
+    msy_change_init(&sum->change, alloc);
+    meshsync_status status = msy_without_init(&sum->without, alloc, txn, space);
+    if (status == MESHSYNC_OK) {
+        status = msy_cut_kept(cut, txn, space);
+    }
+    if (status == MESHSYNC_OK) {
+        msy_cut_apply(cut, &sum->without);
+        status = sum_all(sum, digest, entries);
+    }
+    msy_without_fini(&sum->without);
+    msy_change_fini(&sum->change);
+    msy_leaf_fini(&sum->leaf);
+    msy_free(alloc, sum, sizeof *sum);
+    return status;
+}

@@ -1,0 +1,430 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Comparing two cuts of the log. */
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/error.h"
+#include "base/limits.h"
+#include "base/path.h"
+#include "state/view.h"
+
+void msy_diff_init(struct msy_diff *diff, struct msy_alloc *alloc, const struct msy_diff_of *of)
+{
+    const struct msy_cut *before = of->before;
+    const struct msy_cut *after = of->after;
+    memset(diff, 0, sizeof *diff);
+    diff->alloc = alloc;
+    diff->merge = of->merge;
+    diff->space = of->space;
+    diff->cuts[0] = before;
+    diff->cuts[1] = after;
+    diff->first_lsn = before->from < after->from ? before->from : after->from;
+    diff->last_lsn = before->last > after->last ? before->last : after->last;
+    diff->collection = of->collection;
+    diff->prefix = of->prefix;
+    diff->paths_max = MSY_DIFF_PATHS_MAX;
+}
+
+/* ---- Two states in one transaction ---- */
+
+static meshsync_status diff_look_back(struct msy_diff *diff, size_t place, uint64_t last_lsn)
+{
+    struct msy_without *without = &diff->without[place];
+    meshsync_status status = msy_without_init(without, diff->alloc, diff->txn, diff->space);
+    if (status == MESHSYNC_OK) {
+        status = msy_cut_kept(diff->cuts[place], diff->txn, diff->space);
+    }
+    msy_cut_apply(diff->cuts[place], without);
+    /* Where the cut has all, things are as they are. */
+    diff->views[place].without = without->from > last_lsn ? NULL : without;
+    return status;
+}
+
+meshsync_status msy_diff_begin(struct msy_diff *diff, struct msy_store_txn *txn)
+{
+    uint64_t last_lsn = 0;
+    diff->txn = txn;
+    diff->left_out = true; /* So that the first step looks for paths. */
+    meshsync_status status = msy_history_last_lsn(txn, &last_lsn);
+    for (size_t i = 0; i < 2 && status == MESHSYNC_OK; i++) {
+        status = msy_view_init(&diff->views[i], diff->alloc, txn, NULL, diff->space, &diff->merge);
+        diff->views[i].brief = true;
+        if (status == MESHSYNC_OK) {
+            status = diff_look_back(diff, i, last_lsn);
+        }
+    }
+    return status == MESHSYNC_OK ? msy_store_iter_open(txn, MSY_TABLE_STATE, &diff->iter) : status;
+}
+
+static void diff_forget_wanted(struct msy_diff *diff)
+{
+    if (diff->wanted != NULL) {
+        msy_free(diff->alloc, diff->wanted, (size_t)1 << (diff->wanted_bits_log2 - 3));
+        diff->wanted = NULL;
+    }
+}
+
+void msy_diff_end(struct msy_diff *diff)
+{
+    for (size_t i = 0; i < 2; i++) {
+        if (diff->without[i].back.alloc != NULL) {
+            msy_without_fini(&diff->without[i]);
+        }
+        if (diff->views[i].alloc != NULL) {
+            msy_view_fini(&diff->views[i]);
+        }
+    }
+    msy_store_iter_close(diff->iter);
+    diff_forget_wanted(diff);
+    msy_free(diff->alloc, diff->paths, diff->paths_cap * sizeof *diff->paths);
+    memset(diff->views, 0, sizeof diff->views);
+    memset(diff->without, 0, sizeof diff->without);
+    diff->iter = NULL;
+    diff->txn = NULL;
+    diff->paths = NULL;
+    diff->paths_count = 0;
+    diff->paths_cap = 0;
+    diff->paths_next = 0;
+}
+
+/* ---- Which paths may differ ---- */
+
+static int diff_order(const void *a, const void *b)
+{
+    const struct msy_diff_path *left = (const struct msy_diff_path *)a;
+    const struct msy_diff_path *right = (const struct msy_diff_path *)b;
+    const int order = msy_bytes_compare(msy_bytes(left->collection, left->collection_len),
+                                        msy_bytes(right->collection, right->collection_len));
+    return order != 0 ? order
+                      : msy_bytes_compare(msy_bytes(left->path, left->path_len),
+                                          msy_bytes(right->path, right->path_len));
+}
+
+/* Sorts the paths, each once, and leaves the greater half out when there are too many. */
+static void diff_tidy(struct msy_diff *diff)
+{
+    struct msy_diff_path *paths = diff->paths;
+    uint32_t kept = 0;
+    if (diff->paths_count == 0) {
+        return;
+    }
+    qsort(paths, diff->paths_count, sizeof *paths, diff_order);
+    for (uint32_t i = 1; i < diff->paths_count; i++) {
+        if (diff_order(&paths[kept], &paths[i]) == 0) {
+            paths[kept].below = paths[kept].below || paths[i].below;
+        } else {
+            kept += 1;
+            paths[kept] = paths[i];
+        }
+    }
+    diff->paths_count = kept + 1;
+    if (diff->paths_count > diff->paths_max / 2) {
+        diff->paths_count = diff->paths_max / 2;
+        diff->bound = paths[diff->paths_count - 1];
+        diff->left_out = true;
+    }
+}
+
+/* Was the path looked at, or will it be on the walk below another one? */
+static bool diff_passed(const struct msy_diff *diff, const struct msy_diff_path *path)
+{
+    const struct msy_diff_path last = {.collection = (const uint8_t *)diff->name,
+                                       .collection_len = (uint8_t)strlen(diff->name),
+                                       .path = diff->path,
+                                       .path_len = (uint16_t)diff->path_len};
+    if (diff->path_len == 0) {
+        return false;
+    }
+    return diff_order(path, &last) <= 0 ||
+           (diff->root_len > 0 && path->path_len >= diff->root_len &&
+            memcmp(path->path, diff->path, diff->root_len) == 0 &&
+            msy_bytes_equal(msy_bytes(path->collection, path->collection_len),
+                            msy_key_name(diff->name)));
+}
+
+static meshsync_status diff_note(struct msy_diff *diff, const struct msy_diff_path *path)
+{
+    if (diff_passed(diff, path) || (diff->left_out && diff_order(path, &diff->bound) > 0)) {
+        return MESHSYNC_OK;
+    }
+    if (diff->paths_count >= diff->paths_max) {
+        diff_tidy(diff);
+    }
+    if (!msy_array_grow(diff->alloc, &diff->paths, &diff->paths_cap, diff->paths_count + 1,
+                        sizeof *diff->paths)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    diff->paths[diff->paths_count] = *path;
+    diff->paths_count += 1;
+    return MESHSYNC_OK;
+}
+
+static bool diff_wants(const struct msy_diff *diff, meshsync_bytes collection, meshsync_bytes path)
+{
+    return collection.len > 0 &&
+           (diff->collection.len == 0 || msy_bytes_equal(collection, diff->collection)) &&
+           path.len >= diff->prefix.len &&
+           (diff->prefix.len == 0 || memcmp(path.data, diff->prefix.data, diff->prefix.len) == 0);
+}
+
+/* The paths that a change wrote. */
+static meshsync_status diff_change(struct msy_diff *diff, uint64_t lsn)
+{
+    struct msy_back_change *found = NULL;
+    meshsync_status status = msy_back_change(&diff->without[0].back, lsn, &found);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < found->ops_count; i++) {
+        const meshsync_bytes collection = found->collections[found->ops[i].collection];
+        struct msy_back_said said;
+        msy_back_read(found, &found->ops[i], &said);
+        if (diff_wants(diff, collection, said.path)) {
+            const struct msy_diff_path path = {.collection = collection.data,
+                                               .collection_len = (uint8_t)collection.len,
+                                               .path = said.path.data,
+                                               .path_len = (uint16_t)said.path.len,
+                                               .below = said.kind == MSY_OP_CLEAR};
+            status = diff_note(diff, &path);
+        }
+    }
+    return status;
+}
+
+/* ---- Which ops are looked for in older changes ---- */
+
+enum { DIFF_BITS_LOG2_MIN = 12, DIFF_BITS_EACH = 16 };
+
+/* It is computed for every op of every older change, and a wrong guess costs little. */
+static uint64_t diff_hash(const struct msy_diff *diff, meshsync_bytes path)
+{
+    uint64_t first = 0;
+    uint64_t last = 0;
+    if (path.len >= sizeof first) {
+        memcpy(&first, path.data, sizeof first);
+        memcpy(&last, path.data + path.len - sizeof last, sizeof last);
+    } else {
+        memcpy(&first, path.data, path.len);
+    }
+    const uint64_t mixed = (first ^ (last << 21 | last >> 43) ^ path.len) * 0x9e3779b97f4a7c15u;
+    return (mixed ^ mixed >> 29) * 0xbf58476d1ce4e5b9u >> (64 - diff->wanted_bits_log2);
+}
+
+static bool diff_is_wanted(const void *user, meshsync_bytes path)
+{
+    const struct msy_diff *diff = (const struct msy_diff *)user;
+    const uint64_t bit = diff_hash(diff, path);
+    return (diff->wanted[bit / 64] >> (bit % 64) & 1) != 0;
+}
+
+/* The path, and those above it: what was removed there is gone here, too. */
+static void diff_want_path(struct msy_diff *diff, meshsync_bytes path)
+{
+    for (size_t len = msy_path_first_bytes(path);;
+         len += msy_path_first_bytes(msy_bytes(path.data + len, path.len - len))) {
+        const uint64_t bit = diff_hash(diff, msy_bytes(path.data, len));
+        diff->wanted[bit / 64] |= UINT64_C(1) << bit % 64;
+        if (len >= path.len) {
+            return;
+        }
+    }
+}
+
+/* What was there before may stand in large old changes, of which only these paths matter. What is
+ * below a removed path is not known yet: then all of them do. */
+static meshsync_status diff_want(struct msy_diff *diff)
+{
+    uint32_t log2 = DIFF_BITS_LOG2_MIN;
+    for (uint32_t i = 0; i < diff->paths_count; i++) {
+        if (diff->paths[i].below) {
+            return MESHSYNC_OK;
+        }
+    }
+    while ((UINT64_C(1) << log2) / DIFF_BITS_EACH < diff->paths_count) {
+        log2 += 1;
+    }
+    diff->wanted = (uint64_t *)msy_new(diff->alloc, (size_t)1 << (log2 - 3));
+    if (diff->wanted == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    diff->wanted_bits_log2 = log2;
+    for (uint32_t i = 0; i < diff->paths_count; i++) {
+        const struct msy_diff_path *path = &diff->paths[i];
+        diff_want_path(diff, msy_bytes(path->path, path->path_len));
+    }
+    for (size_t i = 0; i < 2; i++) {
+        if (diff->views[i].without != NULL) {
+            msy_back_want(&diff->without[i].back, diff_is_wanted, diff);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+static void diff_want_all(struct msy_diff *diff)
+{
+    for (size_t i = 0; i < 2 && diff->wanted != NULL; i++) {
+        if (diff->views[i].without != NULL) {
+            msy_back_want(&diff->without[i].back, NULL, NULL);
+        }
+    }
+    diff_forget_wanted(diff);
+}
+
+/* ---- One after the other ---- */
+
+static meshsync_status diff_collect(struct msy_diff *diff)
+{
+    meshsync_status status = MESHSYNC_OK;
+    diff_want_all(diff);
+    diff->paths_count = 0;
+    diff->paths_next = 0;
+    diff->left_out = false;
+    for (uint64_t lsn = diff->first_lsn; status == MESHSYNC_OK; lsn++) {
+        struct msy_record record;
+        status = msy_history_record_from(diff->txn, &lsn, &record);
+        if (status == MESHSYNC_E_END || lsn > diff->last_lsn) {
+            break;
+        }
+        if (status == MESHSYNC_OK && record.space == diff->space &&
+            msy_cut_has(diff->cuts[0], lsn) != msy_cut_has(diff->cuts[1], lsn)) {
+            status = diff_change(diff, lsn);
+        }
+    }
+    diff_tidy(diff);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? diff_want(diff) : status;
+}
+
+/* The next path below the one that was removed. E_END. */
+static meshsync_status diff_walk(struct msy_diff *diff, meshsync_error *error)
+{
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    meshsync_bytes found;
+    meshsync_bytes value;
+    meshsync_status status = msy_view_schema(&diff->views[0], msy_key_name(diff->name), error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const meshsync_bytes at = msy_key_state(bytes, diff->space, diff->views[0].schema.collection,
+                                            msy_bytes(diff->path, diff->path_len));
+    status = msy_store_seek(diff->iter, at, &found, &value);
+    if (status == MESHSYNC_OK && msy_bytes_equal(found, at)) {
+        status = msy_store_next(diff->iter, &found, &value);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const size_t root_len = MSY_STATE_PREFIX_BYTES + diff->root_len;
+    if (found.len < root_len || found.len > MSY_STATE_PREFIX_BYTES + sizeof diff->path ||
+        memcmp(found.data, at.data, root_len) != 0) {
+        return MESHSYNC_E_END;
+    }
+    diff->path_len = found.len - MSY_STATE_PREFIX_BYTES;
+    memcpy(diff->path, found.data + MSY_STATE_PREFIX_BYTES, diff->path_len);
+    return MESHSYNC_OK;
+}
+
+static void diff_enter(struct msy_diff *diff, const struct msy_diff_path *path)
+{
+    memset(diff->name, 0, sizeof diff->name);
+    memcpy(diff->name, path->collection, path->collection_len);
+    memcpy(diff->path, path->path, path->path_len);
+    diff->path_len = path->path_len;
+    diff->root_len = path->below ? path->path_len : 0;
+    diff->walking = path->below;
+}
+
+/* Goes to the next path that may differ. E_END. */
+static meshsync_status diff_step(struct msy_diff *diff, meshsync_error *error)
+{
+    meshsync_status status = diff->walking ? diff_walk(diff, error) : MESHSYNC_E_END;
+    if (status != MESHSYNC_E_END) {
+        return status;
+    }
+    diff->walking = false;
+    for (;;) {
+        while (diff->paths_next < diff->paths_count) {
+            const struct msy_diff_path *path = &diff->paths[diff->paths_next];
+            diff->paths_next += 1;
+            if (!diff_passed(diff, path)) {
+                diff_enter(diff, path);
+                return MESHSYNC_OK;
+            }
+        }
+        if (!diff->left_out) {
+            return MESHSYNC_E_END;
+        }
+        status = diff_collect(diff);
+        if (status != MESHSYNC_OK) {
+            diff->paths_count = 0;
+            diff->left_out = true;
+            return msy_fail(error, status, "a change between the versions cannot be read");
+        }
+    }
+}
+
+static uint64_t diff_bits(double real)
+{
+    uint64_t bits = 0;
+    memcpy(&bits, &real, sizeof bits);
+    return bits;
+}
+
+static bool diff_same(const meshsync_entry *a, const meshsync_entry *b)
+{
+    return a->kind == b->kind && a->value.type == b->value.type &&
+           a->value.integer == b->value.integer &&
+           diff_bits(a->value.real) == diff_bits(b->value.real) &&
+           msy_bytes_equal(a->value.bytes, b->value.bytes);
+}
+
+/* Reads the path at hand at both places. E_NOT_FOUND: there is no difference. */
+static meshsync_status diff_compare(struct msy_diff *diff, meshsync_difference *difference,
+                                    meshsync_error *error)
+{
+    meshsync_entry entries[2];
+    bool there[2];
+    for (size_t i = 0; i < 2; i++) {
+        meshsync_status status =
+            msy_view_exact(&diff->views[i], msy_key_name(diff->name),
+                           msy_bytes(diff->path, diff->path_len), &entries[i], error);
+        if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+            return status;
+        }
+        there[i] = status == MESHSYNC_OK;
+    }
+    if (there[0] == there[1] && (!there[0] || diff_same(&entries[0], &entries[1]))) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    memset(difference, 0, sizeof *difference);
+    difference->size = sizeof *difference;
+    difference->collection = diff->name;
+    difference->key = msy_bytes(diff->path, diff->path_len);
+    difference->collection_type = diff->views[0].schema.type;
+    difference->type = !there[0]   ? MESHSYNC_DIFFERENCE_ADDED
+                       : !there[1] ? MESHSYNC_DIFFERENCE_REMOVED
+                                   : MESHSYNC_DIFFERENCE_CHANGED;
+    if (there[0]) {
+        difference->before = entries[0].value;
+        difference->before_kind = entries[0].kind;
+    }
+    if (there[1]) {
+        difference->after = entries[1].value;
+        difference->after_kind = entries[1].kind;
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_diff_next(struct msy_diff *diff, meshsync_difference *difference,
+                              meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_E_NOT_FOUND;
+    while (status == MESHSYNC_E_NOT_FOUND) {
+        if (!diff->untold) {
+            status = diff_step(diff, error);
+            if (status != MESHSYNC_OK) {
+                return status;
+            }
+            diff->untold = true;
+        }
+        status = diff_compare(diff, difference, error);
+        diff->untold = status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND;
+    }
+    return status;
+}

@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "state/policy.h"
+
+#include "base/path.h"
+#include "log/log.h"
+#include "state/control.h"
+#include "state/order.h"
+#include "wire/msgpack_check.h"
+
+enum { POLICY_FIRST = 3 }; /* Elements between the version and the guard. */
+
+/* [1, history, amount, ttl ms, guard keys, guard percent, labels]; more may follow. */
+static bool policy_parse(meshsync_bytes payload, struct msy_policy *policy)
+{
+    struct msy_cursor cursor;
+    meshsync_bytes array;
+    meshsync_bytes raw;
+    uint64_t version = 0;
+    if (!msy_control_array(payload, &array)) {
+        return false;
+    }
+    msy_cursor_init(&cursor, array);
+    if (!msy_mp_array(&cursor, &policy->count) || policy->count < 7 ||
+        !msy_mp_uint(&cursor, &version) || version != 1) {
+        return false;
+    }
+    const uint8_t *first = cursor.at;
+    bool good = true;
+    for (uint32_t i = 0; i < POLICY_FIRST && good; i++) {
+        good = msy_mp_raw(&cursor, &raw);
+    }
+    policy->first = msy_bytes(first, (size_t)(cursor.at - first));
+    good = good && msy_mp_uint(&cursor, &policy->guard.keys) &&
+           msy_mp_uint(&cursor, &policy->guard.percent);
+    policy->last = msy_bytes(cursor.at, msy_cursor_left(&cursor));
+    return good;
+}
+
+/* Of several that cross the last writer's counts. E_NOT_FOUND. */
+static meshsync_status policy_choose(struct msy_store_txn *txn, const struct msy_leaf *leaf,
+                                     struct msy_policy *policy)
+{
+    struct msy_sibling_order best;
+    bool found = false;
+    for (uint32_t i = 0; i < leaf->entries_count; i++) {
+        struct msy_policy one = *policy;
+        struct msy_sibling_order order;
+        meshsync_bytes payload;
+        memset(&order, 0, sizeof order);
+        meshsync_status status = msy_control_payload(txn, &leaf->entries[i], &payload);
+        if (status == MESHSYNC_OK && leaf->entries_count > 1) {
+            status = msy_control_order(txn, &leaf->entries[i], &order);
+        }
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (leaf->entries[i].kind == MSY_CONTROL_KIND_VALUE && policy_parse(payload, &one) &&
+            (!found || msy_sibling_compare(&order, &best) > 0)) {
+            *policy = one;
+            best = order;
+            found = true;
+        }
+    }
+    return found ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
+}
+
+static meshsync_status policy_read(struct msy_store_txn *txn, meshsync_bytes key,
+                                   meshsync_bytes value, meshsync_bytes name,
+                                   struct msy_policy *policy)
+{
+    struct msy_leaf leaf;
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_leaf_init(&leaf, &alloc);
+    memset(policy, 0, sizeof *policy);
+    memcpy(policy->name, name.data, name.len);
+    meshsync_status status = msy_leaf_read(&leaf, key, value);
+    if (status == MESHSYNC_OK) {
+        status = policy_choose(txn, &leaf, policy);
+    }
+    msy_leaf_fini(&leaf);
+    return status;
+}
+
+/* name empty: of what all of these paths begin with. */
+static meshsync_bytes policy_key(uint8_t key[MSY_KEY_BYTES_MAX], uint32_t space, uint32_t control,
+                                 meshsync_bytes name)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("policy"));
+    if (name.len > 0) {
+        (void)msy_path_append(path, &len, sizeof path, name);
+    }
+    return msy_key_state(key, space, control, msy_bytes(path, len));
+}
+
+meshsync_status msy_policy_find(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
+                                struct msy_policy *policy)
+{
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    uint32_t control = 0;
+    meshsync_bytes value;
+    if (name.len == 0 || name.len > MESHSYNC_NAME_BYTES_MAX) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const meshsync_bytes key = policy_key(bytes, space, control, name);
+    status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
+    return status == MESHSYNC_OK ? policy_read(txn, key, value, name, policy) : status;
+}
+
+meshsync_status msy_policy_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
+                                struct msy_policy *policy)
+{
+    uint8_t prefix[MSY_KEY_BYTES_MAX];
+    uint8_t from[MSY_KEY_BYTES_MAX];
+    uint8_t scratch[MSY_KEY_BYTES_MAX];
+    uint32_t control = 0;
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
+    bool found = false;
+    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    }
+    row.prefix = policy_key(prefix, space, control, msy_bytes(NULL, 0));
+    row.from = policy_key(from, space, control, after);
+    while (msy_store_each(&row)) {
+        meshsync_bytes rest =
+            msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
+        meshsync_bytes name;
+        if (!msy_path_next(&rest, scratch, &name) || rest.len != 0 ||
+            msy_bytes_compare(name, after) <= 0 || name.len > MESHSYNC_NAME_BYTES_MAX) {
+            continue;
+        }
+        status = policy_read(txn, row.key, row.value, name, policy);
+        found = status == MESHSYNC_OK;
+        row.status = found ? MESHSYNC_E_END : status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+}

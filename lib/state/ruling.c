@@ -1,0 +1,585 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "state/ruling.h"
+
+#include "base/array.h"
+#include "base/path.h"
+#include "clock/vector.h"
+#include "secure/ticket.h"
+#include "state/access.h"
+#include "state/back.h"
+#include "state/control.h"
+#include "state/leaf.h"
+#include "wire/msgpack_check.h"
+
+void msy_ruling_init(struct msy_ruling *ruling, struct msy_alloc *alloc)
+{
+    memset(ruling, 0, sizeof *ruling);
+    ruling->alloc = alloc;
+}
+
+void msy_ruling_fini(struct msy_ruling *ruling)
+{
+    msy_free(ruling->alloc, ruling->from, ruling->from_cap * sizeof *ruling->from);
+    msy_ruling_init(ruling, ruling->alloc);
+}
+
+static meshsync_status ruling_add(struct msy_ruling *ruling, const struct msy_tip *tip)
+{
+    if (!msy_array_grow(ruling->alloc, &ruling->from, &ruling->from_cap, ruling->from_count + 1,
+                        sizeof *ruling->from)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    ruling->from[ruling->from_count] = *tip;
+    ruling->from_count += 1;
+    return MESHSYNC_OK;
+}
+
+/* ---- The last changes of a device ---- */
+
+/* The change of an actor with this number. */
+static meshsync_status ruling_tip(struct msy_store_txn *txn, uint32_t space,
+                                  const struct msy_actor *actor, uint64_t seq, struct msy_tip *tip,
+                                  uint64_t *hlc)
+{
+    struct msy_record record;
+    uint64_t lsn = 0;
+    *tip = (struct msy_tip){.actor = *actor, .seq = seq};
+    meshsync_status status = msy_history_find(txn, space, actor, seq, NULL, &lsn);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_record(txn, lsn, &record);
+    }
+    if (status == MESHSYNC_OK) {
+        memcpy(tip->hash, record.hash, sizeof tip->hash);
+        status = msy_control_stamp(txn, lsn, hlc);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+/* Goes back from the end of a chain to its last change that is not stamped later; seq 0: there is
+ * none. Stamps ascend along a chain. */
+static meshsync_status ruling_before(struct msy_store_txn *txn, uint32_t space, uint64_t hlc_max,
+                                     struct msy_tip *tip)
+{
+    for (;;) {
+        struct msy_epoch epoch;
+        struct msy_tip middle;
+        uint64_t hlc = 0;
+        uint64_t good = 0;
+        uint64_t far = tip->seq;
+        meshsync_status status = ruling_tip(txn, space, &tip->actor, far, tip, &hlc);
+        if (status != MESHSYNC_OK || hlc <= hlc_max) {
+            return status;
+        }
+        while (far - good > 1 && status == MESHSYNC_OK) {
+            status = ruling_tip(txn, space, &tip->actor, good + (far - good) / 2, &middle, &hlc);
+            good = hlc <= hlc_max ? middle.seq : good;
+            far = hlc <= hlc_max ? far : middle.seq;
+        }
+        if (status == MESHSYNC_OK && good > 0) {
+            return ruling_tip(txn, space, &tip->actor, good, tip, &hlc);
+        }
+        status =
+            status == MESHSYNC_OK ? msy_history_epoch(txn, space, &tip->actor, &epoch) : status;
+        if (status != MESHSYNC_OK || !epoch.has_predecessor) {
+            tip->seq = 0;
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        *tip = epoch.predecessor;
+    }
+}
+
+/* What is stamped by a clock that was ahead is no cause of the next change, so its cut ends before
+ * that. */
+static meshsync_status ruling_tips(struct msy_ruling *ruling, struct msy_store_txn *txn,
+                                   uint32_t space, const uint8_t device[32])
+{
+    struct msy_vector chains;
+    meshsync_bytes value;
+    uint64_t hlc_max = 0;
+    meshsync_status status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_HLC), &value);
+    if (status != MESHSYNC_OK || value.len != 8) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    hlc_max = msy_get_be64(value.data);
+    msy_vector_init(&chains, ruling->alloc);
+    status = msy_history_tips(txn, MSY_TABLE_CLOCK, space, &chains);
+    for (uint32_t i = 0; i < chains.count && status == MESHSYNC_OK; i++) {
+        struct msy_tip tip = chains.tips[i];
+        struct msy_epoch epoch;
+        status = msy_history_epoch(txn, space, &tip.actor, &epoch);
+        if (status != MESHSYNC_OK || memcmp(epoch.device, device, sizeof epoch.device) != 0) {
+            continue;
+        }
+        status = ruling_before(txn, space, hlc_max, &tip);
+        if (status == MESHSYNC_OK) { /* Changes know no other names. */
+            status = msy_history_actor(txn, space, &tip.actor, &tip.actor);
+        }
+        if (status == MESHSYNC_OK && tip.seq > 0) {
+            status = ruling_add(ruling, &tip);
+        }
+    }
+    msy_vector_fini(&chains);
+    return status;
+}
+
+/* ---- Earlier decisions ---- */
+
+/* Adds those tips of a cut that another one has, too. */
+static meshsync_status ruling_common(struct msy_ruling *ruling, struct msy_store_txn *txn,
+                                     uint32_t space, const struct msy_vector *one,
+                                     const struct msy_vector *other)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < one->count && status == MESHSYNC_OK; i++) {
+        bool has = false;
+        status =
+            msy_history_includes(txn, space, other, &one->tips[i].actor, one->tips[i].seq, &has);
+        if (status == MESHSYNC_OK && has) {
+            status = ruling_add(ruling, &one->tips[i]);
+        }
+    }
+    return status;
+}
+
+/* A further removal: what both leave. */
+static meshsync_status ruling_less(struct msy_ruling *ruling, struct msy_store_txn *txn,
+                                   uint32_t space, struct msy_decision_list list)
+{
+    struct msy_vector before;
+    struct msy_vector its;
+    struct msy_tip tip;
+    meshsync_status status = MESHSYNC_OK;
+    msy_vector_init(&before, ruling->alloc);
+    msy_vector_init(&its, ruling->alloc);
+    for (uint32_t i = 0; i < ruling->from_count && status == MESHSYNC_OK; i++) {
+        status = msy_vector_raise(&before, &ruling->from[i]);
+    }
+    while (status == MESHSYNC_OK && msy_decision_next_tip(&list, &tip)) {
+        status = msy_vector_raise(&its, &tip);
+    }
+    ruling->from_count = 0;
+    if (status == MESHSYNC_OK) {
+        status = ruling_common(ruling, txn, space, &before, &its);
+    }
+    if (status == MESHSYNC_OK) {
+        status = ruling_common(ruling, txn, space, &its, &before);
+    }
+    msy_vector_fini(&its);
+    msy_vector_fini(&before);
+    return status;
+}
+
+static meshsync_status ruling_removal(struct msy_ruling *ruling, struct msy_store_txn *txn,
+                                      uint32_t space, struct msy_decision_list list)
+{
+    struct msy_tip tip;
+    meshsync_status status = MESHSYNC_OK;
+    if (ruling->out) {
+        return ruling_less(ruling, txn, space, list);
+    }
+    ruling->out = true;
+    while (status == MESHSYNC_OK && msy_decision_next_tip(&list, &tip)) {
+        status = ruling_add(ruling, &tip);
+    }
+    return status;
+}
+
+static meshsync_status ruling_take(struct msy_ruling *ruling, struct msy_store_txn *txn,
+                                   uint32_t space, const struct msy_decision *decision)
+{
+    ruling->decisions_count += 1;
+    ruling->own = ruling->own || decision->own;
+    if (decision->has_invite) {
+        ruling->has_invite = true;
+        memcpy(ruling->invite, decision->invite, sizeof ruling->invite);
+    }
+    if (decision->name.len > 0) {
+        memcpy(ruling->name, decision->name.data, decision->name.len);
+        ruling->name[decision->name.len] = '\0';
+    }
+    return decision->out ? ruling_removal(ruling, txn, space, decision->from) : MESHSYNC_OK;
+}
+
+static meshsync_status ruling_leaf(struct msy_ruling *ruling, struct msy_store_txn *txn,
+                                   uint32_t space, const struct msy_leaf *leaf)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < leaf->entries_count && status == MESHSYNC_OK; i++) {
+        struct msy_decision decision;
+        meshsync_bytes payload;
+        meshsync_bytes array;
+        status = msy_control_payload(txn, &leaf->entries[i], &payload);
+        if (status == MESHSYNC_OK && leaf->entries[i].kind == MSY_CONTROL_KIND_VALUE &&
+            msy_control_array(payload, &array) && msy_decision_read(array, &decision)) {
+            status = ruling_take(ruling, txn, space, &decision);
+        }
+    }
+    return status;
+}
+
+/* The path of a control record: a word and a key. */
+struct ruling_path {
+    uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
+    size_t len;
+};
+
+static meshsync_bytes ruling_path(struct ruling_path *path, const char *word, const uint8_t key[32])
+{
+    path->len = 0; /* Both have room. */
+    (void)msy_path_append(path->bytes, &path->len, sizeof path->bytes, msy_key_name(word));
+    (void)msy_path_append(path->bytes, &path->len, sizeof path->bytes, msy_bytes(key, 32));
+    return msy_bytes(path->bytes, path->len);
+}
+
+/* Reads what lives at a control path; it points into the store. E_NOT_FOUND: nothing ever did. */
+static meshsync_status ruling_find(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,
+                                   struct msy_leaf *leaf)
+{
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    uint32_t number = 0;
+    meshsync_bytes value;
+    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &number);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const meshsync_bytes key = msy_key_state(bytes, space, number, path);
+    status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
+    return status == MESHSYNC_OK ? msy_leaf_read(leaf, key, value) : status;
+}
+
+static meshsync_status ruling_decisions(struct msy_ruling *ruling, struct msy_store_txn *txn,
+                                        uint32_t space, const uint8_t device[32])
+{
+    struct ruling_path path;
+    struct msy_leaf leaf;
+    msy_leaf_init(&leaf, ruling->alloc);
+    meshsync_status status = ruling_find(txn, space, ruling_path(&path, "access", device), &leaf);
+    if (status == MESHSYNC_OK) {
+        status = ruling_leaf(ruling, txn, space, &leaf);
+    }
+    msy_leaf_fini(&leaf);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* What the device's member record says. */
+struct ruling_member {
+    uint8_t invite[32];
+    uint64_t lsn; /* 0: there is none with a good proof. */
+};
+
+static meshsync_status ruling_member(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                     uint32_t space, const uint8_t device[32],
+                                     struct ruling_member *member)
+{
+    struct ruling_path path;
+    struct msy_leaf leaf;
+    struct msy_space_row_descriptor row;
+    memset(member, 0, sizeof *member);
+    msy_leaf_init(&leaf, alloc);
+    meshsync_status status = msy_access_row(txn, space, &row);
+    if (status == MESHSYNC_OK) {
+        status = ruling_find(txn, space, ruling_path(&path, "member", device), &leaf);
+    }
+    for (uint32_t i = 0; i < leaf.entries_count && status == MESHSYNC_OK && member->lsn == 0; i++) {
+        uint8_t proof[64];
+        meshsync_bytes payload;
+        meshsync_bytes array;
+        status = msy_control_payload(txn, &leaf.entries[i], &payload);
+        if (status == MESHSYNC_OK && msy_control_array(payload, &array) &&
+            msy_access_read_member(array, member->invite, proof) &&
+            msy_ticket_check(row.id, member->invite, device, proof)) {
+            member->lsn = leaf.entries[i].lsn;
+        }
+    }
+    msy_wipe(&row, sizeof row);
+    msy_leaf_fini(&leaf);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_status ruling_read_decisions(struct msy_ruling *ruling, struct msy_store_txn *txn,
+                                             uint32_t space, const uint8_t device[32])
+{
+    msy_ruling_fini(ruling);
+    return ruling_decisions(ruling, txn, space, device);
+}
+
+meshsync_status msy_ruling_read(struct msy_ruling *ruling, struct msy_store_txn *txn,
+                                uint32_t space, const uint8_t device[32])
+{
+    meshsync_status status = ruling_read_decisions(ruling, txn, space, device);
+    if (status == MESHSYNC_OK && !ruling->has_invite) { /* So it stays known who let it in. */
+        struct ruling_member member;
+        status = ruling_member(ruling->alloc, txn, space, device, &member);
+        ruling->has_invite = status == MESHSYNC_OK && member.lsn != 0;
+        memcpy(ruling->invite, member.invite, sizeof ruling->invite);
+    }
+    return status == MESHSYNC_OK && !ruling->out ? ruling_tips(ruling, txn, space, device) : status;
+}
+
+/* ---- All that was ever written at a path ---- */
+
+/* Is told of each op that has a value, the newest first. */
+typedef meshsync_status (*ruling_fn)(void *user, const struct msy_back_change *change,
+                                     const struct msy_back_op *op, meshsync_bytes payload);
+
+static meshsync_status ruling_ever(struct msy_back *back, meshsync_bytes path, uint64_t lsn,
+                                   ruling_fn visit, void *user)
+{
+    meshsync_status status = MESHSYNC_OK;
+    while (lsn != 0 && status == MESHSYNC_OK) { /* Each change names an earlier one. */
+        struct msy_back_change *change = NULL;
+        const struct msy_back_op *ops = NULL;
+        uint32_t count = 0;
+        status = msy_back_change(back, lsn, &change);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        lsn = 0;
+        msy_back_ops(change, msy_bytes(NULL, 0), path, &ops, &count);
+        for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+            struct msy_back_said said;
+            msy_back_read(change, &ops[i], &said);
+            lsn = ops[i].before != 0 ? ops[i].before : lsn;
+            if (said.kind == MSY_OP_VALUE) {
+                status = visit(user, change, &ops[i], said.payload);
+            }
+        }
+    }
+    return status;
+}
+
+static meshsync_status ruling_each(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,
+                                   ruling_fn visit, void *user)
+{
+    struct msy_alloc alloc;
+    struct msy_back back;
+    struct msy_leaf leaf;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_leaf_init(&leaf, &alloc);
+    msy_back_init(&back, &alloc, txn, space);
+    meshsync_status status = ruling_find(txn, space, path, &leaf);
+    if (status == MESHSYNC_OK) {
+        status = ruling_ever(&back, path, leaf.last_lsn, visit, user);
+    }
+    msy_back_fini(&back);
+    msy_leaf_fini(&leaf);
+    return status;
+}
+
+static meshsync_status ruling_kill(void *user, const struct msy_back_change *change,
+                                   const struct msy_back_op *op, meshsync_bytes payload)
+{
+    const struct msy_ref ref = msy_back_ref(change);
+    (void)payload;
+    msy_builder_kill((struct msy_change_builder *)user, &ref, op->index);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_ruling_replace(struct msy_store_txn *txn, uint32_t space,
+                                   const uint8_t device[32], struct msy_change_builder *builder)
+{
+    struct ruling_path path;
+    meshsync_status status =
+        ruling_each(txn, space, ruling_path(&path, "access", device), ruling_kill, builder);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+struct ruling_past_look {
+    uint64_t lsn;
+    struct msy_ruling_past *found; /* Its lsn is 0 until there is one. */
+};
+
+static meshsync_status ruling_see_past(void *user, const struct msy_back_change *change,
+                                       const struct msy_back_op *op, meshsync_bytes payload)
+{
+    const struct ruling_past_look *look = (const struct ruling_past_look *)user;
+    struct msy_decision decision;
+    meshsync_bytes array;
+    (void)op;
+    if (look->found->lsn == 0 && (look->lsn == 0 || change->lsn < look->lsn) &&
+        msy_control_array(payload, &array) && msy_decision_read(array, &decision)) {
+        *look->found = (struct msy_ruling_past){.lsn = change->lsn,
+                                                .out = decision.out,
+                                                .actions = decision.actions,
+                                                .level = decision.level};
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_ruling_before(struct msy_store_txn *txn, uint32_t space,
+                                  const uint8_t device[32], uint64_t lsn,
+                                  struct msy_ruling_past *past)
+{
+    struct ruling_path path;
+    struct ruling_past_look look = {.lsn = lsn, .found = past};
+    memset(past, 0, sizeof *past);
+    meshsync_status status =
+        ruling_each(txn, space, ruling_path(&path, "access", device), ruling_see_past, &look);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return past->lsn != 0 ? msy_access_author(txn, space, past->lsn, past->author, &past->at_ms)
+                          : MESHSYNC_E_NOT_FOUND;
+}
+
+struct ruling_look {
+    struct msy_store_txn *txn;
+    uint32_t space;
+    struct msy_ruling_invite *found;
+};
+
+/* [1, role, expires, uses] gives all that its author has. */
+static bool ruling_read_invite(meshsync_bytes payload, struct msy_decision_invite *invite)
+{
+    struct msy_cursor cursor;
+    meshsync_bytes array;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    uint64_t role = 0;
+    if (!msy_control_array(payload, &array)) {
+        return false;
+    }
+    if (msy_decision_read_invite(array, invite)) {
+        return true;
+    }
+    *invite = (struct msy_decision_invite){.actions = MSY_ACTIONS_ALL};
+    msy_cursor_init(&cursor, array);
+    return msy_mp_array(&cursor, &count) && count >= 4 && msy_mp_uint(&cursor, &version) &&
+           version == 1 && msy_mp_uint(&cursor, &role) && msy_mp_uint(&cursor, &invite->expires_ms);
+}
+
+/* The oldest comes last, and says who made it. */
+static meshsync_status ruling_see_invite(void *user, const struct msy_back_change *change,
+                                         const struct msy_back_op *op, meshsync_bytes payload)
+{
+    const struct ruling_look *look = (const struct ruling_look *)user;
+    struct msy_ruling_invite *found = look->found;
+    struct msy_decision_invite invite;
+    uint8_t author[32];
+    uint64_t at_ms = 0;
+    (void)op;
+    if (!ruling_read_invite(payload, &invite)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_access_author(look->txn, look->space, change->lsn, author, &at_ms);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const bool same = found->lsn != 0 && memcmp(author, found->author, sizeof author) == 0;
+    const uint64_t later_ms = same ? found->expires_ms : 0;
+    *found = (struct msy_ruling_invite){.made_ms = at_ms,
+                                        .expires_ms = invite.expires_ms,
+                                        .uses = invite.uses,
+                                        .actions = invite.actions,
+                                        .own = invite.own,
+                                        .lsn = change->lsn};
+    memcpy(found->author, author, sizeof found->author);
+    if (later_ms != 0 && (found->expires_ms == 0 || later_ms < found->expires_ms)) {
+        found->expires_ms = later_ms;
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_ruling_invite(struct msy_store_txn *txn, uint32_t space, const uint8_t key[32],
+                                  struct msy_ruling_invite *invite)
+{
+    struct ruling_path path;
+    struct ruling_look look = {.txn = txn, .space = space, .found = invite};
+    memset(invite, 0, sizeof *invite);
+    meshsync_status status =
+        ruling_each(txn, space, ruling_path(&path, "invite", key), ruling_see_invite, &look);
+    return status == MESHSYNC_OK && invite->lsn == 0 ? MESHSYNC_E_NOT_FOUND : status;
+}
+
+meshsync_status msy_ruling_coming(struct msy_store_txn *txn, uint32_t space,
+                                  const uint8_t device[32], struct msy_ruling_coming *coming)
+{
+    struct msy_alloc alloc;
+    struct msy_ruling ruling;
+    struct ruling_member member;
+    struct msy_ruling_invite invite;
+    uint8_t author[32];
+    memset(coming, 0, sizeof *coming);
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_ruling_init(&ruling, &alloc);
+    meshsync_status status = ruling_read_decisions(&ruling, txn, space, device);
+    if (status == MESHSYNC_OK) {
+        status = ruling_member(&alloc, txn, space, device, &member);
+    }
+    const bool has = status == MESHSYNC_OK && (ruling.has_invite || member.lsn != 0);
+    if (has && member.lsn != 0) {
+        status = msy_access_author(txn, space, member.lsn, author, &coming->joined_ms);
+    }
+    if (has && status == MESHSYNC_OK) {
+        status = msy_ruling_invite(txn, space, ruling.has_invite ? ruling.invite : member.invite,
+                                   &invite);
+    }
+    if (has && status == MESHSYNC_OK) {
+        memcpy(coming->inviter, invite.author, sizeof coming->inviter);
+        coming->invited_ms = invite.made_ms;
+    }
+    msy_ruling_fini(&ruling);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const char *word,
+                                uint8_t key[32])
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    uint8_t prefix[MSY_KEY_BYTES_MAX];
+    uint8_t from[MSY_KEY_BYTES_MAX];
+    uint8_t scratch[MSY_KEY_BYTES_MAX];
+    size_t len = 0;
+    uint32_t number = 0;
+    bool found = false;
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
+    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &number);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    }
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(word)); /* Both have room. */
+    row.prefix = msy_key_state(prefix, space, number, msy_bytes(path, len));
+    (void)msy_path_append(path, &len, sizeof path, msy_bytes(key, 32));
+    row.from = msy_key_state(from, space, number, msy_bytes(path, len));
+    while (msy_store_each(&row)) {
+        meshsync_bytes rest =
+            msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
+        meshsync_bytes part;
+        found = msy_path_next(&rest, scratch, &part) && rest.len == 0 && part.len == 32 &&
+                memcmp(part.data, key, 32) != 0;
+        if (found) {
+            memcpy(key, part.data, 32);
+            row.status = MESHSYNC_E_END;
+        }
+    }
+    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+}
+
+meshsync_status msy_ruling_used(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
+                                const uint8_t key[32], const struct msy_ruling_invite *invite,
+                                uint64_t *used)
+{
+    const char *word = invite->uses == 0 ? "member" : "access";
+    uint8_t device[32] = {0};
+    struct msy_ruling ruling;
+    meshsync_status status = msy_ruling_next(txn, space, word, device);
+    *used = 0;
+    msy_ruling_init(&ruling, alloc);
+    while (status == MESHSYNC_OK) {
+        bool by = false;
+        if (invite->uses == 0) {
+            struct ruling_member member;
+            status = ruling_member(alloc, txn, space, device, &member);
+            by = member.lsn != 0 && memcmp(member.invite, key, sizeof member.invite) == 0;
+        } else {
+            status = ruling_read_decisions(&ruling, txn, space, device);
+            by = ruling.has_invite && memcmp(ruling.invite, key, sizeof ruling.invite) == 0;
+        }
+        *used += by ? 1 : 0;
+        if (status == MESHSYNC_OK) {
+            status = msy_ruling_next(txn, space, word, device);
+        }
+    }
+    msy_ruling_fini(&ruling);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}

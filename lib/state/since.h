@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* From when on a node has all of a space's history (log/floor.h), and what to tell who asks for
+ * more. */
+#ifndef MSY_STATE_SINCE_H
+#define MSY_STATE_SINCE_H
+
+#include <meshsync/status.h>
+
+#include "store/store.h"
+
+/* For what needs all changes of a space from an LSN on, and what was there before it. E_FORGOTTEN
+ * and others, with words. */
+meshsync_status msy_since_check(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                meshsync_error *error);
+
+#endif

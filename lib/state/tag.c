@@ -1,0 +1,354 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "state/tag.h"
+
+#include "base/error.h"
+#include "base/limits.h"
+#include "base/path.h"
+#include "state/control.h"
+#include "state/order.h"
+#include "state/request.h"
+#include "wire/msgpack_check.h"
+
+size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name)
+{
+    size_t len = 0;
+    (void)msy_path_append(path, &len, MESHSYNC_PATH_BYTES_MAX, msy_key_name("tag"));
+    if (name.len > 0) {
+        (void)msy_path_append(path, &len, MESHSYNC_PATH_BYTES_MAX, name);
+    }
+    return len;
+}
+
+/* ---- One record ---- */
+
+static bool tag_take_name(meshsync_bytes text, char name[MESHSYNC_NAME_BYTES_MAX + 1])
+{
+    if (text.len == 0 || text.len > MESHSYNC_NAME_BYTES_MAX ||
+        memchr(text.data, 0, text.len) != NULL) {
+        return false;
+    }
+    memset(name, 0, MESHSYNC_NAME_BYTES_MAX + 1);
+    memcpy(name, text.data, text.len);
+    return true;
+}
+
+/* [1, other name], or [1, tips, digest, note]. */
+static bool tag_parse(meshsync_bytes payload, struct msy_tag *tag)
+{
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    meshsync_bytes array;
+    meshsync_bytes other;
+    memset(tag, 0, sizeof *tag);
+    if (!msy_control_array(payload, &array)) {
+        return false;
+    }
+    msy_cursor_init(&cursor, array);
+    if (!msy_mp_array(&cursor, &count) || count < 2 || !msy_mp_uint(&cursor, &version) ||
+        version != 1) {
+        return false;
+    }
+    struct msy_cursor alias = cursor;
+    if (msy_mp_str(&alias, &other)) {
+        return tag_take_name(other, tag->of);
+    }
+    if (count < 4 || !msy_cut_take(&cursor, &tag->tips) ||
+        !msy_mp_bin_copy(&cursor, tag->digest, sizeof tag->digest) ||
+        !msy_mp_str(&cursor, &tag->note)) {
+        return false;
+    }
+    if (tag->note.len > MESHSYNC_TAG_NOTE_BYTES_MAX ||
+        (tag->note.len > 0 && memchr(tag->note.data, 0, tag->note.len) != NULL)) {
+        tag->note = msy_bytes(NULL, 0); /* No program of this version wrote it. */
+    }
+    return true;
+}
+
+struct tag_one {
+    struct msy_tag tag;
+    struct msy_sibling_order order;
+};
+
+/* Does a concurrent record take the place of the one that was chosen so far? Of aliases the last
+ * one counts. A tag never changes, so two of different versions are a clash, as is an alias beside
+ * a tag. */
+static bool tag_replaces(const struct tag_one *one, const struct tag_one *best, bool *clash)
+{
+    const bool alias = one->tag.of[0] != '\0';
+    const bool best_alias = best->tag.of[0] != '\0';
+    const bool later = msy_sibling_compare(&one->order, &best->order) > 0;
+    if (alias && best_alias) {
+        return later;
+    }
+    if (alias || best_alias || !msy_bytes_equal(one->tag.tips.items, best->tag.tips.items)) {
+        *clash = true;
+    }
+    return !alias && (best_alias || !later);
+}
+
+static meshsync_status tag_read_entry(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
+                                      bool alone, struct tag_one *one)
+{
+    meshsync_bytes payload;
+    memset(&one->order, 0, sizeof one->order);
+    meshsync_status status = msy_control_payload(txn, entry, &payload);
+    if (status == MESHSYNC_OK && !alone) {
+        status = msy_control_order(txn, entry, &one->order);
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    if (status == MESHSYNC_OK &&
+        (entry->kind != MSY_CONTROL_KIND_VALUE || !tag_parse(payload, &one->tag))) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    one->tag.lsn = entry->lsn;
+    return status;
+}
+
+static meshsync_status tag_from_leaf(struct msy_store_txn *txn, const struct msy_leaf *leaf,
+                                     struct msy_tag *tag)
+{
+    struct tag_one best;
+    struct tag_one one;
+    bool clash = false;
+    bool found = false;
+    for (uint32_t i = 0; i < leaf->entries_count; i++) {
+        meshsync_status status =
+            tag_read_entry(txn, &leaf->entries[i], leaf->entries_count == 1, &one);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            continue;
+        }
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (!found || tag_replaces(&one, &best, &clash)) {
+            best = one;
+        }
+        found = true;
+    }
+    if (!found) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    *tag = best.tag;
+    tag->clash = clash;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status tag_read(struct msy_store_txn *txn, meshsync_bytes key, meshsync_bytes value,
+                                struct msy_tag *tag)
+{
+    struct msy_leaf leaf;
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_leaf_init(&leaf, &alloc);
+    meshsync_status status = msy_store_doubt_leaf(txn, key, msy_leaf_read(&leaf, key, value));
+    if (status == MESHSYNC_OK) {
+        status = tag_from_leaf(txn, &leaf, tag);
+    }
+    msy_leaf_fini(&leaf);
+    return status;
+}
+
+/* ---- By name ---- */
+
+static meshsync_status tag_get(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
+                               uint8_t bytes[MSY_KEY_BYTES_MAX], meshsync_bytes *key,
+                               meshsync_bytes *value)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    uint32_t control = 0;
+    if (name.len == 0 || name.len > MESHSYNC_NAME_BYTES_MAX) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *key = msy_key_state(bytes, space, control, msy_bytes(path, msy_tag_path(path, name)));
+    return msy_store_get(txn, MSY_TABLE_STATE, *key, value);
+}
+
+meshsync_status msy_tag_find(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
+                             struct msy_tag *tag)
+{
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    meshsync_bytes key;
+    meshsync_bytes value;
+    meshsync_status status = tag_get(txn, space, name, bytes, &key, &value);
+    if (status == MESHSYNC_OK) {
+        status = tag_read(txn, key, value, tag);
+    }
+    return status == MESHSYNC_OK && !tag_take_name(name, tag->name) ? MESHSYNC_E_NOT_FOUND : status;
+}
+
+meshsync_status msy_tag_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
+                             struct msy_tag *tag)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    uint8_t scratch[MSY_KEY_BYTES_MAX];
+    uint8_t from[MSY_KEY_BYTES_MAX];
+    uint8_t prefix[MSY_KEY_BYTES_MAX];
+    uint32_t control = 0;
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
+    bool found = false;
+    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    }
+    row.prefix = msy_key_state(prefix, space, control,
+                               msy_bytes(path, msy_tag_path(path, msy_bytes(NULL, 0))));
+    row.from = msy_key_state(from, space, control, msy_bytes(path, msy_tag_path(path, after)));
+    while (msy_store_each(&row)) {
+        meshsync_bytes rest =
+            msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
+        meshsync_bytes part;
+        if (!msy_path_next(&rest, scratch, &part) || rest.len != 0 ||
+            msy_bytes_compare(part, after) <= 0) {
+            continue;
+        }
+        status = tag_read(txn, row.key, row.value, tag);
+        if (status == MESHSYNC_E_NOT_FOUND ||
+            (status == MESHSYNC_OK && !tag_take_name(part, tag->name))) {
+            continue; /* Deleted, or of a later version. */
+        }
+        found = status == MESHSYNC_OK;
+        row.status = found ? MESHSYNC_E_END : status;
+    }
+    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+}
+
+/* ---- What it stands for ---- */
+
+meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const char *name,
+                                struct msy_tag *tag, meshsync_error *error)
+{
+    char at[MESHSYNC_NAME_BYTES_MAX + 1] = {0};
+    for (int i = 0; i <= MSY_TAG_ALIASES_MAX; i++) {
+        const char *next = i == 0 ? name : at;
+        meshsync_status status = msy_tag_find(txn, space, msy_key_name(next), tag);
+        if (status == MESHSYNC_E_NOT_FOUND && i > 0) {
+            return msy_fail(error, status,
+                            "\"%s\" is an alias of \"%s\", and there is no such tag here: move the "
+                            "alias, or wait until the tag has arrived",
+                            name, next);
+        }
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            return msy_fail(
+                error, status,
+                "there is no tag \"%.64s\" here, and it is no time or version token: if "
+                "another node made the tag, wait until it has arrived",
+                name);
+        }
+        if (status != MESHSYNC_OK) {
+            return msy_fail(error, status, "the tag \"%s\" cannot be read", next);
+        }
+        if (tag->clash) {
+            return msy_fail(error, MESHSYNC_E_CONFLICT,
+                            "two nodes made the tag \"%s\" at the same time, of different data: "
+                            "delete it, and give each version a name of its own",
+                            next);
+        }
+        if (tag->of[0] == '\0') {
+            return MESHSYNC_OK;
+        }
+        memcpy(at, tag->of, sizeof at);
+    }
+    return msy_fail(error, MESHSYNC_E_STATE,
+                    "the alias \"%s\" leads to over %d others, or in a circle: move it to a tag",
+                    name, MSY_TAG_ALIASES_MAX);
+}
+
+/* A node that joined others which had forgotten changes does not know all that these did. It mostly
+ * has all that a tag shows; then the digest is that of the tag. */
+static meshsync_status tag_prove(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_tag *tag, struct msy_cut *cut)
+{
+    struct msy_floor floor;
+    uint8_t digest[MESHSYNC_DIGEST_BYTES];
+    uint64_t entries = 0;
+    meshsync_status status = msy_cut_kept(cut, txn, space);
+    if (status != MESHSYNC_E_FORGOTTEN) {
+        return status;
+    }
+    status = msy_floor_read(txn, space, &floor);
+    cut->proven = floor.past;
+    if (status == MESHSYNC_OK) {
+        status = msy_cut_digest(cut, txn, space, digest, &entries);
+    }
+    return status == MESHSYNC_OK && memcmp(digest, tag->digest, sizeof digest) != 0
+               ? MESHSYNC_E_FORGOTTEN
+               : status;
+}
+
+meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const struct msy_tag *tag,
+                            struct msy_cut *cut, meshsync_error *error)
+{
+    uint64_t missing = 0;
+    meshsync_status status = msy_cut_find(cut, txn, space, &tag->tips, &missing);
+    if (status == MESHSYNC_OK && missing == 0) {
+        status = tag_prove(txn, space, tag, cut);
+    }
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        return msy_fail(error, status,
+                        "this node does not have all that the tag \"%s\" stands for, because "
+                        "changes were forgotten before it came: read it at a node that keeps more",
+                        tag->name);
+    }
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "the changes of the tag \"%s\" cannot be read", tag->name);
+    }
+    return missing == 0
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_NOT_FOUND,
+                          "the tag \"%s\" has changes of %llu devices that this node does not have "
+                          "yet: wait for the sync, or read it at another node",
+                          tag->name, (unsigned long long)missing);
+}
+
+meshsync_status msy_tag_find_cut(struct msy_store_txn *txn, uint32_t space, const char *name,
+                                 struct msy_cut *cut, meshsync_error *error)
+{
+    struct msy_tag tag;
+    meshsync_status status = msy_tag_resolve(txn, space, name, &tag, error);
+    return status == MESHSYNC_OK ? msy_tag_cut(txn, space, &tag, cut, error) : status;
+}
+
+/* u8 1, the first bytes of the store's id, then varints LSN and index for each record. */
+static meshsync_status tag_put_context(struct msy_store_txn *txn, const struct msy_leaf *leaf,
+                                       struct msy_buf *out)
+{
+    meshsync_bytes id;
+    meshsync_status status =
+        msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_STORE_ID), &id);
+    if (status != MESHSYNC_OK || id.len < MSY_CONTEXT_STORE_BYTES) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    const size_t start = msy_buf_begin(out);
+    (void)msy_buf_append_u8(out, 1);
+    (void)msy_buf_append(out, id.data, MSY_CONTEXT_STORE_BYTES);
+    for (uint32_t i = 0; i < leaf->entries_count; i++) {
+        (void)msy_buf_append_varint(out, leaf->entries[i].lsn);
+        (void)msy_buf_append_varint(out, leaf->entries[i].index);
+    }
+    return msy_buf_end(out, start);
+}
+
+meshsync_status msy_tag_context(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
+                                struct msy_buf *out)
+{
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    meshsync_bytes key;
+    meshsync_bytes value;
+    struct msy_leaf leaf;
+    meshsync_status status = tag_get(txn, space, name, bytes, &key, &value);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_leaf_init(&leaf, out->alloc);
+    status = msy_store_doubt_leaf(txn, key, msy_leaf_read(&leaf, key, value));
+    if (status == MESHSYNC_OK) {
+        status = leaf.entries_count == 0 ? MESHSYNC_E_NOT_FOUND : tag_put_context(txn, &leaf, out);
+    }
+    msy_leaf_fini(&leaf);
+    return status;
+}

@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The counter at one path in a space of version 2. The undo names the chosen increments and resets,
+ * which have no effect then (state/without_sum.h). So two undos at once take nothing off twice, and
+ * none goes on from what a removed device may have said. Undos can be named as well: then what they
+ * named has its effect again.
+ */
+#include "base/array.h"
+#include "state/undo_path.h"
+#include "state/without_sum.h"
+
+/* Ops of one actor that follow each other at the path, and are all chosen. */
+struct names_run {
+    struct msy_actor actor;
+    struct msy_undo_dot low, high;
+};
+
+struct names {
+    struct msy_undo_path *at;
+    struct names_run *runs; /* Owned: those that go on, one for each actor. */
+    uint32_t runs_count, runs_cap;
+};
+
+static struct names_run *names_find(struct names *names, const struct msy_actor *actor)
+{
+    for (uint32_t i = 0; i < names->runs_count; i++) {
+        if (msy_actor_equal(&names->runs[i].actor, actor)) {
+            return &names->runs[i];
+        }
+    }
+    return NULL;
+}
+
+static meshsync_status names_end(struct names *names, struct names_run *run)
+{
+    struct msy_undo_path *at = names->at;
+    meshsync_status status = msy_undo_dot_add(at, &at->dots, run->low.lsn, run->low.index);
+    if (status == MESHSYNC_OK) {
+        status = msy_undo_dot_add(at, &at->dots, run->high.lsn, run->high.index);
+    }
+    names->runs_count -= 1;
+    *run = names->runs[names->runs_count];
+    return status;
+}
+
+/* The way leads back, so that an op is the first of its run so far. */
+static meshsync_status names_put(struct names *names, const struct msy_back_change *change,
+                                 uint32_t index)
+{
+    const struct msy_undo_dot dot = {change->lsn, index};
+    struct names_run *run = names_find(names, &change->actor);
+    if (run == NULL) {
+        if (!msy_array_grow(names->at->alloc, &names->runs, &names->runs_cap, names->runs_count + 1,
+                            sizeof *names->runs)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        run = &names->runs[names->runs_count];
+        *run = (struct names_run){.actor = change->actor, .high = dot};
+        names->runs_count += 1;
+    }
+    run->low = dot;
+    /* Where actors forked a number does not say whose it is: each is named alone. */
+    return msy_store_forked(names->at->txn) ? names_end(names, run) : MESHSYNC_OK;
+}
+
+static meshsync_status names_op(struct names *names, const struct msy_back_change *change,
+                                const struct msy_back_op *op)
+{
+    struct msy_undo_path *at = names->at;
+    struct msy_back_said said;
+    bool named = false;
+    msy_back_read(change, op, &said);
+    if (said.kind != MSY_OP_ADD && said.kind != MSY_OP_RESET) {
+        return MESHSYNC_OK;
+    }
+    if (!msy_undo_has(at->undo, change->lsn)) {
+        struct names_run *run = names_find(names, &change->actor);
+        return run != NULL ? names_end(names, run) : MESHSYNC_OK;
+    }
+    /* An undo that stays may have named it already. */
+    meshsync_status status = msy_without_named(&at->without, change, op->index, &named);
+    if (status != MESHSYNC_OK || named || !change->counts) {
+        return status;
+    }
+    at->effect.restored = at->effect.restored || said.kind == MSY_OP_RESET;
+    return names_put(names, change, op->index);
+}
+
+static meshsync_status names_find_all(struct names *names)
+{
+    struct msy_undo_path *at = names->at;
+    uint64_t lsn = at->now.last_lsn;
+    meshsync_status status = MESHSYNC_OK;
+    while (lsn >= at->undo->from && lsn != 0 && status == MESHSYNC_OK) {
+        struct msy_back_change *found = NULL;
+        const struct msy_back_op *ops = NULL;
+        uint32_t count = 0;
+        status = msy_back_change(&at->without.back, lsn, &found);
+        lsn = 0;
+        if (status == MESHSYNC_OK) {
+            msy_back_ops(found, msy_key_name(at->schema.name), at->path, &ops, &count);
+        }
+        for (uint32_t i = count; i > 0 && status == MESHSYNC_OK; i--) {
+            lsn = ops[i - 1].before > lsn ? ops[i - 1].before : lsn;
+            status = names_op(names, found, &ops[i - 1]);
+        }
+    }
+    while (names->runs_count > 0 && status == MESHSYNC_OK) {
+        status = names_end(names, names->runs);
+    }
+    return status;
+}
+
+meshsync_status msy_undo_names(struct msy_undo_path *at)
+{
+    static const uint8_t nothing = 0x90; /* An empty array: it states no sums. */
+    struct names names = {.at = at};
+    at->dots.count = 0;
+    meshsync_status status = names_find_all(&names);
+    if (status == MESHSYNC_OK && at->dots.count > 0) {
+        status = msy_undo_write(at, MSY_OP_RESET, msy_bytes(&nothing, 1));
+    }
+    msy_free(at->alloc, names.runs, names.runs_cap * sizeof *names.runs);
+    return status;
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Gets a row, or the rows beside its place. */
+#include <string.h>
+
+#include "store/store_ops.h"
+
+meshsync_status msy_store_look_slowly(struct msy_store_txn *txn, enum msy_table table,
+                                      meshsync_bytes key, meshsync_bytes *value,
+                                      struct msy_store_beside *beside)
+{
+    struct msy_store_iter *iter = NULL;
+    struct msy_store_row *behind = &beside->behind;
+    struct msy_store_row *before = &beside->before;
+    meshsync_status status = msy_store_get(txn, table, key, value);
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    status = msy_store_iter_open(txn, table, &iter);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_store_seek(iter, key, &behind->key, &behind->value);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_prev(iter, &before->key, &before->value);
+    } else if (status == MESHSYNC_E_END) {
+        status = msy_store_seek_before(iter, key, &before->key, &before->value);
+    }
+    msy_store_iter_close(iter);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? MESHSYNC_E_NOT_FOUND : status;
+}
+
+meshsync_status msy_store_look(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
+                               meshsync_bytes *value, struct msy_store_beside *beside)
+{
+    memset(beside, 0, sizeof *beside);
+    *value = (meshsync_bytes){NULL, 0};
+    if ((table != MSY_TABLE_LOG && table != MSY_TABLE_STATE) || key.len == 0 ||
+        key.len > MSY_STORE_KEY_BYTES_MAX) {
+        return MESHSYNC_E_INVALID;
+    }
+    if (txn->failed != MESHSYNC_OK) {
+        return txn->failed;
+    }
+    return txn->ops->look != NULL ? txn->ops->look(txn, table, key, value, beside)
+                                  : msy_store_look_slowly(txn, table, key, value, beside);
+}

@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What follows from changes that became durable here: our own vector grows, peers get the changes
+ * or notes of them, and nothing asks for them any more. Each job of this folder is told in turn.
+ */
+#include "sync/commits.h"
+
+#include <string.h>
+
+#include "peer/peer.h"
+#include "sync/compare_forks.h"
+#include "sync/compare_holds.h"
+#include "sync/compare_show.h"
+#include "sync/compare_since.h"
+#include "sync/compare_state.h"
+#include "sync/fetch_parts.h"
+#include "sync/fetch_roll.h"
+#include "sync/fetch_want.h"
+#include "sync/serve_order.h"
+#include "sync/serve_push.h"
+
+/* A new epoch may imply entries of what a peer holds. */
+static void commit_imply(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                         struct msy_channel *channel, const struct msy_actor *actor)
+{
+    if (msy_vector_get(&channel->durable, actor) != NULL) {
+        msy_mesh_fail(mesh, msy_holds_imply(txn, channel->space, &channel->durable, actor));
+    }
+}
+
+static void commit_push(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                        struct msy_mesh_space *space, struct msy_push *item)
+{
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        struct msy_mesh_link *link = mesh->links[i];
+        struct msy_channel *channel =
+            link->state == MSY_LINK_LIVE ? msy_channel_find(link, space->number) : NULL;
+        if (channel == NULL) {
+            continue;
+        }
+        msy_since_came(channel, &item->tip);
+        if (item->has_before) {
+            commit_imply(mesh, txn, channel, &item->tip.actor);
+            msy_show_imply_owed(channel, &item->before);
+        }
+        if (item->fork_line && item->first) {
+            commit_imply(mesh, txn, channel, &item->twin);
+        }
+        if (msy_channel_is(channel, MSY_WAY_OUT)) {
+            if (item->change.len > 0) {
+                msy_push_to(mesh, txn, link, channel, item);
+            }
+        } else {
+            /* The change may be the invitation or membership that admits the peer. */
+            msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + MSY_RECHECK_MS);
+        }
+    }
+}
+
+/* Makes our own vector follow the log. Where an epoch ends or begins, we read the vector again.
+ * Fork lines may be many, and have their new names in the vector already. */
+static void commit_raise_own(struct msy_store_txn *txn, struct msy_mesh_space *space,
+                             const struct msy_push *item)
+{
+    bool known = msy_vector_get(&space->vector, &item->tip.actor) != NULL;
+    space->has_clock = false;
+    if (item->fork_line && !space->stale) {
+        space->stale =
+            msy_holds_raise(txn, space->number, &space->vector, &item->tip) != MESHSYNC_OK;
+    } else if (item->has_before || (!known && !item->first) ||
+               (!space->stale && msy_vector_raise(&space->vector, &item->tip) != MESHSYNC_OK)) {
+        space->stale = true;
+    }
+}
+
+/* Names the change by its chain, if actors forked. */
+static meshsync_status commit_name(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
+                                   struct msy_push *item)
+{
+    struct msy_fork_line fork_line;
+    struct msy_epoch epoch;
+    if (!msy_store_forked(txn)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_history_name(txn, space, &item->tip);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_fork_line(txn, space, &item->tip.actor, &fork_line);
+    }
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        return item->has_before ? msy_history_name(txn, space, &item->before) : MESHSYNC_OK;
+    }
+    item->fork_line = true;
+    item->first = status == MESHSYNC_OK && fork_line.seq == item->tip.seq;
+    item->has_before = false;
+    if (item->first) {
+        status = msy_history_epoch(txn, space, &item->tip.actor, &epoch);
+        item->has_before = epoch.has_predecessor;
+        item->before = epoch.predecessor;
+    }
+    if (status == MESHSYNC_OK && item->first) {
+        status = msy_history_twin(txn, space, &fork_line, &item->twin);
+    }
+    return status == MESHSYNC_OK ? msy_fork_came(mesh, txn, space, &item->tip, &fork_line) : status;
+}
+
+/* Reads what a record has brought. Names of forgotten changes are not pushed, only noted. */
+static meshsync_status commit_read(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                   struct msy_mesh_space *space, const struct msy_record *record,
+                                   struct msy_push *item)
+{
+    meshsync_bytes body;
+    if (msy_record_forgotten(record)) {
+        *item = (struct msy_push){.rank = MSY_RANK_BULK};
+        msy_record_name(record, &item->tip);
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_push_read(mesh, record->change, record->hash, item, &body);
+    if (status == MESHSYNC_OK) {
+        item->rank = msy_serve_rank(mesh, txn, space, body);
+    }
+    return status;
+}
+
+static meshsync_status commit_record(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                     const struct msy_record *record,
+                                     struct msy_mesh_space **touched)
+{
+    struct msy_mesh_space *space = msy_space_find(mesh, record->space);
+    struct msy_push item;
+    if (space == NULL) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = commit_read(mesh, txn, space, record, &item);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (!space->touched) {
+        space->touched = true;
+        space->touched_next = *touched;
+        *touched = space;
+    }
+    const struct msy_tip real = item.tip;
+    status = commit_name(mesh, txn, space->number, &item);
+    commit_raise_own(txn, space, &item);
+    if (item.has_before) {
+        msy_show_imply_fresh(space, &item.before);
+    }
+    if (item.fork_line) {
+        msy_fork_fresh(mesh, txn, space, &item.tip, item.first ? &item.twin : NULL);
+    } else {
+        msy_show_fresh(mesh, space, &item.tip);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_want_came(mesh, txn, space, &real);
+    }
+    if (status == MESHSYNC_OK && !msy_actor_equal(&real.actor, &item.tip.actor)) {
+        status = msy_want_came(mesh, txn, space, &item.tip);
+    }
+    commit_push(mesh, txn, space, &item);
+    return status;
+}
+
+void msy_sync_committed(struct msy_mesh *mesh, const struct msy_mesh_event *event)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    struct msy_mesh_space *touched = NULL; /* The first space with records of this commit. */
+    uint64_t lsn = event->lsn_first;
+    mesh->committed_lsn = event->lsn_last;
+    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
+    while (status == MESHSYNC_OK && lsn <= event->lsn_last) {
+        status = msy_history_record_from(txn, &lsn, &record);
+        if (status == MESHSYNC_OK && lsn <= event->lsn_last) {
+            status = commit_record(mesh, txn, &record, &touched);
+        }
+        lsn += 1;
+    }
+    for (struct msy_mesh_space *space = touched; space != NULL; space = space->touched_next) {
+        space->touched = false;
+        msy_digest_changed(mesh, space);
+        if (txn != NULL) {
+            msy_mesh_fail(mesh, msy_space_vector(mesh, txn, space));
+        }
+        if (txn != NULL) {
+            msy_roll_look(mesh, txn, space);
+        }
+        msy_want_settle(mesh, space);
+        msy_fetch_parts_came(mesh, space);
+        msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
+    }
+    bool failed = status != MESHSYNC_OK && status != MESHSYNC_E_END;
+    for (uint32_t i = 0; i < mesh->spaces_count && failed; i++) {
+        mesh->spaces[i]->stale = true; /* We missed records: the whole vector will tell. */
+        msy_show_whole(mesh, mesh->spaces[i]);
+    }
+    msy_store_abort(txn);
+    msy_mesh_fail(mesh, status == MESHSYNC_E_END ? MESHSYNC_OK : status);
+}

@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What follows from changes that became durable here. */
+#ifndef MSY_SYNC_COMMITS_H
+#define MSY_SYNC_COMMITS_H
+
+#include "peer/peer.h"
+
+void msy_sync_committed(struct msy_mesh *mesh, const struct msy_mesh_event *event);
+
+#endif

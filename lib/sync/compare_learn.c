@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Learns what a peer holds durably (docs/protocol.md, sections 6 and 8): asks for its whole vector,
+ * and takes in vectors and notes.
+ */
+#include "sync/compare_learn.h"
+
+#include "peer/peer.h"
+#include "sync/compare.h"
+#include "sync/compare_holds.h"
+#include "sync/compare_sketching.h"
+#include "sync/fetch_prune.h"
+#include "sync/fetch_want.h"
+#include "sync/pace_metered.h"
+#include "sync/serve_stream.h"
+
+/* --- asking ---------------------------------------------------------------------------------- */
+
+meshsync_status msy_learn_put_ask(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                  struct msy_channel *channel, enum msy_clock_rung rung)
+{
+    const uint64_t numbers[2] = {channel->ours, rung};
+    size_t start = link->plain.len;
+    if (!channel->has_ours) {
+        return MESHSYNC_E_INTERNAL; /* We answer each listed space with an OPEN at once. */
+    }
+    msy_learn_move(channel, rung == MSY_CLOCK_RUNG_SINCE ? MSY_LEARN_SINCE : MSY_LEARN_ASKED);
+    meshsync_status status = msy_message_put_numbers(&link->plain, MSY_MESSAGE_ASK, numbers, 2);
+    mesh->stats.clock_bytes_out += link->plain.len - start;
+    return status;
+}
+
+meshsync_status msy_learn_ask(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                              struct msy_channel *channel)
+{
+    msy_sketching_free(mesh, &channel->compare->learn.seeking);
+    mesh->stats.clocks_asked += 1;
+    return msy_learn_put_ask(mesh, link, channel, MSY_CLOCK_RUNG_VECTOR);
+}
+
+meshsync_status msy_learn_unwait(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                 struct msy_channel *channel)
+{
+    return channel->compare->learn.state == MSY_LEARN_WAITS ? msy_learn_ask(mesh, link, channel)
+                                                            : MESHSYNC_OK;
+}
+
+/* --- being told ------------------------------------------------------------------------------ */
+
+/* How long a noted change may still come by itself. If a push is late, all nodes behind its
+ * receiver hear of the change elsewhere at about the same time. If the others wait longer, the
+ * first node that asks can serve them. So each node waits for a time of its own, the same for all
+ * notes of a change. */
+static uint64_t learn_patience(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                               const struct msy_tip *tip)
+{
+    uint64_t drawn = tip->hash[0] ^ mesh->device[0]; /* 0 to 255. */
+    uint64_t wait_ms = 2 * link->rtt_us / 1000;
+    wait_ms = wait_ms < MSY_PUSH_WAIT_MS_MIN ? MSY_PUSH_WAIT_MS_MIN : wait_ms;
+    wait_ms = msy_min_u64(wait_ms, MSY_PUSH_WAIT_MS_MAX);
+    return wait_ms + wait_ms * MSY_PUSH_WAIT_SPREAD * drawn / 256;
+}
+
+static meshsync_status learn_take(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                  const struct msy_mesh_link *link, struct msy_channel *channel,
+                                  struct msy_mesh_space *space, const struct msy_tip *tip)
+{
+    /* Before the first whole vector has come, no entry implies another. */
+    meshsync_status status = channel->told
+                                 ? msy_holds_raise(txn, space->number, &channel->durable, tip)
+                                 : msy_vector_raise(&channel->durable, tip);
+    if (status == MESHSYNC_OK && channel->durable.count > MSY_PEER_TIPS_MAX) {
+        status = MESHSYNC_E_LIMIT;
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const struct msy_tip *own = msy_vector_get(&space->vector, &tip->actor);
+    bool soon = !channel->told || msy_pace_metered_is_round(mesh, link) ||
+                ((own == NULL || own->seq < tip->seq) && !msy_prune_comes(mesh, txn, space, tip));
+    uint64_t at_ms = soon ? mesh->now_ms : mesh->now_ms + learn_patience(mesh, link, tip);
+    return msy_want_add(mesh, txn, space, tip, at_ms, false);
+}
+
+meshsync_status msy_learn_told(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                               const struct msy_mesh_link *link, struct msy_channel *channel,
+                               const struct msy_mesh_space *space)
+{
+    msy_learn_move(channel, MSY_LEARN_KNOWN);
+    msy_sketching_free(mesh, &channel->compare->learn.seeking);
+    msy_holds_forget(mesh, link, space->number);
+    meshsync_status status = msy_history_name_vector(txn, space->number, &channel->durable);
+    return status == MESHSYNC_OK && channel->serving ? msy_serve_replan(txn, channel) : status;
+}
+
+void msy_learn_heard(struct msy_mesh *mesh, struct msy_mesh_space *space)
+{
+    mesh->held = true;
+    msy_want_settle(mesh, space);
+    msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
+}
+
+/* The peer's whole vector begins to come. It implies what the peer noted before. */
+static void learn_begin(struct msy_channel *channel)
+{
+    if (!channel->told && channel->compare->learn.state != MSY_LEARN_COMES) {
+        msy_learn_move(channel, MSY_LEARN_COMES);
+        msy_vector_reset(&channel->durable);
+    }
+}
+
+static meshsync_status learn_on_tips(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                     enum msy_message_type type, meshsync_bytes content)
+{
+    struct msy_tips tips;
+    struct msy_tip tip;
+    struct msy_channel *channel = NULL;
+    struct msy_store_txn *txn = NULL;
+    if (!msy_message_get_tips(content, &tips) || tips.number > 1) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    meshsync_status status = msy_channel_slot(link, tips.channel, MSY_WAY_IN, &channel);
+    if (status != MESHSYNC_OK || channel == NULL) {
+        return status;
+    }
+    struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    if (space == NULL ||
+        (type == MSY_MESSAGE_NOTE && channel->compare->learn.state == MSY_LEARN_NEW)) {
+        return space == NULL ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
+    }
+    if (type == MSY_MESSAGE_VECTOR) {
+        channel->compare->learn.assumed = false;
+        learn_begin(channel);
+    }
+    msy_pace_metered_told(link);
+    channel->compare->told_ms = mesh->now_ms;
+    status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
+    if (status == MESHSYNC_OK) {
+        status = msy_space_vector(mesh, txn, space);
+    }
+    while (status == MESHSYNC_OK && msy_tips_next(&tips, &tip)) {
+        status = msy_history_name(txn, space->number, &tip);
+        if (status == MESHSYNC_OK) {
+            status = learn_take(mesh, txn, link, channel, space, &tip);
+        }
+    }
+    if (status == MESHSYNC_OK && type == MSY_MESSAGE_VECTOR && tips.number == 0 && !channel->told) {
+        status = msy_learn_told(mesh, txn, link, channel, space);
+    }
+    msy_store_abort(txn);
+    if (status == MESHSYNC_OK) {
+        msy_learn_heard(mesh, space);
+    }
+    return status;
+}
+
+meshsync_status msy_learn_on_vector(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                    meshsync_bytes content)
+{
+    return learn_on_tips(mesh, link, MSY_MESSAGE_VECTOR, content);
+}
+
+meshsync_status msy_learn_on_note(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                  meshsync_bytes content)
+{
+    return learn_on_tips(mesh, link, MSY_MESSAGE_NOTE, content);
+}

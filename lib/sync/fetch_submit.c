@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "sync/fetch_submit.h"
+
+#include <string.h>
+
+#include "base/array.h"
+#include "peer/peer.h"
+
+bool msy_submit_is_full(const struct msy_mesh *mesh)
+{
+    return mesh->fetch->submits_count >= MSY_SUBMITS_MAX;
+}
+
+static const char *const loads[] = {"changes", "names", "dead values", "settled names"};
+
+static meshsync_status submit_enter(struct msy_mesh *mesh, uint32_t link,
+                                    struct msy_mesh_space *space, const struct msy_submit *about,
+                                    meshsync_bytes list)
+{
+    if (!msy_array_grow(mesh->alloc, &mesh->fetch->submits, &mesh->fetch->submits_cap,
+                        mesh->fetch->submits_count + 1, sizeof *mesh->fetch->submits)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    uint8_t *room = msy_effect_room(mesh, list.len);
+    struct msy_mesh_effect *effect = room != NULL ? msy_effect_add(mesh, MSY_MESH_SUBMIT) : NULL;
+    if (effect == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memcpy(room, list.data, list.len);
+    mesh->fetch->submit_next += 1;
+    effect->link = link;
+    effect->space = space->number;
+    effect->id = mesh->fetch->submit_next;
+    effect->early = about->early;
+    effect->load = about->load;
+    effect->bytes = (meshsync_bytes){room, list.len};
+    struct msy_submit *submit = &mesh->fetch->submits[mesh->fetch->submits_count];
+    mesh->fetch->submits_count += 1;
+    *submit = *about;
+    submit->id = mesh->fetch->submit_next;
+    submit->link = link;
+    submit->space = space->number;
+    msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: %u %s %s in space %u", link,
+                  about->count, loads[about->load], submit->stream ? "fetched" : "pushed",
+                  space->number);
+    space->fetch->flying_count += 1;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_submit_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                               struct msy_channel *channel, struct msy_mesh_space *space,
+                               const struct msy_submit *submit, meshsync_bytes list)
+{
+    struct msy_submit about = *submit;
+    about.bytes = list.len;
+    meshsync_status status = submit_enter(mesh, link->number, space, &about, list);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (submit->stream) {
+        channel->fetch->flying += 1;
+    } else {
+        link->fetch->push_flying_bytes += list.len;
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_submit_late(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
+                                meshsync_bytes list)
+{
+    const struct msy_submit part = {.bytes = 0}; /* There is no credit to give back. */
+    return submit_enter(mesh, link, space, &part, list);
+}
+
+meshsync_status msy_submit_load(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
+                                const struct msy_submit *about, meshsync_bytes list, uint64_t *id)
+{
+    meshsync_status status = submit_enter(mesh, link, space, about, list);
+    *id = mesh->fetch->submit_next;
+    return status;
+}
+
+static int submit_order(const void *item, const void *key)
+{
+    const struct msy_submit *submit = item;
+    const uint64_t *id = key;
+    return submit->id < *id ? -1 : submit->id > *id;
+}
+
+bool msy_submit_take(struct msy_mesh *mesh, uint64_t id, struct msy_submit *out)
+{
+    struct msy_fetch *fetch = mesh->fetch;
+    uint32_t at = 0;
+    if (!msy_array_find(fetch->submits, fetch->submits_count, sizeof *fetch->submits, &id,
+                        submit_order, &at)) {
+        return false;
+    }
+    *out = fetch->submits[at];
+    msy_array_close(fetch->submits, fetch->submits_count, at, sizeof *fetch->submits);
+    fetch->submits_count -= 1;
+    return true;
+}
+
+bool msy_submit_is_idle(const struct msy_channel *channel)
+{
+    return channel->fetch->flying == 0;
+}

@@ -1,0 +1,361 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "sync/sync.h"
+
+#include <string.h>
+
+#include "peer/peer.h"
+#include "sync/commits.h"
+#include "sync/compare.h"
+#include "sync/compare_digest.h"
+#include "sync/compare_holds.h"
+#include "sync/compare_learn.h"
+#include "sync/compare_show.h"
+#include "sync/compare_sketch.h"
+#include "sync/compare_sketching.h"
+#include "sync/compare_state.h"
+#include "sync/fetch.h"
+#include "sync/fetch_damaged.h"
+#include "sync/fetch_intake.h"
+#include "sync/fetch_parts.h"
+#include "sync/fetch_roll.h"
+#include "sync/fetch_want.h"
+#include "sync/pace.h"
+#include "sync/pace_round.h"
+#include "sync/serve.h"
+#include "sync/serve_names.h"
+#include "sync/serve_order.h"
+#include "sync/serve_packed.h"
+#include "sync/serve_parts.h"
+#include "sync/serve_push.h"
+#include "sync/serve_stream.h"
+
+enum { SYNC_SCRATCH_BYTES_MAX = 8 << 20 };
+
+/* The four subjects keep their state of one thing in one piece of memory. */
+struct sync_mesh {
+    struct msy_compare compare;
+    struct msy_fetch fetch;
+    struct msy_serve serve;
+    struct msy_pace pace;
+};
+struct sync_space {
+    struct msy_compare_space compare;
+    struct msy_fetch_space fetch;
+    struct msy_serve_space serve;
+    struct msy_pace_space pace;
+};
+struct sync_link {
+    struct msy_compare_link compare;
+    struct msy_fetch_link fetch;
+    struct msy_serve_link serve;
+    struct msy_pace_link pace;
+};
+struct sync_channel {
+    struct msy_compare_channel compare;
+    struct msy_fetch_channel fetch;
+    struct msy_serve_channel serve;
+};
+
+/* --- the machine ----------------------------------------------------------------------------- */
+
+static meshsync_status sync_open(struct msy_mesh *mesh, const struct msy_mesh_options *options)
+{
+    struct sync_mesh *made = msy_new(mesh->alloc, sizeof *made);
+    if (made == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    mesh->compare = &made->compare;
+    mesh->fetch = &made->fetch;
+    mesh->serve = &made->serve;
+    mesh->pace = &made->pace;
+    msy_buf_init(&made->compare.since, mesh->alloc, SYNC_SCRATCH_BYTES_MAX);
+    made->fetch.mend_at_ms = MSY_NEVER;
+    msy_buf_init(&made->fetch.whole, mesh->alloc, MSY_SESSION_OUT_BYTES_HARD);
+    msy_change_init(&made->serve.served, mesh->alloc);
+    msy_buf_init(&made->serve.served_hashes, mesh->alloc,
+                 (size_t)MSY_CHANGE_OPS_MAX * MSY_CHANGE_HASH_BYTES);
+    msy_buf_init(&made->serve.packing, mesh->alloc, MSY_SESSION_OUT_BYTES_HARD);
+    msy_rate_init(&made->serve.rate, options->rate_bytes_per_s, options->burst_bytes, mesh->now_ms);
+    msy_quota_init(&made->serve.quota, options->day_bytes, options->hours);
+    made->pace.round.at_ms = MSY_NEVER;
+    return MESHSYNC_OK;
+}
+
+static void sync_end(struct msy_mesh *mesh)
+{
+    struct sync_mesh *made = (struct sync_mesh *)(void *)mesh->compare;
+    if (made == NULL) {
+        return;
+    }
+    msy_holds_free(mesh);
+    msy_free(mesh->alloc, made->fetch.submits,
+             made->fetch.submits_cap * sizeof *made->fetch.submits);
+    msy_buf_fini(&made->compare.since);
+    msy_buf_fini(&made->fetch.whole);
+    msy_change_fini(&made->serve.served);
+    msy_buf_fini(&made->serve.served_hashes);
+    msy_buf_fini(&made->serve.packing);
+    msy_free(mesh->alloc, made->serve.names, made->serve.names_cap * sizeof *made->serve.names);
+    msy_free(mesh->alloc, made, sizeof *made);
+    mesh->compare = NULL;
+}
+
+void msy_sync_flushed(struct msy_mesh *mesh)
+{
+    msy_buf_reset(&mesh->serve->packing);
+    msy_buf_trim(&mesh->serve->packing);
+    msy_buf_reset(&mesh->fetch->whole);
+    msy_buf_trim(&mesh->fetch->whole);
+}
+
+/* --- a space --------------------------------------------------------------------------------- */
+
+meshsync_status msy_sync_open_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
+{
+    struct sync_space *made = msy_new(mesh->alloc, sizeof *made);
+    if (made == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    space->compare = &made->compare;
+    space->fetch = &made->fetch;
+    space->serve = &made->serve;
+    space->pace = &made->pace;
+    msy_vector_init(&made->compare.fresh, mesh->alloc);
+    msy_vector_init(&made->compare.fork_tips, mesh->alloc);
+    msy_vector_init(&made->fetch.flying, mesh->alloc);
+    made->compare.changed_ms = mesh->now_ms;
+    made->serve.ranks = (struct msy_ranks){.stale = true, .whole = MSY_RANK_NORMAL};
+    return MESHSYNC_OK;
+}
+
+void msy_sync_close_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
+{
+    struct sync_space *made = (struct sync_space *)(void *)space->compare;
+    if (made == NULL) {
+        return;
+    }
+    msy_fetch_parts_free(mesh, space);
+    msy_roll_free(mesh, space);
+    msy_vector_fini(&made->compare.fresh);
+    msy_vector_fini(&made->compare.fork_tips);
+    msy_vector_fini(&made->fetch.flying);
+    msy_free(mesh->alloc, made->fetch.wants, made->fetch.wants_cap * sizeof *made->fetch.wants);
+    msy_ranks_fini(&made->serve.ranks, mesh->alloc);
+    msy_free(mesh->alloc, made, sizeof *made);
+    space->compare = NULL;
+}
+
+/* --- a session ------------------------------------------------------------------------------- */
+
+meshsync_status msy_sync_open_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    struct sync_link *made = msy_new(mesh->alloc, sizeof *made);
+    if (made == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    link->compare = &made->compare;
+    link->fetch = &made->fetch;
+    link->serve = &made->serve;
+    link->pace = &made->pace;
+    msy_rate_init(&made->serve.rate, mesh->peer_bytes_per_s, mesh->burst_bytes, mesh->now_ms);
+    return MESHSYNC_OK;
+}
+
+void msy_sync_close_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    struct sync_link *made = (struct sync_link *)(void *)link->compare;
+    if (made != NULL) {
+        msy_free(mesh->alloc, made, sizeof *made);
+    }
+    link->compare = NULL;
+}
+
+/* --- a space in a session --------------------------------------------------------------------- */
+
+meshsync_status msy_sync_open_channel(struct msy_mesh *mesh, struct msy_channel *channel)
+{
+    struct sync_channel *made = msy_new(mesh->alloc, sizeof *made);
+    if (made == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    channel->compare = &made->compare;
+    channel->fetch = &made->fetch;
+    channel->serve = &made->serve;
+    msy_buf_init(&made->fetch.tips, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
+    msy_vector_init(&made->compare.early, mesh->alloc);
+    msy_vector_init(&made->compare.owed, mesh->alloc);
+    msy_vector_init(&made->serve.served, mesh->alloc);
+    msy_stream_init(&made->serve.stream, mesh->alloc);
+    return MESHSYNC_OK;
+}
+
+void msy_sync_close_channel(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                            struct msy_channel *channel)
+{
+    struct sync_channel *made = (struct sync_channel *)(void *)channel->compare;
+    if (made == NULL) {
+        return;
+    }
+    msy_pack_forget(link, channel);
+    msy_serve_parts_free(mesh, channel);
+    msy_serve_order_free(mesh, channel);
+    msy_vector_fini(&made->compare.early);
+    msy_vector_fini(&made->compare.owed);
+    msy_vector_fini(&made->serve.served);
+    msy_stream_fini(&made->serve.stream);
+    msy_lazy_fini(mesh, &made->serve.lazy);
+    msy_lazy_fini(mesh, &made->fetch.pruned);
+    msy_buf_fini(&made->fetch.tips);
+    msy_sketching_free(mesh, &made->compare.learn.seeking);
+    msy_sketching_free(mesh, &made->compare.show.sketching);
+    msy_free(mesh->alloc, made, sizeof *made);
+    channel->compare = NULL;
+}
+
+void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                       struct msy_channel *channel)
+{
+    struct msy_compare_channel *compare = channel->compare;
+    msy_holds_keep(mesh, link, channel);
+    msy_want_release(mesh, link, channel, mesh->now_ms);
+    msy_vector_reset(&channel->durable);
+    channel->told = false;
+    channel->fetching = false;
+    msy_lazy_fini(mesh, &channel->fetch->pruned);
+    msy_buf_fini(&channel->fetch->tips);
+    msy_sketching_free(mesh, &compare->learn.seeking);
+    compare->learn = (struct msy_learning){.state = MSY_LEARN_NEW};
+    /* The numbers of WANTs never go back. */
+    *channel->fetch = (struct msy_fetch_channel){.asked = channel->fetch->asked};
+    msy_buf_init(&channel->fetch->tips, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
+}
+
+void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
+{
+    struct msy_compare_channel *compare = channel->compare;
+    struct msy_serve_channel *serve = channel->serve;
+    msy_vector_reset(&channel->sent);
+    channel->serving = false;
+    msy_vector_reset(&compare->early);
+    msy_vector_reset(&compare->owed);
+    msy_sketching_free(mesh, &compare->show.sketching);
+    compare->show = (struct msy_showing){.state = MSY_SHOW_NOTHING};
+    memset(compare->digest_sent, 0, sizeof compare->digest_sent);
+    msy_vector_reset(&serve->served);
+    msy_serve_parts_free(mesh, channel);
+    msy_serve_order_free(mesh, channel);
+    msy_stream_fini(&serve->stream);
+    msy_stream_init(&serve->stream, mesh->alloc);
+    msy_lazy_fini(mesh, &serve->lazy);
+    serve->credit = 0;
+    serve->told_tips = false;
+}
+
+/* --- time ------------------------------------------------------------------------------------ */
+
+static void sync_due_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
+{
+    if (msy_timer_rings(mesh, &space->note_at_ms)) {
+        msy_show_notes(mesh, space);
+    }
+    if (msy_timer_rings(mesh, &space->wants_at_ms)) {
+        msy_want_due(mesh, space);
+    }
+    if (msy_timer_rings(mesh, &space->parts_at_ms)) {
+        msy_fetch_parts_due(mesh, space);
+    }
+    if (msy_timer_rings(mesh, &space->roll_at_ms)) {
+        msy_roll_due(mesh, space);
+    }
+    if (msy_timer_rings(mesh, &space->digest_at_ms)) {
+        msy_digest_due(mesh, space);
+    }
+}
+
+static void sync_due_spaces(struct msy_mesh *mesh)
+{
+    uint64_t next_ms = MSY_NEVER;
+    for (uint32_t i = 0; i < mesh->spaces_count; i++) {
+        struct msy_mesh_space *space = mesh->spaces[i];
+        sync_due_space(mesh, space);
+        next_ms = msy_min_u64(next_ms, msy_min_u64(space->wants_at_ms, space->note_at_ms));
+        next_ms = msy_min_u64(next_ms, msy_min_u64(space->recheck_at_ms, space->digest_at_ms));
+        next_ms = msy_min_u64(next_ms, msy_min_u64(space->parts_at_ms, space->roll_at_ms));
+    }
+    mesh->spaces_at_ms = next_ms;
+}
+
+static void sync_due(struct msy_mesh *mesh)
+{
+    if (mesh->spaces_at_ms <= mesh->now_ms) {
+        sync_due_spaces(mesh);
+    }
+    msy_mend_look(mesh);
+    if (msy_timer_rings(mesh, &mesh->fetch->mend_at_ms)) {
+        msy_mend_due(mesh);
+    }
+    msy_pace_round_look(mesh);
+}
+
+static uint64_t sync_next_ms(const struct msy_mesh *mesh)
+{
+    uint64_t next_ms = msy_min_u64(mesh->fetch->mend_at_ms, mesh->pace->round.at_ms);
+    return msy_min_u64(next_ms, mesh->spaces_at_ms);
+}
+
+/* --- messages -------------------------------------------------------------------------------- */
+
+static meshsync_status sync_on_packed(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                      meshsync_bytes content)
+{
+    meshsync_bytes changes;
+    meshsync_status status = msy_pack_open(mesh, link, content, &changes);
+    return status == MESHSYNC_OK && changes.len > 0 ? msy_intake_on_changes(mesh, link, changes)
+                                                    : status;
+}
+
+/* --- the subject ----------------------------------------------------------------------------- */
+
+const struct msy_subject msy_sync_subject = {
+    .open = sync_open,
+    .end = sync_end,
+    .event =
+        {
+            [MSY_MESH_COMMITTED] = msy_sync_committed,
+            [MSY_MESH_VERIFIED] = msy_push_verified,
+            [MSY_MESH_RECEIVED] = msy_intake_received,
+            [MSY_MESH_MISSING] = msy_want_missing,
+            [MSY_MESH_LATER] = msy_want_later,
+            [MSY_MESH_METER] = msy_pace_round_on_meter,
+            [MSY_MESH_ROUND] = msy_pace_round_start,
+        },
+    .message =
+        {
+            [MSY_MESSAGE_VECTOR] = msy_learn_on_vector,
+            [MSY_MESSAGE_NOTE] = msy_learn_on_note,
+            [MSY_MESSAGE_CLOCK] = msy_clock_on_clock,
+            [MSY_MESSAGE_SINCE] = msy_clock_on_since,
+            [MSY_MESSAGE_ASK] = msy_clock_on_ask,
+            [MSY_MESSAGE_SEEK] = msy_sketch_on_seek,
+            [MSY_MESSAGE_SKETCH] = msy_sketch_on,
+            [MSY_MESSAGE_SWAP] = msy_sketch_on_swap,
+            [MSY_MESSAGE_DIGEST] = msy_digest_on,
+            [MSY_MESSAGE_WANT] = msy_serve_on_want,
+            [MSY_MESSAGE_CREDIT] = msy_serve_on_credit,
+            [MSY_MESSAGE_PRUNE] = msy_push_on_prune,
+            [MSY_MESSAGE_SHARE] = msy_serve_parts_on_share,
+            [MSY_MESSAGE_FETCH] = msy_serve_parts_on_fetch,
+            [MSY_MESSAGE_CHANGES] = msy_intake_on_changes,
+            [MSY_MESSAGE_PACKED] = sync_on_packed,
+            [MSY_MESSAGE_END] = msy_want_on_end,
+            [MSY_MESSAGE_PART] = msy_fetch_parts_on_part,
+            [MSY_MESSAGE_NAMES] = msy_intake_on_names,
+            [MSY_MESSAGE_ROLL] = msy_serve_on_roll,
+            [MSY_MESSAGE_LIVING] = msy_roll_on_answer,
+            [MSY_MESSAGE_MEND] = msy_mend_on_ask,
+            [MSY_MESSAGE_MENDED] = msy_mend_on_answer,
+            [MSY_MESSAGE_TERMS] = msy_pace_round_on_terms,
+        },
+    .due = sync_due,
+    .next_ms = sync_next_ms,
+};

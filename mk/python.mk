@@ -1,0 +1,99 @@
+# SPDX-License-Identifier: Apache-2.0
+# The Python package: 'make python' fills $(O)/python, which can stand in PYTHONPATH. The extension
+# has the limited API, so what one Python built serves all from 3.11 on.
+
+PYTHON_CORE_SOURCES := $(sort $(wildcard bindings/python/core/*.c))
+PYTHON_FILES := $(sort $(wildcard bindings/python/meshsync/*))
+PYTHON_FOLDER := $(O)/python/meshsync
+PYTHON_CORE := $(PYTHON_FOLDER)/_core.abi3.so
+PYTHON_INCLUDE = $(shell $(PYTHON) -c 'import sysconfig; print(sysconfig.get_path("include"))')
+# Python's own types make functions data and data functions.
+PYTHON_WARNINGS := -Wno-pedantic -Wno-cast-function-type -Wno-cast-align -Wno-cast-qual
+
+.PHONY: python
+python: $(PYTHON_CORE) $(patsubst bindings/python/meshsync/%,$(PYTHON_FOLDER)/%,$(PYTHON_FILES))
+
+# Debian's Python has the test packages, whichever Python comes first in PATH.
+PYTHON_TESTED = $$(for python in $(PYTHON) /usr/bin/python3; do \
+    $$python -c 'import numpy, pytest' 2>/dev/null && break; done; echo $$python)
+PYTEST = -m pytest -q -p no:cacheprovider bindings/python/tests
+
+.PHONY: python-check python-campaign wheel
+python-check: python
+	@PYTHONPATH=$(abspath $(O))/python PYTHONDONTWRITEBYTECODE=1 \
+	    MESHSYNC_WITHOUT='torch polars pandas pyarrow' $(PYTHON_TESTED) $(PYTEST)
+
+# What comes from the package index. Debian's torch needs a numpy before 2, and so the others; Feast
+# needs a later one, and has an environment of its own with the newest of all.
+PYTHON_VENV := $(O)/venv
+$(PYTHON_VENV)/tools:
+	@$(PYTHON_TESTED) -m venv --system-site-packages $(PYTHON_VENV)
+	@$(PYTHON_VENV)/bin/pip install -q setuptools wheel auditwheel patchelf && touch $@
+$(PYTHON_VENV)/packages: $(PYTHON_VENV)/tools
+	@sh mk/deps.sh python
+	@$(PYTHON_VENV)/bin/pip install -q mypy ruff tqdm lmdb 'numpy<2' 'pandas<3' 'pyarrow<19' \
+	    polars fsspec mlflow-skinny openlineage-python && \
+	    $(PYTHON_VENV)/bin/pip install -q --no-deps torchdata && touch $@
+PYTHON_VENV_NEW := $(O)/venv-new
+$(PYTHON_VENV_NEW)/packages:
+	@$(PYTHON_TESTED) -m venv $(PYTHON_VENV_NEW)
+	@$(PYTHON_VENV_NEW)/bin/pip install -q pytest feast fsspec mlflow-skinny openlineage-python \
+	    pandas polars pyarrow && touch $@
+
+# A wheel that has the libraries inside, for machines without a compiler.
+wheel: python meshnode $(PYTHON_VENV)/tools
+	@rm -rf $(O)/wheel
+	@MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_VENV)/bin/pip wheel -q --no-build-isolation \
+	    --no-deps -w $(O)/wheel/plain .
+	@PATH=$(abspath $(PYTHON_VENV)/bin):$$PATH auditwheel repair -w $(O)/wheel \
+	    $(O)/wheel/plain/*.whl 2>$(O)/wheel.log || { cat $(O)/wheel.log; exit 1; }
+	@rm -rf $(O)/wheel/plain && ls $(O)/wheel/*.whl
+
+# Types, rules, and all tests on the installed wheel, where no compiler is in PATH. None is skipped.
+PYTHON_TEST_WHEEL = PYTHONDONTWRITEBYTECODE=1 MESHSYNC_WITH_ALL=1 MESHSYNC_ROWS=300_000 \
+    MESHSYNC_EXAMPLES=100 python -m pytest -q -p no:cacheprovider
+PYTHON_INSTALL_WHEEL = install -q --no-index --force-reinstall --no-deps $(O)/wheel/*.whl
+python-campaign: wheel $(PYTHON_VENV)/packages $(PYTHON_VENV_NEW)/packages
+	@$(PYTHON_VENV)/bin/ruff check -q --no-cache setup.py bindings
+	@$(PYTHON_VENV)/bin/mypy --cache-dir $(O)/mypy
+	@PYTHONPATH=$(O)/python $(PYTHON_VENV)/bin/python -m mypy.stubtest meshsync._core \
+	    --ignore-disjoint-bases
+	@$(PYTHON_VENV)/bin/pip $(PYTHON_INSTALL_WHEEL)
+	@PATH=$(abspath $(PYTHON_VENV)/bin) $(PYTHON_TEST_WHEEL) bindings/python/tests \
+	    --ignore bindings/python/tests/test_feast.py
+	@$(PYTHON_VENV_NEW)/bin/pip $(PYTHON_INSTALL_WHEEL)
+	@PATH=$(abspath $(PYTHON_VENV_NEW)/bin) $(PYTHON_TEST_WHEEL) -k 'not resume' \
+	    $(addprefix bindings/python/tests/test_,feast.py integrations.py columns.py)
+	@$(MAKE) python-sdist python-git
+
+# A release of the sources builds by itself. Not optimised, for that takes a minute.
+.PHONY: python-sdist
+python-sdist: $(PYTHON_VENV)/tools
+	@rm -rf $(O)/sdist $(O)/venv-sdist && mkdir -p $(O)/sdist
+	@$(PYTHON_VENV)/bin/python setup.py -q sdist -d $(O)/sdist 2>$(O)/sdist.log
+	@$(PYTHON_TESTED) -m venv $(O)/venv-sdist
+	@CFLAGS=-O0 $(O)/venv-sdist/bin/pip install -q $(O)/sdist/*.tar.gz
+	@$(O)/venv-sdist/bin/python -m meshsync
+
+# What was committed installs with the command of docs/python.md, and works.
+.PHONY: python-git
+python-git:
+	@rm -rf $(O)/venv-git
+	@$(PYTHON_TESTED) -m venv $(O)/venv-git
+	@CFLAGS=-O0 $(O)/venv-git/bin/pip install -q git+file://$(CURDIR)
+	@cd $(O)/venv-git && bin/python $(CURDIR)/examples/hello.py
+
+$(O)/obj/bindings/python/core/%.o: bindings/python/core/%.c $(O)/flags
+	@mkdir -p $(@D)
+	$(call say,CC)$(COMPILE) $(PYTHON_WARNINGS) -Iinclude -isystem $(PYTHON_INCLUDE) \
+	    -DPy_LIMITED_API=0x030B0000 $(DEPFLAGS) -c $< -o $@
+
+$(PYTHON_CORE): $(call objects,$(PYTHON_CORE_SOURCES)) $(STATIC)
+	@mkdir -p $(@D)
+	$(call say,LD)$(LINK) -shared -Wl,--exclude-libs,ALL -Wl,--as-needed -o $@ $^ $(DEP_LIBS)
+
+$(PYTHON_FOLDER)/%: bindings/python/meshsync/%
+	@mkdir -p $(@D)
+	@cp $< $@
+
+-include $(patsubst %.o,%.d,$(call objects,$(PYTHON_CORE_SOURCES)))

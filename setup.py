@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Builds the Python package with the project's own makefiles; see docs/python.md."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+
+from setuptools import Extension, setup
+from setuptools.command.build_ext import build_ext
+
+ROOT = os.path.dirname(os.path.abspath(__file__))
+NEEDED = ("gcc make pkg-config python3-dev libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev "
+          "libzstd-dev libjansson-dev")
+
+
+class Make(build_ext):
+    """The extension and meshnode come from make."""
+
+    def build_extension(self, ext):
+        out = os.environ.get("MESHSYNC_BUILD")  # `make wheel` has made them already.
+        if out is None:
+            out = os.path.abspath(os.path.join(self.build_temp, "make"))
+            argv = ["make", f"-j{os.cpu_count() or 1}", f"O={out}", f"PYTHON={sys.executable}",
+                    "WERROR=0", "python", "meshnode"]
+            try:
+                subprocess.run(argv, cwd=ROOT, check=True)
+            except (OSError, subprocess.CalledProcessError):
+                sys.exit("pymeshsync: the C library was not built. On Debian it needs:\n"
+                         f"    apt-get install {NEEDED}")
+        target = self.get_ext_fullpath(ext.name)
+        folder = os.path.dirname(target)
+        os.makedirs(folder, exist_ok=True)
+        shutil.copy(os.path.join(out, "python", "meshsync", "_core.abi3.so"), target)
+        shutil.copy(os.path.join(out, "meshnode"), folder)
+        subprocess.run(["strip", target, os.path.join(folder, "meshnode")], check=False)
+
+
+with open(os.path.join(ROOT, "include", "meshsync", "export.h"), encoding="utf-8") as header:
+    VERSION = re.search(r'VERSION_STRING "(.+)"', header.read()).group(1)
+
+setup(version=VERSION, packages=["meshsync"], package_dir={"": "bindings/python"},
+      package_data={"meshsync": ["py.typed", "*.pyi"]}, cmdclass={"build_ext": Make},
+      ext_modules=[Extension("meshsync._core", sources=[], py_limited_api=True)],
+      options={"bdist_wheel": {"py_limited_api": "cp311"}})

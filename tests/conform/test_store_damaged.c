@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Pages go bad under a store that is open, as when a disk reads back what nobody wrote. Whoever
+ * meets them gets a status: the process is never ended. */
+#include "store_fixture.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+
+#include "base/entropy.h"
+
+enum { PAGE_BYTES = 4096, KEYS_COUNT = 3000, TRIALS_COUNT = 54 };
+
+enum damage {
+    DAMAGE_ZEROS,
+    DAMAGE_ONES,
+    DAMAGE_NOISE,
+    DAMAGE_NO_ENTRIES,
+    DAMAGE_PLACES,
+    DAMAGE_HEADS,
+    DAMAGE_SIZES,
+    DAMAGE_OTHER_PAGE,
+    DAMAGE_BIT,
+    DAMAGE_COUNT
+};
+
+static meshsync_status put_key(struct msy_store_txn *txn, unsigned number, uint8_t fill)
+{
+    char key[32];
+    uint8_t *room = NULL;
+    size_t value_len = number % 97 == 0 ? 9000 : 60 + number % 50;
+    (void)snprintf(key, sizeof key, "key %08u", number);
+    meshsync_status status =
+        msy_store_reserve(txn, MSY_TABLE_STATE, fixture_text(key), value_len, MSY_PUT_ANY, &room);
+    if (status == MESHSYNC_OK) {
+        memset(room, fill, value_len);
+    }
+    return status;
+}
+
+static void put_u16(uint8_t *at, uint64_t value)
+{
+    uint16_t word = (uint16_t)value;
+    memcpy(at, &word, sizeof word);
+}
+
+/* The entries of a page begin where its places say. */
+static void damage_entries(uint8_t *page, size_t field, struct msy_prng *prng)
+{
+    for (size_t i = 16; i < 200; i += 2) {
+        uint16_t at = 0;
+        memcpy(&at, page + i, sizeof at);
+        if (at > 200 && at < PAGE_BYTES - 8) {
+            put_u16(page + at + field, msy_prng_below(prng, 65536));
+        }
+    }
+}
+
+static void damage_page(uint8_t *page, enum damage how, struct msy_prng *prng)
+{
+    switch (how) {
+    case DAMAGE_ZEROS: memset(page, 0, PAGE_BYTES); break;
+    case DAMAGE_ONES: memset(page, 0xff, PAGE_BYTES); break;
+    case DAMAGE_NOISE:
+        for (size_t i = 8; i < PAGE_BYTES; i++) {
+            page[i] = (uint8_t)(i >= 10 && i < 16 ? page[i] : msy_prng_below(prng, 256));
+        }
+        break;
+    case DAMAGE_NO_ENTRIES: put_u16(page + 12, 16); break;
+    case DAMAGE_PLACES:
+        for (size_t i = 16; i < 200; i += 2) {
+            put_u16(page + i, msy_prng_below(prng, 65536));
+        }
+        break;
+    case DAMAGE_HEADS: damage_entries(page, 2 * (size_t)msy_prng_below(prng, 3), prng); break;
+    case DAMAGE_SIZES: damage_entries(page, 6, prng); break;
+    case DAMAGE_BIT:
+        page[msy_prng_below(prng, 64)] ^= (uint8_t)(1u << msy_prng_below(prng, 8));
+        break;
+    case DAMAGE_OTHER_PAGE:
+    case DAMAGE_COUNT: break;
+    }
+}
+
+static void damage(const char *folder, enum damage how, struct msy_prng *prng)
+{
+    char path[600];
+    uint8_t page[PAGE_BYTES];
+    struct stat info;
+    (void)snprintf(path, sizeof path, "%s/data.mdb", folder);
+    int fd = open(path, O_RDWR | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &info) != 0) {
+        _exit(3);
+    }
+    uint64_t pages_count = (uint64_t)info.st_size / PAGE_BYTES;
+    for (unsigned i = 0; i < 8; i++) {
+        uint64_t from = 2 + msy_prng_below(prng, pages_count - 2);
+        uint64_t to = how == DAMAGE_OTHER_PAGE ? 2 + msy_prng_below(prng, pages_count - 2) : from;
+        if (pread(fd, page, sizeof page, (off_t)(from * PAGE_BYTES)) != (ssize_t)sizeof page) {
+            _exit(3);
+        }
+        damage_page(page, how, prng);
+        if (pwrite(fd, page, sizeof page, (off_t)(to * PAGE_BYTES)) != (ssize_t)sizeof page) {
+            _exit(3);
+        }
+    }
+    (void)close(fd);
+}
+
+/* Sums what is lent, so that all of it is touched. */
+static unsigned touch(meshsync_bytes bytes)
+{
+    unsigned sum = 0;
+    for (size_t i = 0; i < bytes.len; i++) {
+        sum += bytes.data[i];
+    }
+    return sum;
+}
+
+static unsigned read_all(struct msy_store *store)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_store_stats stats;
+    unsigned sum = 0;
+    (void)msy_store_get_stats(store, &stats);
+    if (msy_store_begin(store, MSY_TXN_READ, &txn) != MESHSYNC_OK) {
+        return 0;
+    }
+    for (unsigned t = 0; t < MSY_TABLE_COUNT; t++) {
+        struct msy_store_iter *iter = NULL;
+        meshsync_bytes key;
+        meshsync_bytes value;
+        if (msy_store_iter_open(txn, (enum msy_table)t, &iter) != MESHSYNC_OK) {
+            continue;
+        }
+        for (unsigned i = 0; i < 10 * KEYS_COUNT; i++) {
+            if (msy_store_next(iter, &key, &value) != MESHSYNC_OK) {
+                break;
+            }
+            sum += touch(key) + touch(value);
+        }
+        for (unsigned i = 0; i < KEYS_COUNT; i += 31) {
+            char words[32];
+            (void)snprintf(words, sizeof words, "key %08u", i);
+            if (msy_store_seek_before(iter, fixture_text(words), &key, &value) == MESHSYNC_OK) {
+                sum += touch(key) + touch(value);
+            }
+            if (msy_store_get(txn, (enum msy_table)t, fixture_text(words), &value) == MESHSYNC_OK) {
+                sum += touch(value);
+            }
+        }
+        msy_store_iter_close(iter);
+    }
+    msy_store_abort(txn);
+    return sum;
+}
+
+static void write_some(struct msy_store *store, struct msy_prng *prng)
+{
+    for (unsigned round = 0; round < 4; round++) {
+        struct msy_store_txn *txn = NULL;
+        meshsync_status status = msy_store_begin(store, MSY_TXN_WRITE, &txn);
+        for (unsigned i = 0; i < 200 && status == MESHSYNC_OK; i++) {
+            status = put_key(txn, (unsigned)msy_prng_below(prng, 2 * KEYS_COUNT), (uint8_t)round);
+        }
+        if (status == MESHSYNC_OK) {
+            (void)msy_store_commit(txn);
+        } else {
+            msy_store_abort(txn);
+        }
+        (void)msy_store_rest(store);
+    }
+}
+
+/* Of draws; another one finds other pages. */
+static uint64_t from;
+
+static void run_trial(struct fixture *fixture, unsigned trial)
+{
+    struct msy_prng prng;
+    char path[600];
+    msy_prng_init(&prng, trial + from);
+    (void)alarm(60);
+    fixture_open(fixture);
+    struct msy_store_txn *txn = fixture_begin(fixture, MSY_TXN_WRITE);
+    for (unsigned i = 0; i < KEYS_COUNT; i++) {
+        (void)put_key(txn, i, 'v');
+    }
+    (void)msy_store_commit(txn);
+    (void)msy_store_rest(fixture->store);
+    damage(fixture->path, (enum damage)(trial % DAMAGE_COUNT), &prng);
+    (void)snprintf(path, sizeof path, "%s/copy", fixture->path);
+    int fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    (void)read_all(fixture->store);
+    (void)msy_store_copy(fixture->store, fd, NULL);
+    write_some(fixture->store, &prng);
+    (void)read_all(fixture->store);
+    _exit(0);
+}
+
+static void test_no_page_ends_the_process(void **state)
+{
+    unsigned ended = 0;
+    const char *words = getenv("MESHSYNC_SEED");
+    from = words == NULL ? 0 : strtoull(words, NULL, 10);
+    (void)state;
+    for (unsigned trial = 0; trial < TRIALS_COUNT; trial++) {
+        struct fixture fixture;
+        int status = 0;
+        fixture_init(&fixture, FIXTURE_LMDB);
+        pid_t pid = fork();
+        assert_true(pid >= 0);
+        if (pid == 0) {
+            run_trial(&fixture, trial);
+        }
+        assert_int_equal(waitpid(pid, &status, 0), pid);
+        if (!WIFEXITED(status) || WEXITSTATUS(status) != 0) {
+            print_message("trial %u, way %u: status %x\n", trial, trial % DAMAGE_COUNT,
+                          (unsigned)status);
+            ended += 1;
+        }
+        fixture_remove_folder(fixture.path);
+    }
+    assert_int_equal(ended, 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_no_page_ends_the_process),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

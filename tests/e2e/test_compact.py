@@ -1,0 +1,147 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Shows that nodes that compact a space stay equal, and that who joins afterwards gets all that
+lives and nothing else. Three real nodes write over and delete what they had, each compacts, a
+fourth one joins, one that was away comes back, and one writes on. Then a node is in doubt, because
+one that forgot changes was lost: it says so, and joins again."""
+
+import json
+import time
+
+from support import Place, converged, digests, main, until
+
+KEYS = 400
+GONE = 40
+ROUNDS = 3  # A node keeps its first and its last change: between them is one to forget.
+
+
+def joins(checks, founder, node):
+    node.run("init")
+    checks.that(node.start(), "it runs")
+    ticket = founder.json("space", "invite", "home").one().get("ticket", "")
+    node.run("space", "join", "-", data=ticket + "\n")
+
+
+def writes(checks, place, node, word):
+    """Writes all keys over, in one command."""
+    rows = "".join(json.dumps({"key": f"k{i}", "value": f"{word} {i}"}) + "\n" for i in range(KEYS))
+    answer = node.run("import", "home", "notes", place.write(f"{word}.jsonl", rows))
+    checks.equal(answer.code, 0, f"{word}: {answer}")
+
+
+def content(node):
+    lines = node.json("scan", "home", "notes").lines()
+    return {row.get("key"): row.get("value") for row in lines}
+
+
+def compacts(checks, node):
+    """Forgets something as soon as its peers have said that they hold all."""
+    def forgot():
+        told = node.json("space", "compact", "home").one()
+        return told if told.get("changes", 0) > 0 else None
+    told = until(forgot, 30, pause=0.5)
+    checks.that(told and told["readable_ms"], "it forgets changes",
+                node.json("space", "compact", "home", "--dry-run"))
+
+
+def together(checks, nodes, words):
+    checks.that(converged(nodes, "home", 60), words, [digests(nodes, "home"), *(
+        node.json("peers") for node in nodes)])
+
+
+def states(node):
+    """Of the peers in session: live, or syncing."""
+    peers = node.json("status").one().get("peers", [])
+    return {peer["state"] for peer in peers if peer["state"] != "idle"}
+
+
+def doubt(checks):
+    with Place("doubt") as place:
+        lost, whole, node = (place.node(name) for name in ("lost", "whole", "node"))
+        lost.run("space", "create", "home")
+        lost.run("collection", "home", "notes", "--type", "register")
+        checks.that(lost.start(), "it runs")
+        for i in range(4):
+            writes(checks, place, lost, f"value {i} of")
+        ticket = lost.json("space", "invite", "home").one().get("ticket", "")
+        # By a file: nodes do not forget what a peer lacks that they met lately.
+        lost.run("bundle", "create", "home", place.path("bundle"))
+        whole.run("space", "join", "-", data=ticket + "\n")
+        answer = whole.run("bundle", "apply", place.path("bundle"))
+        checks.equal(answer.code, 0, f"one node has all changes whole: {answer}")
+        writes(checks, place, lost, "news of")
+        for i in range(3):
+            row = json.dumps({"key": f"large {i}", "value": "x" * 500000})
+            answer = lost.run("import", "home", "notes", place.write("large.jsonl", row + "\n"))
+            checks.equal(answer.code, 0, f"more than a budget: {answer}")
+        compacts(checks, lost)
+
+        node.run("init")
+        checks.that(node.start(extra=("--metered", "notes")), "it runs")
+        node.run("space", "join", "-", data=ticket + "\n")
+        got = node.json("sync", "--budget", "50kB").one()
+        checks.that(got.get("more"), "a newcomer gets a part", got)
+        checks.equal(lost.kill(), -9, "who forgot is lost")
+        checks.equal(node.stop(), 0, "the newcomer ends in order")
+        checks.that(whole.start() and node.start(peers=[whole.address()]), "the others run")
+        node.run("put", "home", "notes", "own", "words")
+        checks.equal(node.run("wait", "home", "--peers", "1").code, 0, "its own words are safe")
+        time.sleep(3)
+        checks.equal(states(node), {"syncing"}, "it does not say that it is in sync")
+        checks.equal(states(whole), {"live"}, "who has all does")
+
+        checks.equal(node.run("space", "leave", "home", "--erase").code, 0, "it erases the space")
+        ticket = whole.json("space", "invite", "home").one().get("ticket", "")
+        answer = node.run("space", "join", "-", "--as", "home", data=ticket + "\n")
+        checks.equal(answer.code, 0, f"it joins again: {answer}")
+        checks.that(until(lambda: states(node) == {"live"}, 30), "it is in sync",
+                    node.json("status"))
+        together(checks, [whole, node], "both are equal")
+        checks.equal(content(node), content(whole), "and show the same")
+        checks.equal(content(node).get("own"), "words", "with its own words")
+        checks.equal(node.run("verify", "home").code, 0, "and its log says so")
+
+
+def mesh(checks):
+    with Place("compact") as place:
+        nodes = [place.node(name) for name in "abcd"]
+        founder, away, newcomer = nodes[0], nodes[2], nodes[3]
+        founder.run("space", "create", "home")
+        founder.run("collection", "home", "notes", "--type", "register")
+        checks.that(founder.start(), "it runs")
+        for node in nodes[1:3]:
+            joins(checks, founder, node)
+        together(checks, nodes[:3], "three nodes are equal")
+        for i in range(3 * ROUNDS):
+            writes(checks, place, nodes[i % 3], f"value {i} of")
+            together(checks, nodes[:3], "all have new values")
+        for i in range(GONE):
+            nodes[1].run("del", "home", "notes", f"k{i}")
+        together(checks, nodes[:3], "all know what was deleted")
+        lives = {f"k{i}": f"value {3 * ROUNDS - 1} of {i}" for i in range(GONE, KEYS)}
+        before = digests(nodes[:3], "home")
+        for node in nodes[:3]:
+            compacts(checks, node)
+        checks.equal(digests(nodes[:3], "home"), before, "what lives stays")
+
+        checks.equal(away.stop(), 0, "one goes")
+        joins(checks, founder, newcomer)
+        together(checks, [founder, nodes[1], newcomer], "a fourth node joins")
+        checks.equal(content(newcomer), lives, "it has all that lives")
+        newcomer.run("put", "home", "notes", "k0", "again")
+        checks.that(away.start(), "who went is back")
+        together(checks, nodes, "all four are equal")
+        lives["k0"] = "again"
+        for node in nodes:
+            checks.equal(content(node), lives, "and show the same")
+            checks.equal(node.run("verify", "home").code, 0, "and their logs say so")
+            checks.equal(node.stop(), 0, "it ends in order")
+
+
+def test(checks):
+    mesh(checks)
+    doubt(checks)
+
+
+if __name__ == "__main__":
+    main(test)

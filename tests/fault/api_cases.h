@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Cases that stand in other files than the table of all. */
+#ifndef TESTS_FAULT_API_CASES_H
+#define TESTS_FAULT_API_CASES_H
+
+#include "fault/api_world.h"
+
+/* api_cases_space.c */
+meshsync_status case_space(struct api_world *world);
+meshsync_status case_space_join(struct api_world *world);
+meshsync_status case_space_look(struct api_world *world);
+meshsync_status case_space_at(struct api_world *world);
+meshsync_status case_access(struct api_world *world);
+meshsync_status case_decide(struct api_world *world);
+meshsync_status case_invite(struct api_world *world);
+meshsync_status case_collection(struct api_world *world);
+meshsync_status case_digest(struct api_world *world);
+meshsync_status case_verify(struct api_world *world);
+meshsync_status case_version(struct api_world *world);
+
+#endif

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Shows that no record "access" or "invite" makes its reader read where it must not, that lists
+ * have as many items as they say, and that elements of a later version behind a record change
+ * nothing. The first byte of an input says which record the rest is. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "fuzz/kit.h"
+#include "state/access.h"
+#include "state/decision.h"
+#include "wire/msgpack_check.h"
+
+static void parts(struct msy_decision_list list)
+{
+    struct msy_decision_part part;
+    uint32_t count = 0;
+    const uint32_t said = list.count;
+    while (msy_decision_next_part(&list, &part)) {
+        kit_must(part.collection.len > 0 && (part.actions & ~(uint32_t)MSY_ACTIONS_ALL) == 0);
+        count++;
+    }
+    kit_must(count == said && list.items.len == 0);
+}
+
+static void labels(struct msy_decision_list list)
+{
+    meshsync_bytes label;
+    uint32_t count = 0;
+    const uint32_t said = list.count;
+    while (msy_decision_next_label(&list, &label)) {
+        kit_must(label.len > 0 && label.len <= MESHSYNC_NAME_BYTES_MAX);
+        count++;
+    }
+    kit_must(count == said && list.items.len == 0);
+}
+
+static void tips(struct msy_decision_list list)
+{
+    struct msy_tip tip;
+    uint32_t count = 0;
+    const uint32_t said = list.count;
+    while (msy_decision_next_tip(&list, &tip)) {
+        kit_must(tip.seq > 0);
+        count++;
+    }
+    kit_must(count == said && list.items.len == 0);
+}
+
+static bool take(meshsync_bytes bytes, bool invite)
+{
+    struct msy_decision decision;
+    struct msy_decision_invite invitation;
+    if (invite) {
+        bool good = msy_decision_read_invite(bytes, &invitation);
+        if (good) {
+            parts(invitation.parts);
+            labels(invitation.labels);
+        }
+        return good;
+    }
+    bool good = msy_decision_read(bytes, &decision);
+    if (good) {
+        kit_must(!decision.out || decision.actions == 0);
+        tips(decision.from);
+        parts(decision.parts);
+        labels(decision.labels);
+    }
+    return good;
+}
+
+/* In memory of its own size, so that reading behind it is seen. more: with one element more, of a
+ * later version. */
+static bool take_copy(const uint8_t *data, size_t len, bool invite, bool more)
+{
+    uint8_t *copy = malloc(len + more);
+    if (copy == NULL) {
+        return more;
+    }
+    memcpy(copy, data, len);
+    if (more) {
+        copy[0] += 1;
+        copy[len] = 0xc0;
+    }
+    bool good = take((meshsync_bytes){copy, len + more}, invite);
+    free(copy);
+    return good;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    if (size < 2) {
+        return 0;
+    }
+    const meshsync_bytes array = {data + 1, size - 1};
+    const bool invite = data[0] % 2 != 0;
+    if (take_copy(array.data, array.len, invite, false) && msy_msgpack_check(array) == array.len &&
+        array.data[0] >= 0x90 && array.data[0] < 0x9f) {
+        kit_must(take_copy(array.data, array.len, invite, true));
+    }
+    return 0;
+}

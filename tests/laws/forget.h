@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Replicas of the lab that forget, and that give one another what they have left: whole changes,
+ * names of forgotten ones, and which values live. The order of messages is that of the protocol,
+ * without any mesh. Each rule of it can be left out, to see that it is needed.
+ */
+#ifndef TESTS_LAWS_FORGET_H
+#define TESTS_LAWS_FORGET_H
+
+#include "laws/lab.h"
+
+enum forget_rule {
+    FORGET_ROLL_CALL = 1, /* Names are settled by asking which values live. */
+    FORGET_DEBTS = 2,     /* Who sends names tells for which it owes itself. */
+    FORGET_TIPS = 4,      /* Who sends names tells its own last changes. */
+    FORGET_VOUCH = 8,     /* Who owes for an actor does not settle it for others. */
+    FORGET_NOTES = 16     /* What the roll call found dead is noted. */
+};
+
+struct forget_reached {
+    uint64_t names_made, names_taken, dead, calls, settled, refused, waits, repairs;
+};
+extern struct forget_reached forget_reached;
+extern uint32_t forget_left_out;               /* Rules. */
+extern const struct msy_store *forget_damaged; /* One that may refuse roll calls; NULL: none. */
+
+/* A replica looks at some more of its changes, and forgets those that are spent. */
+void forget_some(struct lab *lab, uint32_t at);
+/* Gives `to` what it lacks and `from` has, in the order of its log, and breaks off now and then.
+ * Returns how much was new. */
+uint32_t forget_pull(struct lab *lab, uint32_t to, uint32_t from, uint32_t breaks_percent);
+/* `at` asks a peer what lives there. True: the pass came to its end. */
+bool forget_call(struct lab *lab, uint32_t at, uint32_t peer);
+/* A replica lacks changes that whoever gave it names had. */
+bool forget_waits(struct lab *lab, uint32_t at);
+/* How many actors a replica owes for. */
+uint32_t forget_owes(struct lab *lab, uint32_t at);
+
+#endif

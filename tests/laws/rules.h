@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What a set of changes says of who may do what in a space of version 2, and which of them count.
+ * The rules are those of state/fold.h, asked from a list of records that is read from the changes
+ * alone. One rule can be left out, to see whether anybody would notice.
+ */
+#ifndef TESTS_LAWS_RULES_H
+#define TESTS_LAWS_RULES_H
+
+#include "laws/lab.h"
+#include "state/fold.h"
+
+enum { RULES_CHANGES_MAX = 1024 };
+
+enum rule {
+    ALL_RULES,
+    NO_CUTS,   /* A decision leaves nothing as it was. */
+    NO_KILLS,  /* And replaces no other. */
+    NO_RIGHTS, /* Members may do everything. */
+    ALL_COUNT, /* Every change counts. */
+    RULES
+};
+
+/* Devices are numbered as the replicas of the lab. */
+uint32_t rules_device(const struct lab *lab, const uint8_t key[32]);
+/* The functions below speak of the last set for which this was called, until rules_end. */
+void rules_make(const struct lab *lab, const struct model_set *set, enum rule without);
+void rules_end(void);
+bool rules_count(uint32_t change);
+/* What a device may do now. */
+struct msy_fold_answer rules_now(uint32_t device);
+
+#endif

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Shows whose addresses peers tell each other, and that one at which a router lets others in
+ * reaches them even from a node with many others, and is no longer told once it is gone; that a
+ * device is looked for where it said last, however long it was away. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "peer/machine.h"
+#include "presence/address.h"
+#include "presence/state.h"
+#include "unit/mesh/rig.h"
+
+static struct rig rig;
+
+static void outside(const char *text, meshsync_status status)
+{
+    struct msy_mesh_event event = {.type = MSY_MESH_OUTSIDE, .text = text, .status = status};
+    rig_event(&rig, 0, &event);
+}
+
+/* As many addresses as are told at all: a machine with bridges has them. */
+static void listen_everywhere(void)
+{
+    for (uint32_t i = 0; i < MSY_LISTENING_MAX; i++) {
+        char text[32];
+        struct msy_mesh_event event = {.type = MSY_MESH_LISTENING, .text = text};
+        (void)snprintf(text, sizeof text, "10.0.%u.1:7001", i);
+        rig_event(&rig, 0, &event);
+    }
+}
+
+static void peers_learn_it_among_many(void **state)
+{
+    (void)state;
+    rig_open(&rig, 2);
+    rig_found(&rig);
+    listen_everywhere();
+    outside("203.0.113.5:7001", MESHSYNC_OK);
+    rig_join(&rig, 1);
+    rig_dial(&rig, 1, 0);
+    assert_true(rig_settle(&rig, 5000));
+    rig_run(&rig, 2 * MSY_TELL_MS);
+    assert_true(msy_mesh_address_known(rig.nodes[1].mesh, "203.0.113.5:7001"));
+
+    /* Another one, told to those who are here already. */
+    outside("203.0.113.9:7001", MESHSYNC_OK);
+    assert_int_equal(rig.nodes[0].mesh->presence->listening_count, MSY_LISTENING_MAX);
+    assert_string_equal(rig.nodes[0].mesh->presence->listening[0], "203.0.113.9:7001");
+    rig_close(&rig);
+}
+
+static void it_is_told_while_it_is_good(void **state)
+{
+    (void)state;
+    rig_open(&rig, 2);
+    rig_found(&rig);
+    outside("203.0.113.5:7001", MESHSYNC_OK);
+    outside("203.0.113.5:7001", MESHSYNC_OK); /* The machine before this one was told, too. */
+    assert_int_equal(rig.nodes[0].mesh->presence->listening_count, 1);
+    outside("203.0.113.6:7001", MESHSYNC_E_UNREACHABLE); /* Never heard of. */
+    assert_int_equal(rig.nodes[0].mesh->presence->listening_count, 1);
+    outside("203.0.113.5:7001", MESHSYNC_E_UNREACHABLE);
+    assert_int_equal(rig.nodes[0].mesh->presence->listening_count, 0);
+    rig_join(&rig, 1);
+    rig_dial(&rig, 1, 0);
+    assert_true(rig_settle(&rig, 5000));
+    rig_run(&rig, 2 * MSY_TELL_MS);
+    assert_false(msy_mesh_address_known(rig.nodes[1].mesh, "203.0.113.5:7001"));
+    rig_close(&rig);
+}
+
+/* Nodes 1 and 2 meet node 0 alone. What does node 1 know then of node 2, and node 0 of it? */
+static void exchange(uint64_t hub, uint64_t member, bool other_known, bool own_known)
+{
+    rig_open(&rig, 3);
+    rig.nodes[0].exchange = hub;
+    rig.nodes[1].exchange = member;
+    rig_restart(&rig, 0);
+    rig_restart(&rig, 1);
+    rig_found(&rig);
+    for (uint32_t i = 1; i < 3; i++) {
+        char text[32];
+        struct msy_mesh_event event = {.type = MSY_MESH_LISTENING, .text = text};
+        (void)snprintf(text, sizeof text, "10.0.0.%u:7001", i);
+        rig_event(&rig, i, &event);
+        rig_join(&rig, i);
+    }
+    rig_break(&rig, 1, 2, true);
+    rig_dial(&rig, 1, 0);
+    rig_dial(&rig, 2, 0);
+    rig_run(&rig, 2000);
+    assert_int_equal(rig_sessions(&rig, 0), 2);
+    assert_int_equal(msy_mesh_address_known(rig.nodes[1].mesh, "10.0.0.2:7001"), other_known);
+    assert_int_equal(msy_mesh_address_known(rig.nodes[0].mesh, "10.0.0.1:7001"), own_known);
+    rig_close(&rig);
+}
+
+static void what_is_told_can_be_chosen(void **state)
+{
+    (void)state;
+    exchange(MESHSYNC_EXCHANGE_ALL, MESHSYNC_EXCHANGE_ALL, true, true);
+    exchange(MESHSYNC_EXCHANGE_OWN, MESHSYNC_EXCHANGE_ALL, false, true); /* Not told. */
+    exchange(MESHSYNC_EXCHANGE_ALL, MESHSYNC_EXCHANGE_OWN, false, true); /* Not taken. */
+    exchange(MESHSYNC_EXCHANGE_ALL, MESHSYNC_EXCHANGE_NONE, false, false);
+    exchange(MESHSYNC_EXCHANGE_NONE, MESHSYNC_EXCHANGE_ALL, false, false);
+}
+
+/* More often than addresses of one device are kept. */
+static void where_a_device_was_is_forgotten(void **state)
+{
+    char text[32];
+    (void)state;
+    rig_open(&rig, 2);
+    rig_found(&rig);
+    rig_join(&rig, 1);
+    rig_dial(&rig, 1, 0);
+    for (uint32_t i = 1; i <= 2 * MSY_DEVICE_ADDRESSES_MAX; i++) {
+        struct msy_mesh_event event = {.type = MSY_MESH_LISTENING, .text = text};
+        (void)snprintf(text, sizeof text, "10.1.0.%u:7001", i);
+        rig_event(&rig, 0, &event);
+        rig_run(&rig, 2000);
+        assert_true(msy_mesh_address_known(rig.nodes[1].mesh, text));
+        (void)snprintf(text, sizeof text, "10.1.0.%u:7001", i - 1);
+        assert_false(msy_mesh_address_known(rig.nodes[1].mesh, text));
+        (void)snprintf(text, sizeof text, "10.1.0.%u:7001", i);
+        outside(text, MESHSYNC_E_NOT_FOUND); /* It is told together with the next. */
+    }
+    rig_close(&rig);
+}
+
+/* Two know each other by what the third told them. It is gone, and they are apart for longer than
+ * they try in a row. */
+static void who_was_told_is_looked_for(void **state)
+{
+    (void)state;
+    rig_open(&rig, 3);
+    rig_found(&rig);
+    for (uint32_t i = 1; i < 3; i++) {
+        char text[32];
+        struct msy_mesh_event event = {.type = MSY_MESH_LISTENING, .text = text};
+        (void)snprintf(text, sizeof text, "10.0.0.%u:7001", i);
+        rig_event(&rig, i, &event);
+        rig_join(&rig, i);
+        rig_dial(&rig, i, 0);
+    }
+    rig_run(&rig, 5000);
+    assert_int_equal(rig_sessions(&rig, 1), 2);
+    rig_break(&rig, 0, 1, true);
+    rig_break(&rig, 0, 2, true);
+    rig_break(&rig, 1, 2, true);
+    rig_run(&rig, 25000);
+    assert_int_equal(rig_sessions(&rig, 1), 0);
+    rig_heal(&rig, 1, 2);
+    rig_run(&rig, 30000);
+    assert_int_equal(rig_sessions(&rig, 1), 1);
+    rig_close(&rig);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(peers_learn_it_among_many),
+        cmocka_unit_test(it_is_told_while_it_is_good),
+        cmocka_unit_test(what_is_told_can_be_chosen),
+        cmocka_unit_test(where_a_device_was_is_forgotten),
+        cmocka_unit_test(who_was_told_is_looked_for),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

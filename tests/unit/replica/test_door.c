@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Shows who is let in by a ticket for a number of devices, and by whom: the maker of the ticket at
+ * once, another member after a while, only devices of the maker's own where the ticket says so, and
+ * nobody once it is used up or over. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "replica_kit.h"
+
+enum { KITS = 4, PATIENCE_MS = 11000 };
+
+/* The founder of a space of version 2, and others that join it. */
+static struct kit kits[KITS];
+
+static int open_kits(void **state)
+{
+    (void)state;
+    for (uint8_t i = 0; i < KITS; i++) {
+        kit_open(&kits[i], (uint8_t)(i + 1), NULL);
+    }
+    assert_int_equal(kit_create_second(&kits[0], msy_key_name("s"), NULL).status, MESHSYNC_OK);
+    return 0;
+}
+
+static int close_kits(void **state)
+{
+    (void)state;
+    for (uint8_t i = 0; i < KITS; i++) {
+        kit_close(&kits[i]);
+    }
+    return 0;
+}
+
+/* A ticket with an invitation of version 2, which `maker` puts on record. */
+static void make_ticket(struct kit *maker, const struct msy_decision_invite *invite,
+                        struct msy_ticket *ticket)
+{
+    struct msy_buf array;
+    struct msy_buf payload;
+    uint8_t key[32];
+    kit_ticket(maker, ticket); /* For all that is the same. */
+    msy_prng_fill(&maker->prng, ticket->invite_seed, sizeof ticket->invite_seed);
+    msy_sign_public(key, ticket->invite_seed);
+    msy_buf_init(&array, &maker->alloc, 512);
+    msy_buf_init(&payload, &maker->alloc, 512);
+    assert_int_equal(msy_decision_write_invite(invite, &array), MESHSYNC_OK);
+    const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = msy_buf_bytes(&array)};
+    assert_int_equal(msy_value_encode(&value, &payload, NULL), MESHSYNC_OK);
+    assert_int_equal(kit_put(maker, "", msy_key_name("invite"), msy_bytes(key, sizeof key),
+                             msy_buf_bytes(&payload))
+                         .status,
+                     MESHSYNC_OK);
+    msy_buf_fini(&payload);
+    msy_buf_fini(&array);
+}
+
+static void join(struct kit *kit, const struct msy_ticket *ticket)
+{
+    struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = ticket};
+    struct msy_replica_effect done = kit_step(kit, &event);
+    assert_int_equal(done.status, MESHSYNC_OK);
+    kit->space = done.space;
+}
+
+static struct msy_access access_of(struct kit *at, const struct kit *device)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_access access;
+    assert_int_equal(msy_store_begin(at->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(
+        msy_access_may(txn, at->space, msy_identity_public(device->identity), NULL, &access),
+        MESHSYNC_OK);
+    msy_store_abort(txn);
+    return access;
+}
+
+static void tick(struct kit *kit, uint64_t ms)
+{
+    struct msy_replica_event event = {.type = MSY_REPLICA_TICK};
+    kit->now_ms += ms;
+    assert_int_equal(
+        msy_replica_step(kit->machine, &event, 1, kit->now_ms, NULL, NULL, &kit->effects),
+        MESHSYNC_OK);
+}
+
+static void test_the_maker_opens_for_as_many_as_it_said(void **state)
+{
+    const struct msy_decision_invite invite = {.uses = 2, .actions = MSY_ACTION_READ};
+    struct msy_ticket ticket;
+    (void)state;
+    make_ticket(&kits[0], &invite, &ticket);
+    for (int i = 1; i < KITS; i++) {
+        join(&kits[i], &ticket);
+        assert_int_equal(kit_bring(&kits[0], &kits[i]).status, MESHSYNC_OK);
+        struct msy_access access = access_of(&kits[0], &kits[i]);
+        assert_int_equal(access.member, i < 3);
+        assert_int_equal(access.actions, i < 3 ? MSY_ACTION_READ : 0);
+    }
+    tick(&kits[0], PATIENCE_MS);
+    assert_false(access_of(&kits[0], &kits[3]).member);
+    assert_int_equal(kit_bring(&kits[1], &kits[0]).status, MESHSYNC_OK);
+    assert_true(access_of(&kits[1], &kits[1]).member);
+    assert_int_equal(access_of(&kits[1], &kits[2]).why, MSY_ACCESS_DECIDED);
+}
+
+/* While the maker is away, another member that may invite does it, but not at once. */
+static void test_another_member_opens_after_a_while(void **state)
+{
+    const struct msy_decision_invite all = {.actions = MSY_ACTIONS_ALL};
+    const struct msy_decision_invite one = {.uses = 1, .actions = MSY_ACTIONS_ALL};
+    struct msy_ticket ticket;
+    (void)state;
+    make_ticket(&kits[0], &all, &ticket);
+    join(&kits[1], &ticket);
+    make_ticket(&kits[0], &one, &ticket);
+    assert_int_equal(kit_bring(&kits[0], &kits[1]).status, MESHSYNC_OK);
+    assert_int_equal(kit_bring(&kits[1], &kits[0]).status, MESHSYNC_OK);
+    join(&kits[2], &ticket);
+    assert_int_equal(kit_bring(&kits[1], &kits[2]).status, MESHSYNC_OK);
+    assert_false(access_of(&kits[1], &kits[2]).member);
+    tick(&kits[1], 1000);
+    assert_false(access_of(&kits[1], &kits[2]).member);
+    tick(&kits[1], PATIENCE_MS);
+    assert_true(access_of(&kits[1], &kits[2]).member);
+    assert_int_equal(access_of(&kits[1], &kits[2]).why, MSY_ACCESS_LET_IN);
+    /* The maker hears that the ticket is used up. */
+    join(&kits[3], &ticket);
+    assert_int_equal(kit_bring(&kits[0], &kits[1]).status, MESHSYNC_OK);
+    assert_int_equal(kit_bring(&kits[0], &kits[3]).status, MESHSYNC_OK);
+    assert_false(access_of(&kits[0], &kits[3]).member);
+}
+
+static void test_a_ticket_for_devices_of_ones_own(void **state)
+{
+    const struct msy_decision_invite all = {.actions = MSY_ACTIONS_ALL};
+    const struct msy_decision_invite own = {.uses = 1, .actions = MSY_ACTIONS_ALL, .own = true};
+    struct msy_ticket ticket;
+    (void)state;
+    make_ticket(&kits[0], &all, &ticket);
+    join(&kits[1], &ticket);
+    make_ticket(&kits[0], &own, &ticket);
+    assert_int_equal(kit_bring(&kits[0], &kits[1]).status, MESHSYNC_OK);
+    assert_int_equal(kit_bring(&kits[1], &kits[0]).status, MESHSYNC_OK);
+    join(&kits[2], &ticket);
+    assert_int_equal(kit_bring(&kits[1], &kits[2]).status, MESHSYNC_OK);
+    tick(&kits[1], PATIENCE_MS);
+    assert_false(access_of(&kits[1], &kits[2]).member); /* Somebody else's device. */
+    assert_int_equal(kit_bring(&kits[0], &kits[2]).status, MESHSYNC_OK);
+    assert_true(access_of(&kits[0], &kits[2]).member);
+}
+
+static void test_a_ticket_that_is_over(void **state)
+{
+    struct msy_decision_invite invite = {.uses = 5, .actions = MSY_ACTIONS_ALL};
+    struct msy_ticket ticket;
+    (void)state;
+    invite.expires_ms = kits[0].now_ms + 5000;
+    make_ticket(&kits[0], &invite, &ticket);
+    join(&kits[1], &ticket);
+    assert_int_equal(kit_bring(&kits[0], &kits[1]).status, MESHSYNC_OK);
+    assert_true(access_of(&kits[0], &kits[1]).member);
+    join(&kits[2], &ticket);
+    kits[0].now_ms += 6000;
+    assert_int_equal(kit_bring(&kits[0], &kits[2]).status, MESHSYNC_OK);
+    assert_false(access_of(&kits[0], &kits[2]).member);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_the_maker_opens_for_as_many_as_it_said, open_kits,
+                                        close_kits),
+        cmocka_unit_test_setup_teardown(test_another_member_opens_after_a_while, open_kits,
+                                        close_kits),
+        cmocka_unit_test_setup_teardown(test_a_ticket_for_devices_of_ones_own, open_kits,
+                                        close_kits),
+        cmocka_unit_test_setup_teardown(test_a_ticket_that_is_over, open_kits, close_kits),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Shows that spaces of version 2 can be founded and joined, that every node knows their version and
+ * their recovery key, and that only their changes have records that version 1 would misread. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "replica_kit.h"
+#include "wire/msgpack_check.h"
+
+static const uint8_t recovery[32] = {7, 7, 7};
+
+static struct msy_space_row_descriptor row_of(struct kit *kit)
+{
+    struct msy_space_row_descriptor row;
+    struct msy_store_txn *txn = NULL;
+    uint32_t number = kit->space - 1;
+    assert_int_equal(msy_store_begin(kit->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_history_next_space(txn, &number, &row), MESHSYNC_OK);
+    msy_store_abort(txn);
+    assert_int_equal(number, kit->space);
+    return row;
+}
+
+static struct msy_access_terms terms_of(struct kit *kit)
+{
+    struct msy_access_terms terms;
+    struct msy_store_txn *txn = NULL;
+    assert_int_equal(msy_store_begin(kit->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_access_terms(txn, kit->space, &terms), MESHSYNC_OK);
+    msy_store_abort(txn);
+    return terms;
+}
+
+/* The version in the header of the last change. */
+static uint32_t last_version(struct kit *kit)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    struct msy_change_header header;
+    uint64_t lsn = 0;
+    assert_int_equal(msy_store_begin(kit->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_history_last_lsn(txn, &lsn), MESHSYNC_OK);
+    assert_int_equal(msy_history_record(txn, lsn, &record), MESHSYNC_OK);
+    assert_int_equal(msy_control_header(&record, &header), MESHSYNC_OK);
+    msy_store_abort(txn);
+    return header.version;
+}
+
+/* ext 2 with the array [version]. */
+static struct msy_replica_effect record(struct kit *kit, const char *word, uint8_t version)
+{
+    static const uint8_t key[32] = {9};
+    const uint8_t payload[] = {0xd5, 2, 0x91, version};
+    return kit_put(kit, "", msy_key_name(word), msy_bytes(key, sizeof key),
+                   msy_bytes(payload, sizeof payload));
+}
+
+static void join(struct kit *kit, const struct msy_ticket *ticket)
+{
+    struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = ticket};
+    struct msy_replica_effect done = kit_step(kit, &event);
+    assert_int_equal(done.status, MESHSYNC_OK);
+    kit->space = done.space;
+}
+
+static void test_all_know_the_version(void **state)
+{
+    struct kit founder;
+    struct kit member;
+    struct msy_ticket ticket;
+    (void)state;
+    for (uint32_t told = 1; told <= 2; told++) { /* A ticket may be wrong. */
+        kit_open(&founder, 1, NULL);
+        kit_open(&member, 2, NULL);
+        assert_int_equal(kit_create_second(&founder, msy_key_name("s"), recovery).status,
+                         MESHSYNC_OK);
+        assert_int_equal(row_of(&founder).version, 2);
+        kit_reopen(&founder);
+        assert_int_equal(row_of(&founder).version, 2);
+        kit_ticket(&founder, &ticket);
+        assert_int_equal(ticket.version, 2);
+        ticket.version = told;
+        join(&member, &ticket);
+        assert_int_equal(row_of(&member).version, told);
+        assert_int_equal(terms_of(&member).version, 0);
+        assert_int_equal(kit_bring(&member, &founder).status, MESHSYNC_OK);
+        assert_int_equal(row_of(&member).version, 2);
+        assert_false(row_of(&member).joining);
+        struct msy_access_terms terms = terms_of(&member);
+        assert_int_equal(terms.version, 2);
+        assert_true(terms.terms.has_recovery);
+        assert_memory_equal(terms.terms.recovery, recovery, sizeof recovery);
+        kit_close(&member);
+        kit_close(&founder);
+    }
+}
+
+/* Nobody can turn a space of version 1 into another, neither by a ticket nor by a record. */
+static void test_version_1_stays(void **state)
+{
+    struct kit founder;
+    struct kit member;
+    struct msy_ticket ticket;
+    struct msy_buf array;
+    struct msy_buf payload;
+    static const uint8_t random[MSY_TERMS_RANDOM_BYTES] = {3};
+    (void)state;
+    kit_open(&founder, 1, NULL);
+    kit_open(&member, 2, NULL);
+    assert_int_equal(kit_create(&founder, msy_key_name("s")).status, MESHSYNC_OK);
+    msy_buf_init(&array, &founder.alloc, 512);
+    msy_buf_init(&payload, &founder.alloc, 512);
+    assert_int_equal(msy_terms_write(recovery, random, &payload), MESHSYNC_OK);
+    const uint8_t heads[] = {0x94, 1, 0xc0, 0xc0};
+    assert_int_equal(msy_buf_append(&array, heads, sizeof heads), MESHSYNC_OK);
+    assert_int_equal(msy_mp_put_bin(&array, msy_buf_bytes(&payload)), MESHSYNC_OK);
+    msy_buf_reset(&payload);
+    assert_int_equal(msy_mp_put_ext(&payload, 2, msy_buf_bytes(&array)), MESHSYNC_OK);
+    assert_int_equal(
+        kit_put(&founder, "", msy_key_name("genesis"), msy_bytes(NULL, 0), msy_buf_bytes(&payload))
+            .status,
+        MESHSYNC_OK);
+    kit_ticket(&founder, &ticket);
+    assert_int_equal(ticket.version, 1);
+    ticket.version = 2;
+    join(&member, &ticket);
+    assert_int_equal(kit_bring(&member, &founder).status, MESHSYNC_OK);
+    assert_int_equal(row_of(&member).version, 1);
+    assert_int_equal(terms_of(&member).version, 1);
+    assert_int_equal(record(&member, "access", 1).status, MESHSYNC_OK);
+    assert_int_equal(last_version(&member), 1);
+    msy_buf_fini(&payload);
+    msy_buf_fini(&array);
+    kit_close(&member);
+    kit_close(&founder);
+}
+
+static void test_versions_of_changes(void **state)
+{
+    struct kit kit;
+    (void)state;
+    kit_open(&kit, 1, NULL);
+    assert_int_equal(kit_create_second(&kit, msy_key_name("s"), NULL).status, MESHSYNC_OK);
+    assert_int_equal(last_version(&kit), 1);
+    assert_int_equal(record(&kit, "invite", 1).status, MESHSYNC_OK);
+    assert_int_equal(last_version(&kit), 1);
+    assert_int_equal(record(&kit, "invite", 2).status, MESHSYNC_OK);
+    assert_int_equal(last_version(&kit), 2);
+    assert_int_equal(record(&kit, "access", 1).status, MESHSYNC_OK);
+    assert_int_equal(last_version(&kit), 2);
+    assert_int_equal(record(&kit, "member", 1).status, MESHSYNC_OK);
+    assert_int_equal(last_version(&kit), 1);
+    kit_close(&kit);
+}
+
+/* A space of version 1 refuses changes of version 2, as 0.1 does. */
+static void test_version_1_refuses(void **state)
+{
+    struct kit kit;
+    struct msy_store_txn *txn = NULL;
+    struct msy_record found;
+    struct msy_buf bytes;
+    (void)state;
+    kit_open(&kit, 1, NULL);
+    assert_int_equal(kit_create(&kit, msy_key_name("s")).status, MESHSYNC_OK);
+    msy_buf_init(&bytes, &kit.alloc, 4096);
+    assert_int_equal(msy_store_begin(kit.store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_history_record(txn, 1, &found), MESHSYNC_OK);
+    assert_int_equal(msy_buf_append_be32(&bytes, (uint32_t)found.change.len), MESHSYNC_OK);
+    assert_int_equal(msy_buf_append(&bytes, found.change.data, found.change.len), MESHSYNC_OK);
+    msy_store_abort(txn);
+    struct msy_replica_event event = {
+        .type = MSY_REPLICA_CHANGES, .space = kit.space, .bytes = msy_buf_bytes(&bytes)};
+    assert_int_equal(kit_step(&kit, &event).duplicate, 1);
+    bytes.data[5] = 2;
+    struct msy_replica_effect answer = kit_step(&kit, &event);
+    assert_int_equal(answer.status, MESHSYNC_E_PROTOCOL);
+    assert_int_equal(answer.rejected, 1);
+    msy_buf_fini(&bytes);
+    kit_close(&kit);
+}
+
+static uint32_t format_of(struct kit *kit)
+{
+    struct msy_store_txn *txn = NULL;
+    uint32_t format = 0;
+    assert_int_equal(msy_store_begin(kit->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_log_format(txn, &format), MESHSYNC_OK);
+    msy_store_abort(txn);
+    return format;
+}
+
+/* Earlier versions read stores with spaces of version 1 only, and refuse others in words. */
+static void test_only_such_stores_need_more(void **state)
+{
+    struct kit kit;
+    (void)state;
+    kit_open(&kit, 1, NULL);
+    assert_int_equal(kit_create(&kit, msy_key_name("first")).status, MESHSYNC_OK);
+    assert_int_equal(format_of(&kit), MSY_SCHEMA_VERSION);
+    assert_int_equal(kit_create_second(&kit, msy_key_name("second"), NULL).status, MESHSYNC_OK);
+    assert_int_equal(format_of(&kit), MSY_SCHEMA_VERSION_MAX);
+    kit_reopen(&kit);
+    assert_int_equal(format_of(&kit), MSY_SCHEMA_VERSION_MAX);
+    kit_close(&kit);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_all_know_the_version),       cmocka_unit_test(test_version_1_stays),
+        cmocka_unit_test(test_versions_of_changes),        cmocka_unit_test(test_version_1_refuses),
+        cmocka_unit_test(test_only_such_stores_need_more),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,388 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Shows that the records of a log mean what the rules of state/fold.h say: decisions that were
+ * written over, invitations of both versions, cuts that lie epochs back, and the recovery key; and
+ * that every node gives the same answers, whatever became of the records' paths.
+ */
+#include "state/judge.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "base/path.h"
+#include "state/decision.h"
+#include "state/judges.h"
+#include "unit/replica/replica_kit.h"
+#include "wire/msgpack_check.h"
+
+enum { F = 0, A = 1, B = 2, R = 3, KITS = 4, OTHERS = MSY_FOLD_LEVEL_OTHERS, OUT = -1 };
+
+static struct kit kits[KITS];
+static struct msy_ticket ticket;
+
+static const uint8_t *key(int device)
+{
+    return msy_identity_public(kits[device].identity);
+}
+
+static void bring_all(void)
+{
+    for (int round = 0; round < 2; round++) {
+        for (int i = 0; i < KITS * KITS; i++) {
+            if (i / KITS != i % KITS) {
+                assert_int_equal(kit_bring(&kits[i / KITS], &kits[i % KITS]).status, MESHSYNC_OK);
+            }
+        }
+    }
+}
+
+/* All are in the space; R has the recovery key, and needs no ticket to be heard. */
+static void begin(void)
+{
+    for (int i = 0; i < KITS; i++) {
+        kit_open(&kits[i], (uint8_t)(i + 1), NULL);
+    }
+    assert_int_equal(kit_create_second(&kits[F], msy_key_name("s"), key(R)).status, MESHSYNC_OK);
+    kit_ticket(&kits[F], &ticket);
+    for (int i = 1; i < KITS; i++) {
+        struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = &ticket};
+        kits[i].space = kit_step(&kits[i], &event).space;
+        assert_int_not_equal(kits[i].space, 0);
+    }
+    bring_all();
+}
+
+static void end(void)
+{
+    for (int i = 0; i < KITS; i++) {
+        kit_close(&kits[i]);
+    }
+}
+
+static void put_array(struct kit *kit, const char *word, const uint8_t name[32],
+                      struct msy_buf *array)
+{
+    struct msy_buf payload;
+    msy_buf_init(&payload, &kit->alloc, 4096);
+    assert_int_equal(msy_mp_put_ext(&payload, 2, msy_buf_bytes(array)), MESHSYNC_OK);
+    assert_int_equal(
+        kit_put(kit, "", msy_key_name(word), msy_bytes(name, 32), msy_buf_bytes(&payload)).status,
+        MESHSYNC_OK);
+    msy_buf_fini(&payload);
+    msy_buf_fini(array);
+}
+
+/* by says what about may do; keeps: what `by` holds of it stays as it was. */
+static void decide(int by, int about, int actions, uint32_t level, bool keeps)
+{
+    struct kit *kit = &kits[by];
+    struct msy_decision decision = {
+        .out = actions == OUT, .actions = actions == OUT ? 0 : (uint32_t)actions, .level = level};
+    struct msy_store_txn *txn = NULL;
+    struct msy_vector vector;
+    struct msy_tip tips[KITS];
+    struct msy_buf items;
+    struct msy_buf array;
+    uint32_t count = 0;
+    msy_buf_init(&items, &kit->alloc, 4096);
+    msy_buf_init(&array, &kit->alloc, 4096);
+    msy_vector_init(&vector, &kit->alloc);
+    assert_int_equal(msy_store_begin(kit->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_history_vector(txn, kit->space, &vector), MESHSYNC_OK);
+    for (uint32_t i = 0; i < vector.count && keeps; i++) {
+        struct msy_epoch epoch;
+        assert_int_equal(msy_history_epoch(txn, kit->space, &vector.tips[i].actor, &epoch),
+                         MESHSYNC_OK);
+        if (memcmp(epoch.device, key(about), 32) == 0) {
+            tips[count++] = vector.tips[i];
+        }
+    }
+    msy_store_abort(txn);
+    assert_int_equal(msy_decision_tips(tips, count, &items, &decision.from), MESHSYNC_OK);
+    assert_int_equal(msy_decision_write(&decision, &array), MESHSYNC_OK);
+    put_array(kit, "access", key(about), &array);
+    msy_vector_fini(&vector);
+    msy_buf_fini(&items);
+}
+
+static struct msy_tip last_of(int device)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_vector vector;
+    struct msy_epoch epoch;
+    struct msy_tip tip = {.seq = 0};
+    msy_vector_init(&vector, &kits[device].alloc);
+    assert_int_equal(msy_store_begin(kits[device].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_history_vector(txn, kits[device].space, &vector), MESHSYNC_OK);
+    for (uint32_t i = 0; i < vector.count; i++) {
+        assert_int_equal(msy_history_epoch(txn, kits[device].space, &vector.tips[i].actor, &epoch),
+                         MESHSYNC_OK);
+        tip = memcmp(epoch.device, key(device), 32) == 0 ? vector.tips[i] : tip;
+    }
+    msy_store_abort(txn);
+    msy_vector_fini(&vector);
+    assert_int_not_equal(tip.seq, 0);
+    return tip;
+}
+
+static struct msy_judge *judge_of(int node)
+{
+    struct msy_judge *judge = NULL;
+    struct msy_store_txn *txn = NULL;
+    assert_int_equal(msy_store_begin(kits[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_judge_new(&kits[node].alloc, txn, kits[node].space, NULL, &judge),
+                     MESHSYNC_OK);
+    msy_store_abort(txn);
+    return judge;
+}
+
+static struct msy_access ask(int node, int device)
+{
+    struct msy_access access;
+    struct msy_store_txn *txn = NULL;
+    assert_int_equal(msy_store_begin(kits[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_access_may(txn, kits[node].space, key(device), NULL, &access),
+                     MESHSYNC_OK);
+    msy_store_abort(txn);
+    return access;
+}
+
+/* All nodes give this answer about a device. */
+static void all_say(int device, bool member, enum msy_access_why why)
+{
+    for (int i = 0; i < KITS; i++) {
+        struct msy_access access = ask(i, device);
+        assert_int_equal(access.member, member);
+        assert_int_equal(access.why, why);
+        assert_true((access.actions != 0) == member);
+    }
+}
+
+static bool counted(int node, int device, struct msy_tip tip)
+{
+    struct msy_judge *judge = judge_of(node);
+    bool member = msy_judge_at(judge, key(device), &tip.actor, tip.seq).member;
+    msy_judge_free(judge);
+    return member;
+}
+
+static void test_a_removal_and_its_cut(void **state)
+{
+    static const uint8_t nil[] = {0xc0};
+    (void)state;
+    begin();
+    all_say(F, true, MSY_ACCESS_FOUNDER);
+    all_say(A, true, MSY_ACCESS_INVITED);
+    all_say(R, true, MSY_ACCESS_RECOVERY);
+    struct msy_tip first = last_of(A);
+    kit_reopen(&kits[A]); /* The cut lies in an earlier epoch than what comes next. */
+    (void)kit_put(&kits[A], "", msy_key_name("x"), msy_bytes(NULL, 0), msy_bytes(nil, 1));
+    struct msy_tip seen = last_of(A);
+    assert_false(msy_actor_equal(&first.actor, &seen.actor));
+    bring_all();
+    (void)kit_put(&kits[A], "", msy_key_name("x"), msy_bytes(NULL, 0), msy_bytes(nil, 1));
+    struct msy_tip unseen = last_of(A);
+    kit_reopen(&kits[A]);
+    (void)kit_put(&kits[A], "", msy_key_name("x"), msy_bytes(NULL, 0), msy_bytes(nil, 1));
+    struct msy_tip later = last_of(A);
+    decide(F, A, OUT, OTHERS, true);
+    bring_all();
+    all_say(A, false, MSY_ACCESS_REMOVED);
+    for (int i = 0; i < KITS; i++) {
+        assert_true(counted(i, A, first));
+        assert_true(counted(i, A, seen));
+        assert_false(counted(i, A, unseen));
+        assert_false(counted(i, A, later));
+    }
+    const struct msy_replica_effect refused =
+        kit_put(&kits[A], "", msy_key_name("x"), msy_bytes(NULL, 0), msy_bytes(nil, 1));
+    assert_int_equal(refused.status, MESHSYNC_E_REFUSED);
+    assert_non_null(strstr(refused.error.message, "this device was removed from \"theirs\" by "));
+    assert_non_null(strstr(refused.error.message, " on 2023-11-14; what is here stays readable"));
+    /* Whoever writes over a decision, or deletes it, changes nothing. */
+    (void)kit_put(&kits[B], "", msy_key_name("access"), msy_bytes(key(A), 32), msy_bytes(nil, 1));
+    bring_all();
+    all_say(A, false, MSY_ACCESS_REMOVED);
+    decide(F, A, MSY_ACTIONS_ALL, OTHERS, false); /* It kills the first, which is dead already. */
+    end();
+}
+
+/* The founder comes first, then whoever a record speaks of, and the recovery key. */
+static void test_who_is_listed(void **state)
+{
+    uint8_t device[32] = {0};
+    uint8_t before[32] = {0};
+    static const uint8_t let_in[32] = {0x80};
+    struct msy_store_txn *txn = NULL;
+    struct msy_buf array;
+    const struct msy_decision decision = {.actions = MSY_ACTIONS_ALL, .level = OTHERS};
+    uint32_t count = 0;
+    bool found = false;
+    bool recovery = false;
+    (void)state;
+    begin();
+    msy_buf_init(&array, &kits[F].alloc, 4096);
+    assert_int_equal(msy_decision_write(&decision, &array), MESHSYNC_OK);
+    put_array(&kits[F], "access", let_in, &array);
+    decide(F, A, MSY_ACTIONS_ALL, 2, true);
+    assert_int_equal(msy_store_begin(kits[F].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    while (msy_access_next(txn, kits[F].space, device) == MESHSYNC_OK) {
+        assert_true(count != 0 || memcmp(device, key(F), 32) == 0);
+        assert_true(count < 2 || memcmp(device, before, 32) > 0);
+        found = found || memcmp(device, let_in, 32) == 0;
+        recovery = recovery || memcmp(device, key(R), 32) == 0;
+        memcpy(before, device, 32);
+        count += 1;
+    }
+    msy_store_abort(txn);
+    assert_true(found && recovery);
+    assert_int_equal(count, KITS + 1);
+    end();
+}
+
+/* Who may only read is told what he may not, and by whom. */
+static void test_refusals(void **state)
+{
+    static const uint8_t nil[] = {0xc0};
+    static const struct {
+        int actions;
+        const char *words;
+    } told[] = {{MSY_ACTION_READ, "you may not change collections in \"theirs\": decided by "},
+                {MSY_ACTION_READ | MSY_ACTION_WRITE, NULL}};
+    (void)state;
+    begin();
+    for (uint32_t i = 0; i < sizeof told / sizeof *told; i++) {
+        decide(F, A, told[i].actions, OTHERS, false);
+        bring_all();
+        const struct msy_replica_effect put =
+            kit_put(&kits[A], "", msy_key_name("x"), msy_bytes(NULL, 0), msy_bytes(nil, 1));
+        assert_int_equal(put.status, told[i].words != NULL ? MESHSYNC_E_REFUSED : MESHSYNC_OK);
+        assert_true(told[i].words == NULL || strstr(put.error.message, told[i].words) != NULL);
+        const struct msy_replica_effect invites =
+            kit_put(&kits[A], "", msy_key_name("invite"), msy_bytes(key(B), 32), msy_bytes(nil, 1));
+        assert_int_equal(invites.status, MESHSYNC_E_REFUSED);
+        assert_non_null(strstr(invites.error.message, "you may not invite others in \"theirs\""));
+    }
+    end();
+}
+
+static void test_levels(void **state)
+{
+    (void)state;
+    begin();
+    decide(B, A, OUT, OTHERS, true); /* Who administers nothing decides nothing. */
+    bring_all();
+    all_say(A, true, MSY_ACCESS_INVITED);
+    decide(F, A, MSY_ACTIONS_ALL, 2, true);
+    decide(F, B, MSY_ACTIONS_ALL, 2, true);
+    bring_all();
+    all_say(A, true, MSY_ACCESS_DECIDED);
+    assert_int_equal(ask(B, A).level, 2);
+    decide(A, B, OUT, OTHERS, true);
+    decide(B, A, OUT, OTHERS, true);
+    decide(A, F, OUT, OTHERS, true);
+    bring_all();
+    all_say(A, true, MSY_ACCESS_DECIDED);
+    all_say(B, true, MSY_ACCESS_DECIDED);
+    all_say(F, true, MSY_ACCESS_FOUNDER);
+    decide(R, F, OUT, OTHERS, true);
+    bring_all();
+    all_say(F, false, MSY_ACCESS_REMOVED);
+    all_say(A, true, MSY_ACCESS_DECIDED); /* What it had decided stands. */
+    end();
+}
+
+/* Who came by an invitation of somebody who is gone is out, and so is who comes later. */
+static void test_a_removed_inviter(void **state)
+{
+    struct msy_ticket theirs;
+    struct msy_store_txn *txn = NULL;
+    struct msy_judges judges;
+    struct kit late;
+    uint8_t proof[64];
+    uint8_t invite[32];
+    (void)state;
+    begin();
+    kit_ticket(&kits[A], &theirs);
+    bring_all();
+    kit_open(&late, 9, NULL);
+    msy_ticket_prove(&theirs, msy_identity_public(late.identity), proof);
+    msy_sign_public(invite, theirs.invite_seed);
+    const struct msy_join_claim claim = {.device = msy_identity_public(late.identity),
+                                         .invite = invite,
+                                         .proof = proof,
+                                         .at_ms = kits[F].now_ms};
+    msy_judges_init(&judges, &kits[F].alloc, NULL);
+    for (int removed = 0; removed <= 1; removed++) {
+        bool may = false;
+        assert_int_equal(msy_store_begin(kits[F].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+        assert_int_equal(msy_judges_may_join(&judges, txn, kits[F].space, &claim, &may),
+                         MESHSYNC_OK);
+        assert_int_equal(may, removed == 0);
+        msy_store_abort(txn);
+        decide(F, A, OUT, OTHERS, true);
+    }
+    struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = &theirs};
+    late.space = kit_step(&late, &event).space;
+    assert_int_equal(kit_bring(&kits[F], &late).accepted, 1);
+    struct msy_access access;
+    assert_int_equal(msy_store_begin(kits[F].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_judges_may(&judges, txn, kits[F].space, claim.device, &access),
+                     MESHSYNC_OK);
+    msy_store_abort(txn);
+    assert_false(access.member);
+    assert_int_equal(access.why, MSY_ACCESS_CLOSED);
+    msy_judges_fini(&judges);
+    kit_close(&late);
+    end();
+}
+
+/* A ticket for readers, which ends. */
+static void test_invitations_of_version_2(void **state)
+{
+    struct msy_buf array;
+    struct msy_ticket theirs = {0};
+    uint8_t invite[32];
+    (void)state;
+    begin();
+    theirs = ticket;
+    theirs.invite_seed[0] ^= 1;
+    msy_sign_public(invite, theirs.invite_seed);
+    for (uint32_t late = 0; late <= 1; late++) {
+        struct kit reader;
+        const struct msy_decision_invite how = {.actions = MSY_ACTION_READ,
+                                                .expires_ms = kits[F].now_ms + 1000};
+        msy_buf_init(&array, &kits[F].alloc, 4096);
+        assert_int_equal(msy_decision_write_invite(&how, &array), MESHSYNC_OK);
+        put_array(&kits[F], "invite", invite, &array);
+        kit_open(&reader, (uint8_t)(20 + late), NULL);
+        reader.now_ms = kits[F].now_ms + late * 5000;
+        struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = &theirs};
+        reader.space = kit_step(&reader, &event).space;
+        assert_int_equal(kit_bring(&kits[F], &reader).accepted, late == 0);
+        struct msy_judge *judge = judge_of(F);
+        struct msy_fold_answer answer = msy_judge_now(judge, msy_identity_public(reader.identity));
+        assert_int_equal(answer.member, late == 0);
+        assert_int_equal(answer.actions, late == 0 ? MSY_ACTION_READ : 0);
+        msy_judge_free(judge);
+        kit_close(&reader);
+    }
+    end();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_removal_and_its_cut),
+        cmocka_unit_test(test_who_is_listed),
+        cmocka_unit_test(test_refusals),
+        cmocka_unit_test(test_levels),
+        cmocka_unit_test(test_a_removed_inviter),
+        cmocka_unit_test(test_invitations_of_version_2),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
