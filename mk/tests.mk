@@ -25,6 +25,7 @@ TESTS := \
     tests/fault/test_pages.c \
     tests/fault/test_power.c \
     tests/fault/test_read_fails.c \
+    tests/fault/test_restart.c \
     tests/fault/test_situations.c \
     tests/fault/test_store_fails.c \
     tests/fault/test_syscalls.c \

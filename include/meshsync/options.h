@@ -77,8 +77,8 @@ typedef struct meshsync_options {
     uint64_t busy_wait_ms;          /**< How long opening waits for another writer; default 0. */
     uint64_t keepalive_ms;          /**< Pause between signs of life to a peer: 100 to 60000,
                                          default 2000. */
-    uint64_t retry_ms_max;          /**< Longest pause between dials: 100 to 3600000, default
-                                         15000. */
+    uint64_t retry_ms_max;          /**< Longest pause between dials, also after a lack of memory:
+                                         100 to 3600000, default 15000. */
     uint64_t clock_ahead_ms_max;    /**< Default 60000. Changes stamped further ahead are held back.
                                          A node refuses commits while its clock is further ahead of
                                          its peers' clocks. */

@@ -13,11 +13,11 @@ static void restart_end(struct msy_network *net)
     }
 }
 
-/* Waits before the next machine starts; each wait is longer than the last. */
-static void restart_wait(struct msy_network *net, const char *why)
+/* Waits before the next machine starts; each wait is longer than the last, up to a limit. */
+static void restart_wait(struct msy_network *net, uint64_t wait_ms_max, const char *why)
 {
     uint64_t wait_ms = net->anew_wait_ms == 0 ? MSY_ANEW_MS_MIN : net->anew_wait_ms * 2;
-    net->anew_wait_ms = wait_ms < MSY_ANEW_MS_MAX ? wait_ms : MSY_ANEW_MS_MAX;
+    net->anew_wait_ms = wait_ms < wait_ms_max ? wait_ms : wait_ms_max;
     net->anew_until_ms = msy_clock_mono_ms() + net->anew_wait_ms;
     msy_log_write(net->port.log, MSY_LOG_WARN, "network", "%s: peers again in %llu ms", why,
                   (unsigned long long)net->anew_wait_ms);
@@ -30,9 +30,11 @@ static void restart_pause(struct msy_network *net, bool full)
     uint64_t now_ms = msy_clock_mono_ms();
     bool soon = net->anew_at_ms != 0 && now_ms - net->anew_at_ms < MSY_ANEW_MS_MAX;
     if (full) {
-        restart_wait(net, "the store takes no more");
+        restart_wait(net, MSY_ANEW_MS_MAX, "the store takes no more");
     } else if (soon) {
-        restart_wait(net, "failed again");
+        /* Nothing tells when memory is back, and meanwhile the node dials nobody. */
+        uint64_t retry_ms = net->port.options->retry_ms_max;
+        restart_wait(net, retry_ms < MSY_ANEW_MS_MAX ? retry_ms : MSY_ANEW_MS_MAX, "failed again");
     } else {
         net->anew_wait_ms = 0;
     }

@@ -8,7 +8,7 @@
 #include "log/log.h"
 #include "sim/cluster.h"
 
-/* Waits after a state machine had no memory (lib/node/bounds.h, MSY_ANEW_MS_MIN and _MAX). */
+/* Waits after a state machine had no memory (lib/net/bounds.h, MSY_ANEW_MS_MIN and _MAX). */
 enum { SIM_LINK_FIRST = 2, SIM_ANEW_US_MIN = 200000, SIM_ANEW_US_MAX = 30000000 };
 
 static void node_log(void *user, int32_t level, const char *component, const char *message)
