@@ -10,9 +10,8 @@ static const struct {
     uint64_t action;
     const char *name;
 } access_actions[] = {
-    {MESHSYNC_ACTION_READ, "read"},
-    {MESHSYNC_ACTION_WRITE, "write"},
-    {MESHSYNC_ACTION_DELETE, "delete"},
+    {MESHSYNC_ACTION_READ, "read"},     {MESHSYNC_ACTION_WRITE, "write"},
+    {MESHSYNC_ACTION_DELETE, "delete"}, {MESHSYNC_ACTION_TAG, "tag"},
     {MESHSYNC_ACTION_INVITE, "invite"},
 };
 enum { ACCESS_ACTIONS_COUNT = sizeof access_actions / sizeof access_actions[0] };
@@ -83,11 +82,9 @@ static json_t *access_json(const struct cli_context *ctx, const meshsync_access 
 /* What the device may do, and in a space with administrators whether it is one. */
 static void access_print_rights(struct cli_context *ctx, const meshsync_access *access)
 {
-    static const uint8_t everything = MESHSYNC_ACTION_READ | MESHSYNC_ACTION_WRITE |
-                                      MESHSYNC_ACTION_DELETE | MESHSYNC_ACTION_INVITE;
-    const char *words = access->rights == 0            ? "nothing"
-                        : access->rights == everything ? "everything"
-                                                       : role_name(access->rights);
+    const char *words = access->rights == 0                      ? "nothing"
+                        : access->rights == MESHSYNC_ROLE_MEMBER ? "everything"
+                                                                 : role_name(access->rights);
     io_printf(&ctx->io, "  %-10s  %s", words, access_reason_name(access->reason));
     if (access->level > 1) {
         io_printf(&ctx->io, ", administrator of level %u,", (unsigned)access->level);
@@ -193,8 +190,8 @@ int cmd_access_explain(struct cli_context *ctx, int argc, char **argv)
                                                                        : question.action;
     }
     if (code == CLI_EXIT_DONE && question.action == 0) {
-        return cli_fail(ctx, MESHSYNC_E_INVALID, "'%.80s' is not read, write, delete or invite",
-                        argv[2]);
+        return cli_fail(ctx, MESHSYNC_E_INVALID,
+                        "'%.80s' is not read, write, delete, tag or invite", argv[2]);
     }
     if (code == CLI_EXIT_DONE) {
         code = access_who(ctx, space, argv[1], device);

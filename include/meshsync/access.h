@@ -22,6 +22,7 @@ typedef enum meshsync_action {
     MESHSYNC_ACTION_READ = 1,   /**< Get the data of the space. */
     MESHSYNC_ACTION_WRITE = 2,  /**< Create collections and write values. */
     MESHSYNC_ACTION_DELETE = 4, /**< Delete values. */
+    MESHSYNC_ACTION_TAG = 8,    /**< Make, move and delete tags and aliases. */
     MESHSYNC_ACTION_INVITE = 16 /**< Make tickets, with which other devices join. */
 } meshsync_action;
 
@@ -148,7 +149,7 @@ meshsync_space_create_with(meshsync_node *node, const char *name, const meshsync
 typedef enum meshsync_role {
     MESHSYNC_ROLE_READER = 1, /**< Get the data. */
     MESHSYNC_ROLE_WRITER = 7, /**< Read, write and delete. */
-    MESHSYNC_ROLE_MEMBER = 31 /**< All rights, the right to invite among them. */
+    MESHSYNC_ROLE_MEMBER = 31 /**< All rights: also to tag and to invite. */
 } meshsync_role;
 
 /** What a device may do from now on. Set size first. */

@@ -11,7 +11,7 @@
 enum {
     ACCESS_ID_BYTES = 8, /* Of an id in words: enough to tell the devices of a space apart. */
     ACCESS_ALL = MESHSYNC_ACTION_READ | MESHSYNC_ACTION_WRITE | MESHSYNC_ACTION_DELETE |
-                 MESHSYNC_ACTION_INVITE
+                 MESHSYNC_ACTION_TAG | MESHSYNC_ACTION_INVITE
 };
 
 /* ---- Words ---- */
@@ -22,6 +22,7 @@ static const char *access_verb(uint64_t action)
     case MESHSYNC_ACTION_READ: return "read";
     case MESHSYNC_ACTION_WRITE: return "write";
     case MESHSYNC_ACTION_DELETE: return "delete";
+    case MESHSYNC_ACTION_TAG: return "tag";
     case MESHSYNC_ACTION_INVITE: return "invite others";
     default: return "do everything";
     }
@@ -93,7 +94,7 @@ static void access_say(const meshsync_space *space, const char *collection, uint
         action != 0 ? access_verb(action) : access_verbs(access->rights, verbs, sizeof verbs);
     meshsync_hex_format(access->device, ACCESS_ID_BYTES, device);
     access_why(access, why, sizeof why);
-    if (collection != NULL && action != MESHSYNC_ACTION_INVITE) {
+    if (collection != NULL && action != MESHSYNC_ACTION_TAG && action != MESHSYNC_ACTION_INVITE) {
         (void)snprintf(where, sizeof where, "in \"%s\" of", collection);
     }
     (void)snprintf(access->words, sizeof access->words, "%s %s %s %s \"%s\": %s", device, may, verb,

@@ -154,14 +154,18 @@ static meshsync_status decide_list(struct decide *decide)
     return status;
 }
 
+static int decide_order(const void *device, const void *id)
+{
+    return memcmp(((const struct decide_device *)device)->id, id, 32);
+}
+
 static struct decide_device *decide_find(struct decide *decide, const uint8_t id[32])
 {
-    for (uint32_t i = 0; i < decide->devices_count; i++) {
-        if (memcmp(decide->devices[i].id, id, sizeof decide->devices[i].id) == 0) {
-            return &decide->devices[i];
-        }
-    }
-    return NULL;
+    uint32_t at = 0;
+    return msy_array_find(decide->devices, decide->devices_count, sizeof *decide->devices, id,
+                          decide_order, &at)
+               ? &decide->devices[at]
+               : NULL;
 }
 
 /* Marks also those that came in by a marked device, and by them. The founder never goes so. */

@@ -2,28 +2,46 @@
 #include "replica/judging.h"
 
 #include "base/array.h"
-#include "base/path.h"
 
 /* Is it one of the records that judges are made of? */
 static bool judging_makes(meshsync_bytes path)
 {
-    static const char *const words[] = {"access", "genesis", "invite", "member"};
-    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
-    meshsync_bytes word;
-    bool found = false;
-    bool good = msy_path_next(&path, scratch, &word);
-    for (size_t i = 0; i < sizeof words / sizeof words[0] && good && !found; i++) {
-        found = msy_bytes_equal(word, msy_key_name(words[i]));
-    }
-    return found;
+    return msy_control_is(path, "access") || msy_control_is(path, "genesis") ||
+           msy_control_is(path, "invite") || msy_control_is(path, "member");
 }
 
-bool msy_judging_exempts(meshsync_bytes path)
+uint32_t msy_judging_powers(struct msy_fold_answer answer)
 {
-    return msy_control_always(msy_bytes(NULL, 0), path);
+    const uint32_t administers = answer.level < MSY_FOLD_LEVELS ? MSY_POWER_ADMINISTER : 0;
+    return answer.member ? answer.actions | administers : 0;
 }
 
-bool msy_judging_frees(struct msy_fold_answer answer)
+uint32_t msy_judging_needs(meshsync_bytes collection, meshsync_bytes path, bool removes)
+{
+    if (msy_control_always(collection, path)) {
+        return 0;
+    }
+    if (collection.len == 0 && msy_control_is(path, "tag")) {
+        return MSY_ACTION_TAG;
+    }
+    if (collection.len == 0 && msy_control_is(path, "policy")) {
+        return MSY_POWER_ADMINISTER;
+    }
+    return removes ? MSY_ACTION_DELETE : MSY_ACTION_WRITE;
+}
+
+static bool judging_has_control(const struct msy_change *change)
+{
+    for (uint32_t i = 0; i < change->collections_count; i++) {
+        if (change->collections[i].len == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Do all changes without control records count, of a device with these rights? */
+static bool judging_frees(struct msy_fold_answer answer)
 {
     const uint32_t edits = MSY_ACTION_WRITE | MSY_ACTION_DELETE;
     return answer.member && (answer.actions & edits) == edits;
@@ -51,12 +69,12 @@ static bool judging_is_free(struct msy_replica *replica, const struct msy_space_
     if (space->judge == NULL || slot->space != space->number || slot->controls == 0 ||
         memcmp(slot->device, device, sizeof slot->device) != 0) {
         return space->judge != NULL && msy_judge_steady(space->judge, device) &&
-               msy_judging_frees(msy_judge_now(space->judge, device));
+               judging_frees(msy_judge_now(space->judge, device));
     }
     if (slot->judged != space->judged) {
         slot->judged = space->judged;
         slot->free = msy_judge_steady(space->judge, device) &&
-                     msy_judging_frees(msy_judge_now(space->judge, device));
+                     judging_frees(msy_judge_now(space->judge, device));
     }
     return slot->free;
 }
@@ -64,7 +82,8 @@ static bool judging_is_free(struct msy_replica *replica, const struct msy_space_
 meshsync_status msy_judging_note(struct msy_replica *replica, struct msy_space_state *space,
                                  const uint8_t device[32], uint64_t lsn)
 {
-    if (space->row.version != 2 || judging_is_free(replica, space, device)) {
+    if (space->row.version != 2 ||
+        (!judging_has_control(&replica->change) && judging_is_free(replica, space, device))) {
         return MESHSYNC_OK; /* If that is no longer so at the end, all its changes are looked at. */
     }
     if (!msy_array_grow(replica->alloc, &space->noted, &space->noted_cap, space->noted_count + 1,

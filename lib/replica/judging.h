@@ -9,12 +9,15 @@
 void msy_judging_touch(struct msy_space_state *space, meshsync_bytes path);
 /* A fork was found: changes have other names than those that the judge knows. */
 void msy_judging_forked(struct msy_space_state *space);
-/* A change was applied that a device signed. */
+/* replica->change was applied, which a device signed. */
 meshsync_status msy_judging_note(struct msy_replica *replica, struct msy_space_state *space,
                                  const uint8_t device[32], uint64_t lsn);
-/* Does a control record count whoever wrote it? */
-bool msy_judging_exempts(meshsync_bytes path);
-/* Do all changes of whoever may do that count? */
-bool msy_judging_frees(struct msy_fold_answer answer);
+
+/* Powers are the actions of a device (enum msy_action), and one more for administrators. */
+enum { MSY_POWER_ADMINISTER = MSY_ACTIONS_ALL + 1, MSY_POWERS_ALL = 2 * MSY_POWER_ADMINISTER - 1 };
+uint32_t msy_judging_powers(struct msy_fold_answer answer);
+/* The power that the author of an op needs; 0: the op counts whoever wrote it. Commits and changes
+ * of peers are both judged by this. */
+uint32_t msy_judging_needs(meshsync_bytes collection, meshsync_bytes path, bool removes);
 
 #endif

@@ -61,7 +61,7 @@ struct msy_access_slot {
     bool member;
     uint64_t controls; /* Of the space when they were read; 0: the slot is empty. */
     uint64_t judged;   /* Of the space when `free` was found out; 0: it was not. */
-    bool free;         /* All its changes count, as far as the judge knows. */
+    bool free;         /* All its changes of data count, as far as the judge knows. */
 };
 
 struct msy_space_state {

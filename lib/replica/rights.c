@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
-#include "base/path.h"
+#include "replica/judging.h"
 #include "replica/standing.h"
 #include "state/state.h"
 
@@ -13,13 +13,14 @@ enum { RIGHTS_ID_BYTES = 8, RIGHTS_WORDS_BYTES = 160, RIGHTS_DAY_MS = 86400000 }
 meshsync_status msy_rights_begin(struct msy_commit *at)
 {
     const uint8_t *device = msy_identity_public(at->replica->identity);
-    at->rights = (struct msy_access){.member = true, .actions = MSY_ACTIONS_ALL};
+    const struct msy_access unjudged = {.member = true, .actions = MSY_ACTIONS_ALL, .level = 0};
+    at->rights = unjudged;
     if (at->space->row.version != 2 || at->space->row.joining) {
         return MESHSYNC_OK; /* Who was not let in yet may write: it counts when he is. */
     }
     meshsync_status status = msy_standing_now(at->replica, at->space, device, &at->rights);
     if (status == MESHSYNC_E_STORE_CORRUPT) { /* Nobody can say; it is judged once that is known. */
-        at->rights = (struct msy_access){.member = true, .actions = MSY_ACTIONS_ALL};
+        at->rights = unjudged;
         status = MESHSYNC_OK;
     }
     return status;
@@ -98,13 +99,6 @@ static meshsync_status rights_refuse(const struct msy_commit *at, const struct m
 
 /* ---- What an intent needs ---- */
 
-static bool rights_word(meshsync_bytes path, const char *word)
-{
-    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
-    meshsync_bytes first;
-    return msy_path_next(&path, scratch, &first) && msy_bytes_equal(first, msy_key_name(word));
-}
-
 /* An invitation for devices of one's own needs nothing but to be in. */
 static bool rights_own_invite(const struct msy_intent *intent)
 {
@@ -114,35 +108,59 @@ static bool rights_own_invite(const struct msy_intent *intent)
            invite.own;
 }
 
+/* Schemas, tags and policies. */
+static meshsync_status rights_check_record(const struct msy_commit *at,
+                                           const struct msy_intent *intent, bool removes,
+                                           meshsync_error *error)
+{
+    const struct msy_fold_answer own = {
+        .member = at->rights.member, .actions = at->rights.actions, .level = at->rights.level};
+    const uint32_t needs = msy_judging_needs(intent->collection, intent->path, removes);
+    if ((msy_judging_powers(own) & needs) == needs) {
+        return MESHSYNC_OK;
+    }
+    if (needs == MSY_POWER_ADMINISTER && own.member) {
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "only an administrator of \"%s\" may change the policy of a collection",
+                        at->space->row.name);
+    }
+    return rights_refuse(at, intent, needs == MSY_ACTION_TAG ? "change tags" : "change collections",
+                         error);
+}
+
 meshsync_status msy_rights_check(const struct msy_commit *at, const struct msy_intent *intent,
                                  meshsync_error *error)
 {
     const uint32_t actions = at->rights.member ? at->rights.actions : 0;
     const bool control = intent->collection.len == 0;
-    if (at->rights.member && actions == MSY_ACTIONS_ALL) {
+    if (!control && actions == MSY_ACTIONS_ALL) {
         return MESHSYNC_OK;
     }
-    if (control && (rights_word(intent->path, "member") || rights_word(intent->path, "ahead"))) {
+    if (control &&
+        (msy_control_is(intent->path, "member") || msy_control_is(intent->path, "ahead"))) {
         return MESHSYNC_OK; /* Whoever writes that says it of himself. */
     }
-    if (control && rights_word(intent->path, "invite")) {
+    if (control && msy_control_is(intent->path, "invite")) {
         return at->rights.member &&
                        ((actions & MSY_ACTION_INVITE) != 0 || rights_own_invite(intent))
                    ? MESHSYNC_OK
                    : rights_refuse(at, intent, "invite others", error);
     }
-    if (control && rights_word(intent->path, "access")) {
+    if (control && msy_control_is(intent->path, "access")) {
         return at->rights.member ? MESHSYNC_OK : rights_out(at, error);
     }
     struct msy_exact exact;
     bool removes = intent->type == MSY_INTENT_DELETE || intent->type == MSY_INTENT_SET_REMOVE ||
                    (intent->type == MSY_INTENT_EXACT && msy_exact_read(intent->context, &exact) &&
                     (exact.kind == MSY_OP_ERASE || exact.kind == MSY_OP_RESET));
+    if (control) {
+        return rights_check_record(at, intent, removes, error);
+    }
     if (!removes && (actions & MSY_ACTION_WRITE) == 0) {
-        return rights_refuse(at, intent, control ? "change collections" : "write", error);
+        return rights_refuse(at, intent, "write", error);
     }
     /* What is written into a map may take the place of what lives above and below. */
-    removes = removes || (!control && at->collection->type == MESHSYNC_MAP);
+    removes = removes || at->collection->type == MESHSYNC_MAP;
     return !removes || (actions & MSY_ACTION_DELETE) != 0
                ? MESHSYNC_OK
                : rights_refuse(at, intent, "delete from", error);

@@ -24,7 +24,7 @@ struct standing_look {
 
 /* ---- What a change needs ---- */
 
-/* All actions that its author must have; 0: it counts in any case. */
+/* All powers that its author must have; 0: it counts in any case. */
 static uint32_t standing_needs(const struct msy_change *change)
 {
     uint32_t needs = 0;
@@ -32,9 +32,7 @@ static uint32_t standing_needs(const struct msy_change *change)
         const struct msy_op *op = &change->ops[i];
         bool takes =
             op->kind == MSY_OP_ERASE || op->kind == MSY_OP_CLEAR || op->kind == MSY_OP_RESET;
-        if (change->collections[op->collection].len > 0 || !msy_judging_exempts(op->path)) {
-            needs |= takes ? MSY_ACTION_DELETE : MSY_ACTION_WRITE;
-        }
+        needs |= msy_judging_needs(change->collections[op->collection], op->path, takes);
     }
     return needs;
 }
@@ -53,7 +51,8 @@ static meshsync_status standing_judge(struct standing_look *look, uint64_t lsn,
 {
     struct msy_replica *replica = look->replica;
     struct msy_record record;
-    bool counts = msy_judging_frees(answer);
+    const uint32_t powers = msy_judging_powers(answer);
+    bool counts = powers == MSY_POWERS_ALL;
     bool counted = true;
     meshsync_status status = msy_history_counts(replica->txn, look->space->number, lsn, &counted);
     if (status == MESHSYNC_OK && !counts) {
@@ -63,7 +62,7 @@ static meshsync_status standing_judge(struct standing_look *look, uint64_t lsn,
         }
         if (status == MESHSYNC_OK) {
             const uint32_t needs = standing_needs(&replica->change);
-            counts = needs == 0 || (answer.member && (answer.actions & needs) == needs);
+            counts = (powers & needs) == needs;
         }
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) { /* Once it is mended all is looked at again. */
@@ -116,7 +115,7 @@ static meshsync_status standing_stretch(struct standing_look *look, const uint8_
     meshsync_status status = MESHSYNC_OK;
     if (look->before != NULL && !look->space->judge_forked) { /* Else chains had other names. */
         const struct msy_fold_answer then = msy_judge_at(look->before, device, chain, last);
-        if (then.member == now.member && then.actions == now.actions) {
+        if (then.member == now.member && msy_judging_powers(then) == msy_judging_powers(now)) {
             return MESHSYNC_OK;
         }
     }
@@ -247,6 +246,34 @@ static meshsync_status standing_tell(struct standing_look *look)
     return MESHSYNC_OK;
 }
 
+/* Members that could not talk have let in more devices than a ticket says. Nobody can tell which of
+ * them was meant, so all stay in and people are told. */
+static meshsync_status standing_tell_overuse(struct standing_look *look)
+{
+    for (uint32_t i = 0; i < look->devices_count && look->before != NULL; i++) {
+        const uint8_t *device = look->devices[i];
+        struct msy_judge_overuse over;
+        if (msy_judge_now(look->before, device).member ||
+            !msy_judge_now(look->after, device).member ||
+            !msy_judge_overuse(look->after, device, &over)) {
+            continue;
+        }
+        struct msy_replica_effect *effect = msy_replica_effect(look->replica, MSY_REPLICA_ALARM);
+        if (effect == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        effect->space = look->space->number;
+        look->replica->stats.alarms += 1;
+        (void)msy_fail(&effect->error, MESHSYNC_E_REFUSED,
+                       "a ticket for %llu has let in %llu devices to \"%s\", among them %016llx by "
+                       "%016llx: revoke those that were not meant",
+                       (unsigned long long)over.uses, (unsigned long long)over.used,
+                       look->space->row.name, (unsigned long long)msy_get_be64(device),
+                       (unsigned long long)msy_get_be64(over.opener));
+    }
+    return MESHSYNC_OK;
+}
+
 /* ---- The end of a batch ---- */
 
 static int standing_order_marks(const void *a, const void *b)
@@ -331,6 +358,9 @@ static meshsync_status standing_settle(struct msy_replica *replica, struct msy_s
     }
     if (status == MESHSYNC_OK) {
         status = standing_tell(&look);
+    }
+    if (status == MESHSYNC_OK) {
+        status = standing_tell_overuse(&look);
     }
     msy_free(replica->alloc, look.devices, look.devices_cap * sizeof *look.devices);
     msy_free(replica->alloc, look.marks, look.marks_cap * sizeof *look.marks);

@@ -84,6 +84,13 @@ bool msy_control_array(meshsync_bytes payload, meshsync_bytes *array)
     return value.type == MESHSYNC_VALUE_MSGPACK;
 }
 
+bool msy_control_is(meshsync_bytes path, const char *word)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes first;
+    return msy_path_next(&path, scratch, &first) && msy_bytes_equal(first, msy_key_name(word));
+}
+
 bool msy_control_always(meshsync_bytes collection, meshsync_bytes path)
 {
     static const char *const words[] = {"access", "genesis", "invite", "member", "ahead", "merge"};

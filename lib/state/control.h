@@ -26,6 +26,8 @@ meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_
                                     meshsync_bytes *payload);
 /* Gets the array inside a MSGPACK value. */
 bool msy_control_array(meshsync_bytes payload, meshsync_bytes *array);
+/* Is this word the first part of a control record's path? */
+bool msy_control_is(meshsync_bytes path, const char *word);
 /* Does a record of the control collection count whoever wrote it? What decides about rights is
  * judged by the rules of rights alone, and some records only say which changes are taken in. */
 bool msy_control_always(meshsync_bytes collection, meshsync_bytes path);

@@ -21,6 +21,12 @@ struct judge_device {
     bool steady; /* None of them leaves changes as they were. */
 };
 
+struct judge_ticket {
+    uint64_t uses;    /* The most that a record of the invitation says. */
+    uint32_t used;    /* Devices with a decision that names the invitation. */
+    uint32_t counted; /* The last of them: index + 1. */
+};
+
 struct msy_judge {
     struct msy_alloc *alloc;
     struct msy_gather gather;
@@ -29,6 +35,7 @@ struct msy_judge {
     struct judge_device *answers; /* Of each device. */
     uint8_t (*keys)[32];          /* Of invitations; ascending. */
     uint32_t keys_count, keys_cap;
+    struct judge_ticket *tickets; /* Of each key. */
     uint32_t *about;
     uint32_t about_count;
     struct msy_fold_chain *chains;
@@ -248,8 +255,9 @@ static meshsync_status judge_allocate(struct msy_judge *judge)
     judge->about = msy_new_array(judge->alloc, gather->records_count + 1u, sizeof *judge->about);
     judge->from = msy_new_array(judge->alloc, gather->tips_count + 1u, sizeof *judge->from);
     judge->kills = msy_new_array(judge->alloc, gather->kills_count + 1u, sizeof *judge->kills);
-    return judge->answers != NULL && judge->records != NULL && judge->about != NULL &&
-                   judge->from != NULL && judge->kills != NULL
+    judge->tickets = msy_new_array(judge->alloc, judge->keys_count + 1u, sizeof *judge->tickets);
+    return judge->tickets != NULL && judge->answers != NULL && judge->records != NULL &&
+                   judge->about != NULL && judge->from != NULL && judge->kills != NULL
                ? MESHSYNC_OK
                : MESHSYNC_E_NO_MEMORY;
 }
@@ -382,6 +390,36 @@ static void judge_sort_about(struct msy_judge *judge)
     }
 }
 
+/* NULL: no record speaks of the invitation. */
+static struct judge_ticket *judge_ticket(const struct msy_judge *judge, const uint8_t key[32])
+{
+    uint32_t at = 0;
+    return judge_find_key((const uint8_t(*)[32])judge->keys, judge->keys_count, key, &at)
+               ? &judge->tickets[at]
+               : NULL;
+}
+
+static void judge_count_tickets(struct msy_judge *judge)
+{
+    const struct msy_gather_record *records = judge->gather.records;
+    for (uint32_t i = 0; i < judge->gather.records_count; i++) {
+        if (records[i].type == MSY_FOLD_INVITATION) {
+            struct judge_ticket *ticket = &judge->tickets[judge->records[i].subject];
+            ticket->uses = records[i].uses > ticket->uses ? records[i].uses : ticket->uses;
+        }
+    }
+    for (uint32_t i = 0; i < judge->devices_count; i++) {
+        const uint32_t *about = &judge->about[judge->answers[i].about_first];
+        for (uint32_t k = 0; k < judge->answers[i].about_count; k++) {
+            struct judge_ticket *ticket = judge_ticket(judge, records[about[k]].invite);
+            if (ticket != NULL && ticket->counted != i + 1) {
+                ticket->counted = i + 1;
+                ticket->used += 1;
+            }
+        }
+    }
+}
+
 static meshsync_status judge_make(struct msy_judge *judge, struct msy_store_txn *txn,
                                   uint32_t space, const uint8_t founder[32],
                                   const struct msy_access_terms *terms)
@@ -413,6 +451,7 @@ static meshsync_status judge_make(struct msy_judge *judge, struct msy_store_txn 
     input.devices_count = judge->devices_count;
     input.keys_count = judge->keys_count;
     judge_sort_about(judge);
+    judge_count_tickets(judge);
     status = msy_fold_new(judge->alloc, &input, &judge->fold);
     for (uint32_t i = 0; i < judge->devices_count && status == MESHSYNC_OK; i++) {
         judge->answers[i].now = msy_fold_may(judge->fold, i, NULL);
@@ -461,6 +500,7 @@ void msy_judge_free(struct msy_judge *judge)
     struct msy_alloc *alloc = judge->alloc;
     const uint32_t records = judge->gather.records_count + 1;
     msy_fold_free(judge->fold);
+    msy_free(alloc, judge->tickets, (judge->keys_count + 1u) * sizeof *judge->tickets);
     msy_free(alloc, judge->kills, (judge->gather.kills_count + 1u) * sizeof *judge->kills);
     msy_free(alloc, judge->from, (judge->gather.tips_count + 1u) * sizeof *judge->from);
     msy_free(alloc, judge->about, records * sizeof *judge->about);
@@ -585,23 +625,23 @@ const uint8_t *msy_judge_device(const struct msy_judge *judge, uint32_t index)
     return index < judge->devices_count ? judge->devices[index] : NULL;
 }
 
-/* Has an invitation let in as many devices as it says? Others may have let some in meanwhile. */
-static bool judge_used_up(const struct msy_judge *judge, const struct msy_gather_record *invitation)
+bool msy_judge_overuse(const struct msy_judge *judge, const uint8_t device[32],
+                       struct msy_judge_overuse *over)
 {
-    const struct msy_gather *gather = &judge->gather;
-    uint64_t used = 0;
-    const uint32_t count =
-        judge->answers != NULL && invitation->uses != 0 ? judge->devices_count : 0;
-    for (uint32_t i = 0; i < count; i++) {
-        bool by = false;
-        for (uint32_t k = 0; k < judge->answers[i].about_count && !by; k++) {
-            const uint32_t at = judge->about[judge->answers[i].about_first + k];
-            by = memcmp(gather->records[at].invite, invitation->subject,
-                        sizeof invitation->subject) == 0;
-        }
-        used += by ? 1 : 0;
+    uint32_t index = 0;
+    const struct judge_device *found = judge_find(judge, device, &index);
+    if (found == NULL || found->about_count == 0 || !found->steady) {
+        return false;
     }
-    return invitation->uses != 0 && used >= invitation->uses;
+    const struct msy_gather_record *decision =
+        &judge->gather.records[judge->about[found->about_first]];
+    const struct judge_ticket *ticket = judge_ticket(judge, decision->invite);
+    if (ticket == NULL || ticket->uses == 0 || ticket->used <= ticket->uses) {
+        return false;
+    }
+    *over = (struct msy_judge_overuse){
+        .opener = decision->author, .uses = ticket->uses, .used = ticket->used};
+    return true;
 }
 
 bool msy_judge_opens(const struct msy_judge *judge, const uint8_t device[32],
@@ -618,7 +658,7 @@ bool msy_judge_opens(const struct msy_judge *judge, const uint8_t device[32],
         if (record->type == MSY_FOLD_INVITATION && msy_fold_opens(judge->fold, i) &&
             (record->time_ms == 0 || at_ms <= record->time_ms) &&
             memcmp(record->subject, invite, sizeof record->subject) == 0 &&
-            !judge_used_up(judge, record)) {
+            (record->uses == 0 || judge->tickets[judge->records[i].subject].used < record->uses)) {
             return true;
         }
     }

@@ -38,4 +38,13 @@ const uint8_t *msy_judge_device(const struct msy_judge *judge, uint32_t index);
 bool msy_judge_opens(const struct msy_judge *judge, const uint8_t device[32],
                      const uint8_t invite[32], uint64_t at_ms);
 
+struct msy_judge_overuse {
+    const uint8_t *opener; /* Device that let this one in; lent by the judge. */
+    uint64_t uses, used;   /* Of the invitation. */
+};
+/* Did a device come by an invitation that has let in more devices than it says? False once an
+ * administrator has decided about the device again. */
+bool msy_judge_overuse(const struct msy_judge *judge, const uint8_t device[32],
+                       struct msy_judge_overuse *over);
+
 #endif

@@ -128,7 +128,7 @@ def access(case, space):
     listed = case.one("access", "access", space)
     case.checks.equal((listed.get("id"), listed.get("reason"), listed.get("self"),
                        listed.get("rights"), listed.get("invited_by")),
-                      (node_id, "founder", True, ["read", "write", "delete", "invite"], None),
+                      (node_id, "founder", True, ["read", "write", "delete", "tag", "invite"], None),
                       "the founder")
     case.checks.that(listed.get("joined_ms", 0) > 1600000000000, "since when", listed)
     case.checks.that(f"{node_id[:16]}  everything  founder on 20" in

@@ -11,7 +11,7 @@ from . import _core
 from ._errors import Invalid, NotFound
 from ._values import from_us
 
-_ACTIONS = {"read": 1, "write": 2, "delete": 4, "invite": 16}
+_ACTIONS = {"read": 1, "write": 2, "delete": 4, "tag": 8, "invite": 16}
 _REASONS = ("stranger", "uninvited", "late", "unproven", "invited", "founder", "recovery",
             "decided", "removed", "let in", "closed")
 _ROLES = {"reader": 1, "writer": 7, "member": 31}

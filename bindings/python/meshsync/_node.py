@@ -464,8 +464,8 @@ class Space(_access.Members):
 
     def explain(self, device: str | _access.Access, action: str, table: str | None = None,
                 key: Key | None = None) -> _access.Access:
-        """Whether a device may "read", "write", "delete" or "invite", and why. `device` is its id,
-        or one of `access()`, or the beginning of its id."""
+        """Whether a device may "read", "write", "delete", "tag" or "invite", and why. `device` is
+        its id, or one of `access()`, or the beginning of its id."""
         return _access.explain(self, device, action, table, key)
 
     def leave(self, *, erase: bool = False) -> None:

@@ -13,7 +13,7 @@ def test_devices_and_their_rights(pair):
     assert (founder.device, founder.reason, founder.invited_by) == (here.node.id, "founder", None)
     assert (guest.device, guest.reason, guest.invited_by) == (there.node.id, "invited",
                                                               here.node.id)
-    assert founder.rights == guest.rights == {"read", "write", "delete", "invite"}
+    assert founder.rights == guest.rights == {"read", "write", "delete", "tag", "invite"}
     assert founder.joined <= guest.invited <= guest.joined and guest.joined.tzinfo is not None
     assert there.access() == here.access()
 

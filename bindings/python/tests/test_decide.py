@@ -8,7 +8,7 @@ import pytest
 
 import meshsync as ms
 
-ALL = {"read", "write", "delete", "invite"}
+ALL = {"read", "write", "delete", "tag", "invite"}
 
 
 @pytest.fixture
@@ -78,7 +78,7 @@ def test_a_removed_device_counts_no_more(mesh, fleet):
     assert fleet.table("notes")["after"] == "counts nowhere"
     assert [str(one) for one in fleet.decisions()] == [
         f"{founder[:16]} removed {removed[:16]}",
-        f"{founder[:16]} lets {removed[:16]} read, write, delete, invite"]
+        f"{founder[:16]} lets {removed[:16]} read, write, delete, tag, invite"]
 
 
 def test_a_ticket_for_one_reader(mesh, fleet):

@@ -72,7 +72,7 @@ static int number_of(const uint8_t *device)
 static void test_the_same_list_everywhere(void **state)
 {
     const uint64_t all = MESHSYNC_ACTION_READ | MESHSYNC_ACTION_WRITE | MESHSYNC_ACTION_DELETE |
-                         MESHSYNC_ACTION_INVITE;
+                         MESHSYNC_ACTION_TAG | MESHSYNC_ACTION_INVITE;
     meshsync_error error = {0};
     (void)state;
     settle();
@@ -107,7 +107,8 @@ static void test_the_same_list_everywhere(void **state)
 static void test_explaining(void **state)
 {
     static const uint64_t actions[] = {MESHSYNC_ACTION_READ, MESHSYNC_ACTION_WRITE,
-                                       MESHSYNC_ACTION_DELETE, MESHSYNC_ACTION_INVITE};
+                                       MESHSYNC_ACTION_DELETE, MESHSYNC_ACTION_TAG,
+                                       MESHSYNC_ACTION_INVITE};
     static const uint8_t stranger[MESHSYNC_NODE_ID_BYTES] = {1, 2, 3};
     meshsync_error error = {0};
     meshsync_bytes key = meshsync_bytes_of("k");
@@ -150,7 +151,7 @@ static void test_questions_without_sense(void **state)
     bad = good;
     for (uint64_t action = 0; action < 40; action++) {
         bad.action = action;
-        if (action != 1 && action != 2 && action != 4 && action != 16) {
+        if (action != 1 && action != 2 && action != 4 && action != 8 && action != 16) {
             API_FAILS(MESHSYNC_E_INVALID,
                       meshsync_access_explain(world.spaces[0], &bad, &access, &error));
         }

@@ -97,7 +97,7 @@ static meshsync_status grant(int node, int device, uint64_t given, uint64_t leve
 
 enum {
     ALL = MESHSYNC_ACTION_READ | MESHSYNC_ACTION_WRITE | MESHSYNC_ACTION_DELETE |
-          MESHSYNC_ACTION_INVITE
+          MESHSYNC_ACTION_TAG | MESHSYNC_ACTION_INVITE
 };
 
 static void test_rights_are_given_and_taken(void **state)

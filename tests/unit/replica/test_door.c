@@ -134,6 +134,50 @@ static void test_another_member_opens_after_a_while(void **state)
     assert_false(access_of(&kits[0], &kits[3]).member);
 }
 
+/* The words of the last step's alarm; "": it had none. */
+static const char *alarm_of(const struct kit *kit)
+{
+    for (uint32_t i = 0; i < kit->effects.count; i++) {
+        if (kit->effects.items[i].type == MSY_REPLICA_ALARM) {
+            return kit->effects.items[i].error.message;
+        }
+    }
+    return "";
+}
+
+static void test_a_ticket_used_on_both_sides_of_a_partition(void **state)
+{
+    const struct msy_decision_invite all = {.actions = MSY_ACTIONS_ALL};
+    const struct msy_decision_invite one = {.uses = 1, .actions = MSY_ACTIONS_ALL};
+    struct msy_ticket ticket;
+    char id[17];
+    (void)state;
+    make_ticket(&kits[0], &all, &ticket);
+    join(&kits[1], &ticket);
+    make_ticket(&kits[0], &one, &ticket);
+    assert_int_equal(kit_bring(&kits[0], &kits[1]).status, MESHSYNC_OK);
+    assert_int_equal(kit_bring(&kits[1], &kits[0]).status, MESHSYNC_OK);
+    for (int side = 0; side < 2; side++) {
+        join(&kits[2 + side], &ticket);
+        assert_int_equal(kit_bring(&kits[side], &kits[2 + side]).status, MESHSYNC_OK);
+        assert_string_equal(alarm_of(&kits[side]), "");
+        tick(&kits[side], PATIENCE_MS);
+        assert_string_equal(alarm_of(&kits[side]), "");
+    }
+    for (int side = 0; side < 2; side++) { /* Each hears of the other's guest, and who opened. */
+        assert_int_equal(kit_bring(&kits[side], &kits[1 - side]).status, MESHSYNC_OK);
+        const char *words = alarm_of(&kits[side]);
+        assert_non_null(strstr(words, "a ticket for 1 has let in 2"));
+        meshsync_hex_format(msy_identity_public(kits[3 - side].identity), 8, id);
+        assert_non_null(strstr(words, id));
+        meshsync_hex_format(msy_identity_public(kits[1 - side].identity), 8, id);
+        assert_non_null(strstr(words, id));
+    }
+    kit_reopen(&kits[0]);
+    make_ticket(&kits[0], &one, &ticket);
+    assert_string_equal(alarm_of(&kits[0]), ""); /* It is said once. */
+}
+
 static void test_a_ticket_for_devices_of_ones_own(void **state)
 {
     const struct msy_decision_invite all = {.actions = MSY_ACTIONS_ALL};
@@ -177,6 +221,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_another_member_opens_after_a_while, open_kits,
                                         close_kits),
         cmocka_unit_test_setup_teardown(test_a_ticket_for_devices_of_ones_own, open_kits,
+                                        close_kits),
+        cmocka_unit_test_setup_teardown(test_a_ticket_used_on_both_sides_of_a_partition, open_kits,
                                         close_kits),
         cmocka_unit_test_setup_teardown(test_a_ticket_that_is_over, open_kits, close_kits),
     };

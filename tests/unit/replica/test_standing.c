@@ -84,11 +84,10 @@ static uint32_t delete (struct kit *kit, const char *key)
 }
 
 /* The founder says what the member may do; up to `seen` all stays as it was. */
-static uint32_t decide(int actions, uint32_t seen)
+static uint32_t appoint(int actions, uint32_t level, uint32_t seen)
 {
-    struct msy_decision decision = {.out = actions == OUT,
-                                    .actions = actions == OUT ? 0 : (uint32_t)actions,
-                                    .level = MSY_FOLD_LEVEL_OTHERS};
+    struct msy_decision decision = {
+        .out = actions == OUT, .actions = actions == OUT ? 0 : (uint32_t)actions, .level = level};
     struct msy_buf items;
     struct msy_buf array;
     struct msy_buf payload;
@@ -108,6 +107,11 @@ static uint32_t decide(int actions, uint32_t seen)
     msy_buf_fini(&items);
     keep_last(&founder);
     return count - 1;
+}
+
+static uint32_t decide(int actions, uint32_t seen)
+{
+    return appoint(actions, MSY_FOLD_LEVEL_OTHERS, seen);
 }
 
 static struct msy_replica_effect deliver(struct kit *kit, uint32_t change)
@@ -252,6 +256,75 @@ static void test_a_cut_that_the_author_lacks(void **state)
     end();
 }
 
+/* The member writes a control record. Only the first word of its path matters here. */
+static meshsync_status try_record(const char *word)
+{
+    return kit_put(&member, "", msy_key_name(word), msy_key_name("c"), msy_bytes(number, 1)).status;
+}
+
+static uint32_t record(const char *word)
+{
+    assert_int_equal(try_record(word), MESHSYNC_OK);
+    keep_last(&member);
+    return count - 1;
+}
+
+static void test_a_writer_moves_no_tag(void **state)
+{
+    bool expected[CHANGES_MAX];
+    (void)state;
+    memset(expected, true, sizeof expected);
+    begin();
+    const uint32_t seen = record("tag");
+    (void)deliver(&founder, seen);
+    const uint32_t narrowed = decide(MSY_ACTION_READ | MSY_ACTION_WRITE | MSY_ACTION_DELETE, seen);
+    expected[record("tag")] = false;
+    (void)put(&member, "a");
+    any_order(expected);
+    (void)deliver(&member, narrowed);
+    assert_int_equal(try_record("tag"), MESHSYNC_E_REFUSED);
+    end();
+}
+
+/* Only the level changes here: the member has all actions all the time. */
+static void test_only_administrators_set_policies(void **state)
+{
+    bool expected[CHANGES_MAX];
+    (void)state;
+    memset(expected, true, sizeof expected);
+    begin();
+    assert_int_equal(try_record("policy"), MESHSYNC_E_REFUSED);
+    (void)deliver(&member, appoint(MSY_ACTIONS_ALL, 2, count - 1));
+    const uint32_t seen = record("policy");
+    (void)deliver(&founder, seen);
+    (void)decide(MSY_ACTIONS_ALL, seen);
+    expected[record("policy")] = false;
+    (void)put(&member, "a");
+    any_order(expected);
+    end();
+}
+
+/* Before a newcomer is let in its own node refuses nothing, as a changed program would not. */
+static void test_a_policy_of_a_plain_member_counts_nowhere(void **state)
+{
+    bool expected[CHANGES_MAX];
+    (void)state;
+    memset(expected, true, sizeof expected);
+    begin();
+    kit_close(&member);
+    kit_open(&member, 4, NULL);
+    join(&member);
+    keep_last(&member);
+    const uint32_t policy = record("policy");
+    expected[policy] = false;
+    any_order(expected);
+    for (uint32_t i = 0; i < 3; i++) {
+        (void)deliver(&member, i);
+    }
+    assert_false(counts(&member, policy));
+    end();
+}
+
 /* Who may write but not delete. */
 static void test_fewer_rights(void **state)
 {
@@ -332,6 +405,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_cut_in_any_order),
         cmocka_unit_test(test_a_cut_that_the_author_lacks),
+        cmocka_unit_test(test_a_writer_moves_no_tag),
+        cmocka_unit_test(test_only_administrators_set_policies),
+        cmocka_unit_test(test_a_policy_of_a_plain_member_counts_nowhere),
         cmocka_unit_test(test_fewer_rights),
         cmocka_unit_test(test_every_operation),
     };
