@@ -26,6 +26,7 @@ TESTS := \
     tests/fault/test_power.c \
     tests/fault/test_read_fails.c \
     tests/fault/test_restart.c \
+    tests/fault/test_shrink.c \
     tests/fault/test_situations.c \
     tests/fault/test_store_fails.c \
     tests/fault/test_syscalls.c \
@@ -223,4 +224,5 @@ TEST_SUPPORT := \
 # Stands between the program and the C library in these alone: liblmdb.so finds its calls first.
 TEST_INTERPOSE := tests/fault/disk.c tests/fault/interpose.c
 TESTS_INTERPOSED := tests/conform/test_store_upgrade.c tests/fault/test_join_power.c \
-    tests/fault/test_kill_syscalls.c tests/fault/test_pages.c tests/fault/test_power.c
+    tests/fault/test_kill_syscalls.c tests/fault/test_pages.c tests/fault/test_power.c \
+    tests/fault/test_shrink.c

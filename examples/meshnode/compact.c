@@ -126,3 +126,26 @@ int cmd_space_compact(struct cli_context *ctx, int argc, char **argv)
     }
     return json_line(ctx, compact_json(&report)) ? CLI_EXIT_DONE : no_memory(ctx);
 }
+
+int cmd_shrink(struct cli_context *ctx, int argc, char **argv)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    uint64_t freed = 0;
+    char number[32];
+    (void)argc;
+    (void)argv;
+    meshsync_status status = meshsync_shrink(ctx->dir, &freed, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (!ctx->json) {
+        io_printf(&ctx->io, "%s bytes given back to the disk\n", group_digits(freed, number));
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_object();
+    if (!json_put(line, "bytes", json_of_u64(freed))) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}

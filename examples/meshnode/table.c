@@ -249,6 +249,8 @@ static const struct cli_command commands[] = {
      0, CLI_WRITES | CLI_FILE_0, 1, 1, cmd_bundle_apply},
     {"restore", "FILE", "Make a node from a backup, in an empty or missing data folder", NULL, 0,
      CLI_LOCAL, 1, 1, cmd_restore},
+    {"shrink", "", "Give the free room in the store's file back to the disk; no node may run", NULL,
+     0, CLI_LOCAL, 0, 0, cmd_shrink},
     {"repair", "", "Move a store that is damaged aside, to begin anew from its peers",
      repair_details, 0, CLI_LOCAL, 0, 0, cmd_repair},
 };

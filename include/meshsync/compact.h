@@ -40,7 +40,7 @@ typedef struct meshsync_compact_report {
     size_t size;          /**< sizeof, set by the caller. */
     uint64_t changes;     /**< Changes that were forgotten. */
     uint64_t bytes;       /**< By how much the store uses less of its file than before. The file
-                               stays as large, and new data goes into it. */
+                               stays as large until meshsync_shrink(); new data goes into it. */
     uint64_t looked_at;   /**< Changes that were looked at, or in a dry run would be. */
     uint64_t readable_ms; /**< Unix milliseconds from which on versions can be read; 0: all can. */
     uint64_t held_ms;     /**< Unix milliseconds: when the tag was made, the first change that the
@@ -77,6 +77,27 @@ typedef struct meshsync_compact_report {
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_space_compact(meshsync_space *space, const meshsync_compact_options *options,
                        meshsync_compact_report *report, meshsync_error *error);
+
+/**
+ * Give the free room in the file of a store back to the file system, after compacting or erasing a
+ * space. No node may have the folder open. The disk needs room for a copy of the data in use. Data,
+ * versions and cursors stay as they are, also after a failure or a crash.
+ *
+ * @param[in]  folder       Folder of the node.
+ * @param[out] freed_bytes  By how much the file is shorter now. May be NULL.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND      The folder has no store.
+ * @retval MESHSYNC_E_STORE_LOCKED   A node has the folder open, for writing or reading.
+ * @retval MESHSYNC_E_DISK_FULL      The copy does not fit.
+ * @retval MESHSYNC_E_STORE_CORRUPT  A page is damaged.
+ * @retval MESHSYNC_E_UNSUPPORTED    The data file is a symbolic link.
+ * @threads Any. Blocks while the data in use is copied.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_shrink(const char *folder,
+                                                                uint64_t *freed_bytes,
+                                                                meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Forgetting changes of which nothing lives any more. */
+/* Forgetting changes of which nothing lives any more, and giving their room back. */
 #include <meshsync/compact.h>
 
 #include <string.h>
 
 #include "api/check.h"
+#include "system/thread.h"
 
 _Static_assert(sizeof(meshsync_compact_report) ==
                    offsetof(meshsync_compact_report, reserved) +
@@ -52,4 +53,23 @@ meshsync_status meshsync_space_compact(meshsync_space *space,
     return status == MESHSYNC_OK && report != NULL
                ? msy_check_write_sized(report, &done, sizeof done, "report", error)
                : status;
+}
+
+meshsync_status meshsync_shrink(const char *folder, uint64_t *freed_bytes, meshsync_error *error)
+{
+    struct msy_thread_guard guard;
+    struct msy_alloc alloc;
+    meshsync_error words;
+    uint64_t unwanted = 0;
+    meshsync_status status = msy_check_given(folder, "folder", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_place_hold_descriptors();
+    msy_thread_guard_files(&guard);
+    status = msy_store_shrink(&alloc, folder, freed_bytes != NULL ? freed_bytes : &unwanted,
+                              msy_check_words(&words));
+    msy_thread_unguard(&guard);
+    return msy_check_said(status, &words, "shrink", error);
 }

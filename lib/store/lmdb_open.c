@@ -16,8 +16,6 @@
 #include "store/journaled.h"
 #include "store/lmdb_check.h"
 
-#define OPEN_DATA_NAME "data.mdb"
-#define OPEN_NEW_NAME "new.mdb"
 #define OPEN_LOCK_NAME "writer.lock"
 
 /* With at most this many pages, every opening checks all of them, which takes a few
@@ -158,14 +156,15 @@ static meshsync_status open_sync_names(const struct opening *opening)
  * commit reuses pages of the root before, and a power cut could then leave only that older root. */
 static meshsync_status open_sync_data(const struct opening *opening)
 {
-    int fd = openat(opening->dir_fd, OPEN_DATA_NAME, O_RDONLY | O_CLOEXEC);
+    int fd = openat(opening->dir_fd, MSY_LMDB_DATA_NAME, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
-        return open_fail_errno(opening, errno, "open " OPEN_DATA_NAME " to sync it");
+        return open_fail_errno(opening, errno, "open " MSY_LMDB_DATA_NAME " to sync it");
     }
     int synced = fdatasync(fd);
     int sync_errno = errno;
     (void)close(fd); /* Nothing was written through it. */
-    return synced == 0 ? MESHSYNC_OK : open_fail_errno(opening, sync_errno, "sync " OPEN_DATA_NAME);
+    return synced == 0 ? MESHSYNC_OK
+                       : open_fail_errno(opening, sync_errno, "sync " MSY_LMDB_DATA_NAME);
 }
 
 /* Takes the writer's lock. It belongs to the open file description, so closing another descriptor
@@ -257,12 +256,12 @@ static MDB_env *open_env_with_readers(const struct opening *opening, unsigned fl
 static meshsync_status open_create(const struct opening *opening)
 {
     struct msy_alloc *alloc = opening->options->alloc;
-    size_t path_size = strlen(opening->options->path) + sizeof "/" OPEN_NEW_NAME;
+    size_t path_size = strlen(opening->options->path) + sizeof "/" MSY_LMDB_NEW_NAME;
     char *path = msy_new(alloc, path_size);
     if (path == NULL) {
         return msy_fail(opening->error, MESHSYNC_E_NO_MEMORY, "store: no memory for a path");
     }
-    (void)snprintf(path, path_size, "%s/" OPEN_NEW_NAME, opening->options->path);
+    (void)snprintf(path, path_size, "%s/" MSY_LMDB_NEW_NAME, opening->options->path);
     meshsync_status status = MESHSYNC_OK;
     if (unlinkat(opening->dir_fd, MSY_JOURNAL_NAME, 0) == 0) {
         /* The removed file belonged to a store that is gone. */
@@ -270,14 +269,15 @@ static meshsync_status open_create(const struct opening *opening)
     } else if (errno != ENOENT) {
         status = open_fail_errno(opening, errno, "remove an old " MSY_JOURNAL_NAME);
     }
-    if (status == MESHSYNC_OK && unlinkat(opening->dir_fd, OPEN_NEW_NAME, 0) != 0 &&
+    if (status == MESHSYNC_OK && unlinkat(opening->dir_fd, MSY_LMDB_NEW_NAME, 0) != 0 &&
         errno != ENOENT) {
-        status = open_fail_errno(opening, errno, "remove an unfinished " OPEN_NEW_NAME);
+        status = open_fail_errno(opening, errno, "remove an unfinished " MSY_LMDB_NEW_NAME);
     }
     if (status != MESHSYNC_OK) {
         goto out;
     }
-    int fd = openat(opening->dir_fd, OPEN_NEW_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int fd =
+        openat(opening->dir_fd, MSY_LMDB_NEW_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd >= 0) { /* LMDB accepts an empty file as a new store, and reports other errors. */
         msy_disk_in_place(fd);
         (void)close(fd); /* Nothing was written through it. */
@@ -292,11 +292,11 @@ static meshsync_status open_create(const struct opening *opening)
     }
     if (result != MDB_SUCCESS) {
         status = open_fail_lmdb(opening, result, "create");
-        (void)unlinkat(opening->dir_fd, OPEN_NEW_NAME, 0); /* Or the next opening. */
+        (void)unlinkat(opening->dir_fd, MSY_LMDB_NEW_NAME, 0); /* Or the next opening. */
         goto out;
     }
-    if (renameat(opening->dir_fd, OPEN_NEW_NAME, opening->dir_fd, OPEN_DATA_NAME) != 0) {
-        status = open_fail_errno(opening, errno, "name the new " OPEN_DATA_NAME);
+    if (renameat(opening->dir_fd, MSY_LMDB_NEW_NAME, opening->dir_fd, MSY_LMDB_DATA_NAME) != 0) {
+        status = open_fail_errno(opening, errno, "name the new " MSY_LMDB_DATA_NAME);
     }
 
 out:
@@ -307,9 +307,9 @@ out:
 static meshsync_status open_find_data(struct opening *opening)
 {
     struct stat data;
-    bool there = fstatat(opening->dir_fd, OPEN_DATA_NAME, &data, 0) == 0;
+    bool there = fstatat(opening->dir_fd, MSY_LMDB_DATA_NAME, &data, 0) == 0;
     if (!there && (errno != ENOENT || opening->options->read_only)) {
-        return open_fail_errno(opening, errno, "look for " OPEN_DATA_NAME);
+        return open_fail_errno(opening, errno, "look for " MSY_LMDB_DATA_NAME);
     }
     opening->map_bytes =
         msy_lmdb_map_bytes(opening->options->map_bytes, there ? (uint64_t)data.st_size : 0);
@@ -319,10 +319,14 @@ static meshsync_status open_find_data(struct opening *opening)
     if (!there) {
         return open_create(opening);
     }
+    if (!opening->options->read_only) { /* An interrupted shrinking leaves its copy behind. */
+        (void)unlinkat(opening->dir_fd, MSY_LMDB_NEW_NAME, 0);
+    }
     /* LMDB would accept an empty file as a new store. */
     if (!S_ISREG(data.st_mode) || data.st_size == 0) {
         return msy_fail(opening->error, MESHSYNC_E_STORE_CORRUPT,
-                        "store %s: " OPEN_DATA_NAME " is empty or no file", opening->options->path);
+                        "store %s: " MSY_LMDB_DATA_NAME " is empty or no file",
+                        opening->options->path);
     }
     return MESHSYNC_OK;
 }
@@ -378,9 +382,9 @@ static meshsync_status open_check_data(struct opening *opening)
     if (read_only && open_has_writer(opening)) {
         return MESHSYNC_OK;
     }
-    int fd = openat(opening->dir_fd, OPEN_DATA_NAME, O_RDONLY | O_CLOEXEC);
+    int fd = openat(opening->dir_fd, MSY_LMDB_DATA_NAME, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
-        return open_fail_errno(opening, errno, "open " OPEN_DATA_NAME);
+        return open_fail_errno(opening, errno, "open " MSY_LMDB_DATA_NAME);
     }
     meshsync_status status = msy_lmdb_check_roots(fd, &file, &why);
     bool marked = status == MESHSYNC_OK && open_is_marked(opening, &file);
@@ -432,7 +436,7 @@ static int open_fill_file(struct msy_lmdb_store *store)
 /* Gives LMDB's new files the folder's owner, in case root created them in another user's folder. */
 static void open_follow(const struct opening *opening)
 {
-    static const char *const names[] = {OPEN_DATA_NAME, "lock.mdb", OPEN_LOCK_NAME};
+    static const char *const names[] = {MSY_LMDB_DATA_NAME, "lock.mdb", OPEN_LOCK_NAME};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         msy_owner_follow(opening->dir_fd, names[i]);
     }
@@ -474,7 +478,7 @@ static meshsync_status open_reader(struct opening *opening)
     }
     return !store->shows || msy_lmdb_show_opening(store, opening->dir_fd)
                ? MESHSYNC_OK
-               : open_fail_errno(opening, errno, "lock " OPEN_DATA_NAME " for reading");
+               : open_fail_errno(opening, errno, "lock " MSY_LMDB_DATA_NAME " for reading");
 }
 
 /* Opens and closes an environment, which frees all slots with this process id in the table of

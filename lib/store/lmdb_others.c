@@ -47,17 +47,22 @@ bool msy_lmdb_show_opening(struct msy_lmdb_store *store, int folder_fd)
     struct flock lock = others_range(F_RDLCK, OTHERS_OPEN_AT, 0);
     struct stat mapped;
     struct stat own;
+    struct stat named;
     int map_fd = -1;
     /* Not LMDB's descriptor: its locks last until the map is gone, also that of a forked child. */
-    store->data_fd = openat(folder_fd, "data.mdb", O_RDONLY | O_CLOEXEC);
+    store->data_fd = openat(folder_fd, MSY_LMDB_DATA_NAME, O_RDONLY | O_CLOEXEC);
     msy_inherit_note(store->data_fd);
     if (store->data_fd < 0 || mdb_env_get_fd(store->env, &map_fd) != MDB_SUCCESS ||
         fstat(map_fd, &mapped) != 0 || fstat(store->data_fd, &own) != 0) {
         return false;
     }
+    /* Until the lock is set the store may shrink, which gives the name to another file. */
+    if (fcntl(store->data_fd, F_OFD_SETLK, &lock) != 0 ||
+        fstatat(folder_fd, MSY_LMDB_DATA_NAME, &named, 0) != 0) {
+        return false;
+    }
     errno = ESTALE; /* Another store was put in its place meanwhile. */
-    return mapped.st_dev == own.st_dev && mapped.st_ino == own.st_ino &&
-           fcntl(store->data_fd, F_OFD_SETLK, &lock) == 0;
+    return mapped.st_dev == own.st_dev && mapped.st_ino == own.st_ino && named.st_ino == own.st_ino;
 }
 
 void msy_lmdb_show_opened(const struct msy_lmdb_store *store)
@@ -141,6 +146,12 @@ bool msy_lmdb_is_watched(const struct msy_store *base)
 {
     const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
     return others_have(store->data_fd, OTHERS_OPEN_AT, 0) || others_have(store->readers_fd, 0, 1);
+}
+
+bool msy_lmdb_bar_readers(const struct msy_lmdb_store *store)
+{
+    struct flock lock = others_range(F_WRLCK, OTHERS_OPEN_AT, 0);
+    return fcntl(store->data_fd, F_OFD_SETLK, &lock) == 0 && !msy_lmdb_is_watched(&store->head);
 }
 
 static struct msy_lmdb_txn *others_let_go(struct msy_lmdb_txn *txn)

@@ -11,6 +11,9 @@
 #include "store/lmdb_page.h"
 #include "store/store_ops.h"
 
+#define MSY_LMDB_DATA_NAME "data.mdb"
+/* A data file while it is made: of a new store, or of one that shrinks. */
+#define MSY_LMDB_NEW_NAME "new.mdb"
 /* Most read transactions kept for reuse, each with its reader slot. There is no use for more than
  * threads that read at the same time. */
 #define MSY_LMDB_IDLE_MAX 32
@@ -251,6 +254,8 @@ void msy_lmdb_keep_none(struct msy_lmdb_store *store);
 bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd);
 /* True if another process has the store open for reading. */
 bool msy_lmdb_is_watched(const struct msy_store *store);
+/* Keeps readers away from this data file until the store is closed. False: there is one. */
+bool msy_lmdb_bar_readers(const struct msy_lmdb_store *store);
 
 /* For the journaled store: the number of the commit that a transaction reads. */
 uint64_t msy_lmdb_txn_id(const struct msy_store_txn *txn);

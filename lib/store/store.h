@@ -89,6 +89,10 @@ void msy_store_library(int *major, int *minor, int *patch);
  * library. */
 meshsync_status msy_store_open_lmdb(const struct msy_store_options *options,
                                     struct msy_store **store, meshsync_error *error);
+/* Makes the file of a store as small as the pages in use. E_STORE_LOCKED while a writer or a
+ * reader has the store open. */
+meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, uint64_t *freed_bytes,
+                                 meshsync_error *error);
 /* Opens a store in memory, for the simulator. The store survives a simulated crash, which aborts an
  * uncommitted transaction. */
 meshsync_status msy_store_open_memory(struct msy_alloc *alloc, struct msy_store **store,

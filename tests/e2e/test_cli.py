@@ -128,8 +128,8 @@ def access(case, space):
     listed = case.one("access", "access", space)
     case.checks.equal((listed.get("id"), listed.get("reason"), listed.get("self"),
                        listed.get("rights"), listed.get("invited_by")),
-                      (node_id, "founder", True, ["read", "write", "delete", "tag", "invite"], None),
-                      "the founder")
+                      (node_id, "founder", True, ["read", "write", "delete", "tag", "invite"],
+                       None), "the founder")
     case.checks.that(listed.get("joined_ms", 0) > 1600000000000, "since when", listed)
     case.checks.that(f"{node_id[:16]}  everything  founder on 20" in
                      case.node.run("access", space).out, "access in words")
@@ -577,6 +577,9 @@ def whole(case, space):
     case.checks.equal(other.run("put", space, "registers", "after", "restore").code, 0,
                       "and can be written to")
     case.checks.equal(other.run("verify", space).code, 0, "and is sound")
+    answer = other.json("shrink")
+    case.checks.that(answer.code == 0 and case.shapes.wrong("shrink", answer.one()) == "",
+                     "its file is shrunk", answer)
     repair(case, other)
     junk = case.place.write("junk", b"no backup")
     answer = case.place.node(f"junk-{case.running}").json("restore", junk)

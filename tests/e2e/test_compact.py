@@ -124,7 +124,10 @@ def mesh(checks):
             compacts(checks, node)
         checks.equal(digests(nodes[:3], "home"), before, "what lives stays")
 
+        answer = away.run("shrink")
+        checks.that(answer.code != 0 and "stop" in answer.err, "no shrinking while it runs", answer)
         checks.equal(away.stop(), 0, "one goes")
+        checks.that(away.json("shrink").one().get("bytes", 0) > 0, "and gives disk back")
         joins(checks, founder, newcomer)
         together(checks, [founder, nodes[1], newcomer], "a fourth node joins")
         checks.equal(content(newcomer), lives, "it has all that lives")

@@ -81,6 +81,11 @@ static meshsync_status case_open_again(struct api_world *world)
     return case_open_at(world, world->files[0]);
 }
 
+static meshsync_status case_shrink(struct api_world *world)
+{
+    return meshsync_shrink(world->files[0], NULL, &world->error);
+}
+
 static meshsync_status case_start_stop(struct api_world *world)
 {
     meshsync_options options = case_options(world, world->files[0]);
@@ -761,6 +766,7 @@ const struct api_case api_cases[] = {
     {"meshsync_node_start_on_loop meshsync_node_close_async", case_on_loop},
     {"meshsync_node_backup", case_backup},
     {"meshsync_restore", case_restore},
+    {"meshsync_shrink", case_shrink},
     {"meshsync_set_aside", case_set_aside},
     {"meshsync_node_stats", case_stats},
     {"meshsync_version meshsync_version_number meshsync_build_info "

@@ -187,6 +187,21 @@ static PyObject *module_unpack(PyObject *self, PyObject *object)
                : core_unpack((meshsync_bytes){(const uint8_t *)data, (size_t)len});
 }
 
+static PyObject *module_shrink(PyObject *self, PyObject *args)
+{
+    const char *folder = NULL;
+    meshsync_error error = {.status = 0};
+    uint64_t freed = 0;
+    (void)self;
+    if (!PyArg_ParseTuple(args, "s", &folder)) {
+        return NULL;
+    }
+    PyThreadState *state = PyEval_SaveThread();
+    const meshsync_status status = meshsync_shrink(folder, &freed, &error);
+    PyEval_RestoreThread(state);
+    return status == MESHSYNC_OK ? PyLong_FromUnsignedLongLong(freed) : core_raise(status, &error);
+}
+
 static PyObject *module_restore(PyObject *self, PyObject *args)
 {
     const char *file = NULL, *folder = NULL;
@@ -230,6 +245,7 @@ static PyMethodDef module_methods[] = {
     {"forked", module_forked, METH_NOARGS, NULL},
     {"pack", module_pack, METH_O, NULL},
     {"unpack", module_unpack, METH_O, NULL},
+    {"shrink", module_shrink, METH_VARARGS, NULL},
     {"restore", module_restore, METH_VARARGS, NULL},
     {"statuses", module_statuses, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},

@@ -7,6 +7,8 @@
     notes["a"] = {"any": ["value"]}
 """
 
+import os
+
 from . import _core, _errors, _values
 
 _core.setup(_errors.of_status, _values.encode, _values.decode, _values.to_us, _values.from_us)
@@ -34,10 +36,16 @@ __all__ = [
     "Forked", "Frozen", "Invalid", "Invitation", "Limit", "Locked", "Maps", "MergeMissing", "Node",
     "NotFound", "Op", "ReadOnly", "RecoveryKey", "Refused", "Sets", "Snapshot", "Space", "Table",
     "Tag", "Ticket", "Timeout", "Txn", "Undone", "Unsupported", "Watch", "Written", "WrongState",
-    "WrongType", "clean", "open", "restore",
+    "WrongType", "clean", "open", "restore", "shrink",
 ]
 
 
-def restore(file: str, folder: str) -> None:
+def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str]) -> None:
     """Restores a node from a backup into an empty or missing folder."""
-    _core.restore(file, folder)
+    _core.restore(os.fspath(file), os.path.expanduser(folder))
+
+
+def shrink(folder: str | os.PathLike[str]) -> int:
+    """Gives the free room in a node's file back to the disk, and returns how many bytes that was.
+    Raises `Locked` while the node is open, here or in another process."""
+    return _core.shrink(os.path.expanduser(folder))

@@ -133,3 +133,17 @@ def test_old_changes_are_forgotten(space):
     assert space.digest == before and notes["a"] == 50 and space.at("v1")["notes"]["a"] == 49
     with pytest.raises(ms.Invalid, match="negative"):
         space.compact(keep=-timedelta(days=1))
+
+
+def test_shrinking_gives_the_disk_back(tmp_path):
+    with ms.open(tmp_path / "n") as node:
+        notes = node.space("lab").table("notes")
+        for _ in range(10):
+            notes["a"] = bytes(100_000)
+        notes["a"] = "small"
+        node.space("lab").compact()
+        with pytest.raises(ms.Locked):
+            ms.shrink(tmp_path / "n")
+    assert ms.shrink(tmp_path / "n") > 1_000_000
+    with ms.open(tmp_path / "n") as node:
+        assert node.space("lab").table("notes")["a"] == "small"

@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Gives free pages back to the file system, which LMDB never does: a compact copy takes the place
+ * of the data file. After a crash the folder has the old file or the new one, with the same rows.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/error.h"
+#include "store/disk.h"
+#include "store/journaled.h"
+#include "store/lmdb_check.h"
+#include "store/lmdb_store.h"
+
+/* Address space beyond the file, for what a journal still holds. */
+#define SHRINK_MAP_MORE_BYTES (UINT64_C(1) << 30)
+
+struct shrink {
+    struct journaled_store *store;
+    struct msy_lmdb_store *tree;
+    int folder_fd;
+    struct stat before, after;
+    meshsync_error *error;
+};
+
+static meshsync_status shrink_fail(meshsync_error *error, const char *what)
+{
+    const int reason = errno;
+    const meshsync_status status =
+        reason == ENOENT || reason == ENOTDIR ? MESHSYNC_E_NOT_FOUND : msy_lmdb_status(reason);
+    return msy_fail_errno(error, status, reason, "shrink: %s", what);
+}
+
+static meshsync_status shrink_refuse_readers(const struct shrink *at)
+{
+    return msy_fail(at->error, MESHSYNC_E_STORE_LOCKED,
+                    "shrink: a program has the store open for reading: close it, and try again");
+}
+
+/* Fills the new file, and reads it back: the old one is about to go. */
+static meshsync_status shrink_copy(struct shrink *at, int fd)
+{
+    msy_disk_in_place(fd);
+    if (fchown(fd, at->before.st_uid, at->before.st_gid) != 0 ||
+        fchmod(fd, at->before.st_mode & 0777) != 0) {
+        return shrink_fail(at->error, "give the copy the owner and mode of " MSY_LMDB_DATA_NAME);
+    }
+    meshsync_status status = msy_store_copy(&at->store->head, fd, at->error);
+    if (status == MESHSYNC_E_DISK_FULL) {
+        return msy_fail(at->error, status,
+                        "shrink: the disk has no room for a copy of the data in use: make room, or "
+                        "back up to another disk and restore");
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return fstat(fd, &at->after) == 0 ? msy_lmdb_check_pages(at->store->alloc, fd, at->error)
+                                      : shrink_fail(at->error, "look at the copy");
+}
+
+static bool shrink_sync_names(const struct shrink *at)
+{
+    return fsync(at->folder_fd) == 0 || errno == EINVAL;
+}
+
+static meshsync_status shrink_switch(struct shrink *at)
+{
+    /* The copy counts its commits anew. Beside it a journal of the old file would mean damage. */
+    if (msy_journal_remove(&at->store->journal) != MESHSYNC_OK || !shrink_sync_names(at)) {
+        return shrink_fail(at->error, "remove the journal");
+    }
+    if (!msy_lmdb_bar_readers(at->tree)) {
+        return shrink_refuse_readers(at);
+    }
+    /* LMDB's table of readers has the number of the old file's last commit, too. */
+    if (unlinkat(at->folder_fd, "lock.mdb", 0) != 0 ||
+        renameat(at->folder_fd, MSY_LMDB_NEW_NAME, at->folder_fd, MSY_LMDB_DATA_NAME) != 0 ||
+        !shrink_sync_names(at)) {
+        return shrink_fail(at->error, "put the copy in the place of " MSY_LMDB_DATA_NAME);
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status shrink_run(struct shrink *at)
+{
+    if (msy_lmdb_is_watched(&at->tree->head)) {
+        return shrink_refuse_readers(at);
+    }
+    int fd = openat(at->folder_fd, MSY_LMDB_NEW_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return shrink_fail(at->error, "create " MSY_LMDB_NEW_NAME);
+    }
+    meshsync_status status = shrink_copy(at, fd);
+    (void)close(fd); /* The copy was synced. */
+    if (status == MESHSYNC_OK) {
+        status = shrink_switch(at);
+    }
+    if (status != MESHSYNC_OK) {
+        (void)unlinkat(at->folder_fd, MSY_LMDB_NEW_NAME, 0); /* Or the next opening does. */
+    }
+    return status;
+}
+
+static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc, const char *folder)
+{
+    struct msy_store *store = NULL;
+    /* Before the opening, which would make a store where there is none. */
+    if (fstatat(at->folder_fd, MSY_LMDB_DATA_NAME, &at->before, AT_SYMLINK_NOFOLLOW) != 0) {
+        return shrink_fail(at->error, "look for " MSY_LMDB_DATA_NAME);
+    }
+    if (S_ISLNK(at->before.st_mode)) {
+        return msy_fail(
+            at->error, MESHSYNC_E_UNSUPPORTED,
+            "shrink: " MSY_LMDB_DATA_NAME
+            " is a link, and the copy would land on another disk: link the whole folder instead");
+    }
+    const struct msy_store_options options = {.alloc = alloc,
+                                              .path = folder,
+                                              .map_bytes = (uint64_t)at->before.st_size +
+                                                           SHRINK_MAP_MORE_BYTES};
+    meshsync_status status = msy_store_open_lmdb(&options, &store, at->error);
+    if (status == MESHSYNC_E_STORE_LOCKED) {
+        return msy_fail(at->error, status, "shrink: a node runs on %.120s: stop it first", folder);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    at->store = (struct journaled_store *)store;
+    at->tree = (struct msy_lmdb_store *)at->store->tree;
+    at->tree->unsure = true; /* No replica has checked the log, so the next opening must. */
+    status = shrink_run(at);
+    msy_store_close(store);
+    return status;
+}
+
+meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, uint64_t *freed_bytes,
+                                 meshsync_error *error)
+{
+    struct shrink at = {.folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
+                        .error = error};
+    *freed_bytes = 0;
+    if (at.folder_fd < 0) {
+        return shrink_fail(error, "open the node's folder");
+    }
+    meshsync_status status = shrink_folder(&at, alloc, folder);
+    (void)close(at.folder_fd); /* Nothing was written through it. */
+    if (status == MESHSYNC_OK && at.after.st_size < at.before.st_size) {
+        *freed_bytes = (uint64_t)(at.before.st_size - at.after.st_size);
+    }
+    return status;
+}
