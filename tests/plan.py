@@ -335,7 +335,7 @@ def tsan_tests(context):
     threads are those of the others. Nor what has one thread only."""
     left_out = ("fault/test_power", "fault/test_kill_syscalls", "fault/test_syscalls",
                 "fault/test_pages", "conform/test_store_upgrade", "fault/test_situations",
-                "unit/api/test_place")
+                "fault/test_shrink", "unit/api/test_place")
     single = tuple("tsan " + prefix for prefix in SINGLE_THREADED)
     return [job for job in tests("tsan", timeout_s=1200, wrapper=tsan_wrapper(),
                                  **LESS_TSAN)(context)
@@ -391,7 +391,7 @@ def check_tests(context):
 
 
 def asan_short(context):
-    """In a check without the long stories, which take longer than all others together."""
+    """Without the long stories, which take longer than all others together."""
     return [job for job in ASAN_TESTS.jobs(context) if not job.name.endswith(SIM_LONG)]
 
 
@@ -429,13 +429,12 @@ COVERAGE = (build("coverage", "tests"),
             Stage("coverage", coverage_report))
 
 PLANS = {
-    "check": Plan(30, BUILD_PLAIN, BUILD_ASAN, Stage("rules", rules),
-                  Stage("tests", check_tests),
-                  Stage(ASAN_TESTS.name, asan_short), REPLAY,
+    "check": Plan(30, BUILD_PLAIN, Stage("rules", rules), Stage("tests", check_tests),
                   Stage("benches, small", bench_small),
                   Stage("python", python("python-check", 300)),
                   Stage("end to end", end_to_end, parallel=False)),
-    "campaign": Plan(45, BUILD_PLAIN, Stage("lint", lint(ANALYSED_SHARE)), *TSAN,
+    "campaign": Plan(60, BUILD_PLAIN, BUILD_ASAN, Stage(ASAN_TESTS.name, asan_short), REPLAY,
+                     Stage("lint", lint(ANALYSED_SHARE)), *TSAN,
                      Stage(VALGRIND_TESTS.name, valgrind_short), BUILD_FUZZ,
                      Stage("fuzzers", fuzz_shortly),
                      Stage("python", python("python-campaign", 1500)),
