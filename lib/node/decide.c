@@ -20,7 +20,7 @@ enum {
 /* A device that records speak of. */
 struct decide_device {
     uint8_t id[32];
-    uint8_t inviter[32]; /* Zeros: none, or not known. */
+    uint8_t inviter[32]; /* On whose right to invite it depends; zeros: nobody's. */
     struct msy_access access;
     bool goes;    /* It is put out, or may no longer invite. */
     bool decided; /* The change has a decision about it. */
@@ -135,7 +135,7 @@ static meshsync_status decide_check(struct decide *decide, const uint8_t device[
 static meshsync_status decide_list(struct decide *decide)
 {
     const uint8_t *id = NULL;
-    struct msy_ruling_coming coming;
+    uint64_t invited_ms = 0;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; status == MESHSYNC_OK && (id = msy_judge_device(decide->judge, i)) != NULL;
          i++) {
@@ -148,8 +148,10 @@ static meshsync_status decide_list(struct decide *decide)
         memcpy(device->id, id, sizeof device->id);
         decide->devices_count = i + 1;
         msy_judge_why(decide->judge, id, &device->access);
-        status = msy_ruling_coming(decide->txn, decide->space->number, id, &coming);
-        memcpy(device->inviter, coming.inviter, sizeof device->inviter);
+        if (device->access.invite_lsn != 0) {
+            status = msy_access_author(decide->txn, decide->space->number,
+                                       device->access.invite_lsn, device->inviter, &invited_ms);
+        }
     }
     return status;
 }
@@ -168,23 +170,38 @@ static struct decide_device *decide_find(struct decide *decide, const uint8_t id
                : NULL;
 }
 
-/* Marks also those that came in by a marked device, and by them. The founder never goes so. */
-static void decide_spread(struct decide *decide)
+/* Did a member come in by a ticket of another device, or through members that did? */
+static meshsync_status decide_came_by(const struct decide *decide, const uint8_t device[32],
+                                      const uint8_t inviter[32], bool *came)
 {
-    bool more = true;
-    while (more) {
-        more = false;
-        for (uint32_t i = 0; i < decide->devices_count; i++) {
-            struct decide_device *device = &decide->devices[i];
-            const struct decide_device *inviter = device->goes || !device->access.member
-                                                      ? NULL
-                                                      : decide_find(decide, device->inviter);
-            if (inviter != NULL && inviter->goes && inviter != device) {
-                device->goes = true;
-                more = true;
-            }
+    meshsync_space *space = decide->space;
+    uint8_t at[32];
+    uint8_t passed[32];
+    memcpy(at, device, sizeof at);
+    *came = false;
+    /* Devices that lie can invite each other in a circle. Brent's method finds that. */
+    for (uint64_t steps = 1; steps == 1 || memcmp(at, passed, sizeof at) != 0; steps++) {
+        struct msy_access access;
+        struct msy_ruling_coming coming;
+        if (memcmp(at, inviter, sizeof at) == 0) {
+            *came = steps > 1;
+            return MESHSYNC_OK;
         }
+        meshsync_status status =
+            msy_spaces_may(space->node, decide->txn, space->number, at, &access);
+        if (status != MESHSYNC_OK || !access.member) {
+            return status;
+        }
+        status = msy_ruling_coming(decide->txn, space->number, at, &coming);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if ((steps & (steps - 1)) == 0) {
+            memcpy(passed, at, sizeof passed);
+        }
+        memcpy(at, coming.inviter, sizeof at);
     }
+    return MESHSYNC_OK;
 }
 
 /* ---- Making the change ---- */
@@ -206,16 +223,15 @@ static void decide_fini(struct decide *decide)
     }
 }
 
-/* author: NULL for this node. To be ended with decide_fini() in any case. */
-static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
-                                   const uint8_t *author, meshsync_error *error)
+/* Begins to read a space of version 2. To be ended with decide_fini() in any case. */
+static meshsync_status decide_open(struct decide *decide, meshsync_space *space,
+                                   meshsync_error *error)
 {
     meshsync_node *node = space->node;
     struct msy_space_row_descriptor row;
     memset(decide, 0, sizeof *decide);
     decide->space = space;
     decide->error = error;
-    memcpy(decide->author, author != NULL ? author : node->id, sizeof decide->author);
     msy_ruling_init(&decide->ruling, &node->alloc);
     msy_buf_init(&decide->items, &node->alloc, DECIDE_RECORD_BYTES_MAX);
     msy_buf_init(&decide->array, &node->alloc, DECIDE_RECORD_BYTES_MAX);
@@ -227,12 +243,20 @@ static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
     status = msy_access_row(decide->txn, space->number, &row);
     const bool second = row.version == 2;
     msy_wipe(&row, sizeof row);
-    if (status == MESHSYNC_OK && !second) {
-        return decide_refuse_version(decide);
+    return status == MESHSYNC_OK && !second ? decide_refuse_version(decide) : status;
+}
+
+/* The same, with all that a decision needs. author: NULL for this node. */
+static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
+                                   const uint8_t *author, meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    meshsync_status status = decide_open(decide, space, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_judge_new(&node->alloc, decide->txn, space->number, NULL, &decide->judge);
-    }
+    memcpy(decide->author, author != NULL ? author : node->id, sizeof decide->author);
+    status = msy_spaces_judge(node, decide->txn, space->number, &decide->judge);
     if (status == MESHSYNC_OK) {
         decide->level = msy_judge_now(decide->judge, decide->author).level;
         decide->work = msy_work_new(node);
@@ -383,10 +407,10 @@ static meshsync_status decide_revoke(struct decide *decide, const uint8_t device
         return msy_fail(decide->error, MESHSYNC_E_NOT_FOUND, "%s is no member of \"%s\"",
                         decide_name(decide, device, name), decide->space->name);
     }
-    found->goes = true;
-    if (with_invited) {
-        decide_spread(decide);
+    for (uint32_t i = 0; with_invited && i < decide->devices_count && status == MESHSYNC_OK; i++) {
+        status = decide_came_by(decide, decide->devices[i].id, device, &decide->devices[i].goes);
     }
+    found->goes = true;
     for (uint32_t i = 0; i < decide->devices_count && status == MESHSYNC_OK; i++) {
         if (decide->devices[i].goes) {
             status = decide_about(decide, decide->devices[i].id, &out);
@@ -495,20 +519,12 @@ meshsync_status msy_decide_invited(meshsync_space *space, const uint8_t device[3
                                    uint8_t invited[32], meshsync_error *error)
 {
     struct decide decide;
-    meshsync_status status = decide_init(&decide, space, NULL, error);
-    struct decide_device *found = decide_find(&decide, device);
-    if (found != NULL) {
-        found->goes = true;
-        decide_spread(&decide);
-        found->goes = false; /* It is not one of its own. */
-    }
-    if (status == MESHSYNC_OK) {
-        status = MESHSYNC_E_END;
-    }
-    for (uint32_t i = 0; i < decide.devices_count && status == MESHSYNC_E_END; i++) {
-        if (decide.devices[i].goes && memcmp(decide.devices[i].id, invited, 32) > 0) {
-            memcpy(invited, decide.devices[i].id, 32);
-            status = MESHSYNC_OK;
+    bool came = false;
+    meshsync_status status = decide_open(&decide, space, error);
+    while (status == MESHSYNC_OK && !came) {
+        status = msy_access_next(decide.txn, space->number, invited);
+        if (status == MESHSYNC_OK) {
+            status = decide_came_by(&decide, invited, device, &came);
         }
     }
     decide_fini(&decide);

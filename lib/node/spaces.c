@@ -45,6 +45,17 @@ meshsync_status msy_spaces_may(meshsync_node *node, struct msy_store_txn *txn, u
     return status;
 }
 
+meshsync_status msy_spaces_judge(meshsync_node *node, struct msy_store_txn *txn, uint32_t number,
+                                 struct msy_judge **judge)
+{
+    struct msy_spaces *spaces = &node->spaces;
+    (void)pthread_mutex_lock(&spaces->judging);
+    spaces->judges.alloc = &node->alloc;
+    meshsync_status status = msy_judges_copy(&spaces->judges, txn, number, judge);
+    (void)pthread_mutex_unlock(&spaces->judging);
+    return status;
+}
+
 static meshsync_space *spaces_find(const struct msy_spaces *spaces, uint32_t number)
 {
     for (uint32_t i = 0; i < spaces->count; i++) {

@@ -52,6 +52,9 @@ meshsync_status msy_spaces_by_number(meshsync_node *node, uint32_t number, meshs
 /* The same as msy_access_may(), but what decisions say is kept until there are others. */
 meshsync_status msy_spaces_may(meshsync_node *node, struct msy_store_txn *txn, uint32_t number,
                                const uint8_t device[32], struct msy_access *access);
+/* The same for msy_judge_new(). */
+meshsync_status msy_spaces_judge(meshsync_node *node, struct msy_store_txn *txn, uint32_t number,
+                                 struct msy_judge **judge);
 /* A peer has nothing more for this node: a space that was joined has its first data now. */
 void msy_spaces_synced(meshsync_node *node, uint32_t number);
 /* Finds a space by its index among those not erased. E_END. */

@@ -320,8 +320,8 @@ static meshsync_status standing_renew(struct msy_replica *replica, struct msy_sp
     }
     meshsync_status status = msy_writeset_flush_leaves(&replica->set);
     if (status == MESHSYNC_OK) {
-        status =
-            msy_judge_new(replica->alloc, replica->txn, space->number, replica->verified, &made);
+        status = msy_judge_new(replica->alloc, replica->txn, space->number, replica->verified,
+                               space->judge_next != NULL ? space->judge_next : space->judge, &made);
     }
     if (status == MESHSYNC_OK) {
         msy_judge_free(space->judge_next);
@@ -410,7 +410,7 @@ static meshsync_status standing_open(struct msy_replica *replica, struct msy_spa
     }
     space->judge_unsure = status != MESHSYNC_OK || value.len != 8 || msy_get_be64(value.data) == 0;
     if (!space->judge_unsure) {
-        status = msy_judge_new(replica->alloc, replica->txn, space->number, replica->verified,
+        status = msy_judge_new(replica->alloc, replica->txn, space->number, replica->verified, NULL,
                                &space->judge);
         space->judge_unsure = status == MESHSYNC_E_STORE_CORRUPT;
     }

@@ -316,7 +316,7 @@ meshsync_status msy_access_may_by(struct msy_store_txn *txn, uint32_t space,
     msy_alloc_init(&alloc, NULL, NULL, 0);
     meshsync_status status = msy_access_row(txn, space, &records.row);
     if (status == MESHSYNC_OK && records.row.version == 2 && judge == NULL) {
-        status = msy_judge_new(&alloc, txn, space, verified, &made);
+        status = msy_judge_new(&alloc, txn, space, verified, NULL, &made);
         judge = made;
     }
     if (status == MESHSYNC_OK) {

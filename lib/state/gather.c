@@ -48,6 +48,19 @@ static int gather_sort(const void *a, const void *b)
                             &((const struct msy_gather_record *)b)->dot);
 }
 
+static int gather_order_dot(const void *record, const void *dot)
+{
+    return msy_gather_order(&((const struct msy_gather_record *)record)->dot,
+                            (const struct msy_gather_dot *)dot);
+}
+
+bool msy_gather_find(const struct msy_gather *gather, const struct msy_gather_dot *dot,
+                     uint32_t *index)
+{
+    return msy_array_find(gather->records, gather->records_count, sizeof *gather->records, dot,
+                          gather_order_dot, index);
+}
+
 void msy_gather_init(struct msy_gather *gather, struct msy_alloc *alloc)
 {
     memset(gather, 0, sizeof *gather);
@@ -159,6 +172,16 @@ static meshsync_status gather_author(struct gather_at *at, const struct msy_back
     return MESHSYNC_OK;
 }
 
+static meshsync_status gather_add(struct msy_gather *gather, const struct msy_gather_record *record)
+{
+    if (!msy_array_grow(gather->alloc, &gather->records, &gather->records_cap,
+                        gather->records_count + 1, sizeof *gather->records)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    gather->records[gather->records_count++] = *record;
+    return MESHSYNC_OK;
+}
+
 static meshsync_status gather_value(struct gather_at *at, const struct msy_back_change *change,
                                     const struct msy_back_op *op, struct msy_back_said *said)
 {
@@ -173,6 +196,12 @@ static meshsync_status gather_value(struct gather_at *at, const struct msy_back_
     bool good = false;
     if (said->kind != MSY_OP_VALUE || !msy_control_array(said->payload, &array)) {
         return MESHSYNC_OK;
+    }
+    /* A member record follows from its op alone, and its proof costs a signature check. */
+    const struct msy_gather *earlier = at->type == MSY_FOLD_MEMBER ? at->from->earlier : NULL;
+    uint32_t index = 0;
+    if (earlier != NULL && msy_gather_find(earlier, &record.dot, &index)) {
+        return gather_add(gather, &earlier->records[index]);
     }
     memcpy(record.subject, at->key, sizeof record.subject);
     meshsync_status status = gather_author(at, change, &record);
@@ -195,13 +224,7 @@ static meshsync_status gather_value(struct gather_at *at, const struct msy_back_
         status = gather_tips(gather, decision.from, &record);
         status = status == MESHSYNC_OK ? gather_kills(gather, change, said, &record) : status;
     }
-    if (status != MESHSYNC_OK ||
-        !msy_array_grow(gather->alloc, &gather->records, &gather->records_cap,
-                        gather->records_count + 1, sizeof *gather->records)) {
-        return status == MESHSYNC_OK ? MESHSYNC_E_NO_MEMORY : status;
-    }
-    gather->records[gather->records_count++] = record;
-    return MESHSYNC_OK;
+    return status == MESHSYNC_OK ? gather_add(gather, &record) : status;
 }
 
 /* ---- All of them ---- */

@@ -51,9 +51,13 @@ struct msy_gather_from {
     uint32_t space;
     const uint8_t *id; /* Of the space. */
     struct msy_verified *verified;
+    const struct msy_gather *earlier; /* Of the same space, whose proofs were checked; or NULL. */
 };
 
 int msy_gather_order(const struct msy_gather_dot *a, const struct msy_gather_dot *b);
+/* Finds the index of a record by its op. */
+bool msy_gather_find(const struct msy_gather *gather, const struct msy_gather_dot *dot,
+                     uint32_t *index);
 void msy_gather_init(struct msy_gather *gather, struct msy_alloc *alloc);
 void msy_gather_fini(struct msy_gather *gather);
 /* Once for each object. E_STORE_CORRUPT: a record is damaged. */

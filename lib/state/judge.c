@@ -262,12 +262,6 @@ static meshsync_status judge_allocate(struct msy_judge *judge)
                : MESHSYNC_E_NO_MEMORY;
 }
 
-static int judge_order_dot(const void *record, const void *dot)
-{
-    return msy_gather_order(&((const struct msy_gather_record *)record)->dot,
-                            (const struct msy_gather_dot *)dot);
-}
-
 /* What a decision leaves as it was, and which other ones it replaces. */
 static meshsync_status judge_decision(struct msy_judge *judge, struct msy_store_txn *txn,
                                       uint32_t space, uint32_t number)
@@ -289,8 +283,7 @@ static meshsync_status judge_decision(struct msy_judge *judge, struct msy_store_
     }
     for (uint32_t i = 0; i < gathered->kills_count; i++) {
         uint32_t at = 0;
-        if (msy_array_find(gather->records, gather->records_count, sizeof *gather->records,
-                           &gather->kills[gathered->kills_first + i], judge_order_dot, &at)) {
+        if (msy_gather_find(gather, &gather->kills[gathered->kills_first + i], &at)) {
             kills[record->kills_count++] = at;
         }
     }
@@ -460,7 +453,8 @@ static meshsync_status judge_make(struct msy_judge *judge, struct msy_store_txn 
 }
 
 meshsync_status msy_judge_new(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
-                              struct msy_verified *verified, struct msy_judge **out)
+                              struct msy_verified *verified, const struct msy_judge *earlier,
+                              struct msy_judge **out)
 {
     struct msy_space_row_descriptor row;
     struct msy_access_terms terms;
@@ -472,8 +466,11 @@ meshsync_status msy_judge_new(struct msy_alloc *alloc, struct msy_store_txn *txn
     judge->alloc = alloc;
     msy_gather_init(&judge->gather, alloc);
     meshsync_status status = msy_access_row(txn, space, &row);
-    const struct msy_gather_from from = {
-        .txn = txn, .space = space, .id = row.id, .verified = verified};
+    const struct msy_gather_from from = {.txn = txn,
+                                         .space = space,
+                                         .id = row.id,
+                                         .verified = verified,
+                                         .earlier = earlier != NULL ? &earlier->gather : NULL};
     if (status == MESHSYNC_OK) {
         status = msy_access_terms(txn, space, &terms);
     }

@@ -12,9 +12,11 @@
 
 struct msy_judge; /* Opaque; used by one thread. */
 
-/* Reads the records of a space. E_STORE_CORRUPT: one of them is damaged. */
+/* Reads the records of a space. E_STORE_CORRUPT: one of them is damaged. earlier: NULL, or another
+ * judge of this space in this store, whose proofs of members need no second check. */
 meshsync_status msy_judge_new(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
-                              struct msy_verified *verified, struct msy_judge **judge);
+                              struct msy_verified *verified, const struct msy_judge *earlier,
+                              struct msy_judge **judge);
 /* NULL allowed. */
 void msy_judge_free(struct msy_judge *judge);
 

@@ -61,7 +61,7 @@ static meshsync_status judges_get(struct msy_judges *judges, struct msy_store_tx
         return MESHSYNC_E_NO_MEMORY;
     }
     if (space->judge == NULL || space->lsn != lsn || lsn == 0) {
-        status = msy_judge_new(judges->alloc, txn, number, judges->verified, &made);
+        status = msy_judge_new(judges->alloc, txn, number, judges->verified, space->judge, &made);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -71,6 +71,16 @@ static meshsync_status judges_get(struct msy_judges *judges, struct msy_store_tx
     }
     *judge = space->judge;
     return MESHSYNC_OK;
+}
+
+meshsync_status msy_judges_copy(struct msy_judges *judges, struct msy_store_txn *txn,
+                                uint32_t space, struct msy_judge **judge)
+{
+    struct msy_judge *kept = NULL;
+    meshsync_status status = judges_get(judges, txn, space, &kept);
+    return status == MESHSYNC_OK
+               ? msy_judge_new(judges->alloc, txn, space, judges->verified, kept, judge)
+               : status;
 }
 
 meshsync_status msy_judges_may(struct msy_judges *judges, struct msy_store_txn *txn, uint32_t space,

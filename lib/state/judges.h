@@ -20,6 +20,9 @@ void msy_judges_init(struct msy_judges *judges, struct msy_alloc *alloc,
                      struct msy_verified *verified);
 /* Also of zeros. */
 void msy_judges_fini(struct msy_judges *judges);
+/* A judge of a space of version 2, which the caller frees. */
+meshsync_status msy_judges_copy(struct msy_judges *judges, struct msy_store_txn *txn,
+                                uint32_t space, struct msy_judge **judge);
 /* The same as msy_access_may(). */
 meshsync_status msy_judges_may(struct msy_judges *judges, struct msy_store_txn *txn, uint32_t space,
                                const uint8_t device[32], struct msy_access *access);

@@ -134,7 +134,7 @@ static struct msy_judge *judge_of(int node)
     struct msy_judge *judge = NULL;
     struct msy_store_txn *txn = NULL;
     assert_int_equal(msy_store_begin(kits[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_judge_new(&kits[node].alloc, txn, kits[node].space, NULL, &judge),
+    assert_int_equal(msy_judge_new(&kits[node].alloc, txn, kits[node].space, NULL, NULL, &judge),
                      MESHSYNC_OK);
     msy_store_abort(txn);
     return judge;
@@ -374,6 +374,40 @@ static void test_invitations_of_version_2(void **state)
     end();
 }
 
+/* The cache of signatures counts how often a proof is asked for. */
+static void test_a_later_judge_checks_no_proof_again(void **state)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_judge *later = NULL;
+    struct msy_judge *fresh = NULL;
+    (void)state;
+    begin();
+    struct kit *kit = &kits[F];
+    struct msy_judge *earlier = judge_of(F);
+    struct msy_verified *verified = msy_verified_new(&kit->alloc, 1024);
+    decide(F, A, OUT, OTHERS, true);
+    assert_int_equal(msy_store_begin(kit->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_judge_new(&kit->alloc, txn, kit->space, verified, NULL, &fresh),
+                     MESHSYNC_OK);
+    assert_int_equal(msy_judge_new(&kit->alloc, txn, kit->space, verified, earlier, &later),
+                     MESHSYNC_OK);
+    assert_int_equal(msy_verified_hits(verified), 0);
+    for (int i = 0; i < KITS; i++) {
+        assert_true(msy_judge_same(later, fresh, key(i)));
+        assert_int_equal(msy_judge_now(later, key(i)).member, i != A);
+    }
+    msy_judge_free(fresh);
+    assert_int_equal(msy_judge_new(&kit->alloc, txn, kit->space, verified, NULL, &fresh),
+                     MESHSYNC_OK);
+    assert_true(msy_verified_hits(verified) > 0);
+    msy_store_abort(txn);
+    msy_judge_free(fresh);
+    msy_judge_free(later);
+    msy_judge_free(earlier);
+    msy_verified_free(verified);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -381,6 +415,7 @@ int main(void)
         cmocka_unit_test(test_who_is_listed),
         cmocka_unit_test(test_refusals),
         cmocka_unit_test(test_levels),
+        cmocka_unit_test(test_a_later_judge_checks_no_proof_again),
         cmocka_unit_test(test_a_removed_inviter),
         cmocka_unit_test(test_invitations_of_version_2),
     };
