@@ -476,8 +476,13 @@ static meshsync_status open_reader(struct opening *opening)
     if (result != MDB_SUCCESS) {
         return open_fail_env(opening, result);
     }
-    return !store->shows || msy_lmdb_show_opening(store, opening->dir_fd)
-               ? MESHSYNC_OK
+    if (!store->shows || msy_lmdb_show_opening(store, opening->dir_fd)) {
+        return MESHSYNC_OK;
+    }
+    return errno == EAGAIN
+               ? msy_fail(opening->error, MESHSYNC_E_STORE_LOCKED,
+                          "store %.120s: it is being shrunk: try again afterwards",
+                          opening->options->path)
                : open_fail_errno(opening, errno, "lock " MSY_LMDB_DATA_NAME " for reading");
 }
 

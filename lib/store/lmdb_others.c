@@ -148,10 +148,15 @@ bool msy_lmdb_is_watched(const struct msy_store *base)
     return others_have(store->data_fd, OTHERS_OPEN_AT, 0) || others_have(store->readers_fd, 0, 1);
 }
 
-bool msy_lmdb_bar_readers(const struct msy_lmdb_store *store)
+int msy_lmdb_bar_readers(const struct msy_lmdb_store *store)
 {
     struct flock lock = others_range(F_WRLCK, OTHERS_OPEN_AT, 0);
-    return fcntl(store->data_fd, F_OFD_SETLK, &lock) == 0 && !msy_lmdb_is_watched(&store->head);
+    struct flock table = others_range(F_WRLCK, 0, 1);
+    if (fcntl(store->data_fd, F_OFD_SETLK, &lock) != 0 ||
+        fcntl(store->readers_fd, F_OFD_GETLK, &table) != 0) {
+        return errno;
+    }
+    return table.l_type == F_UNLCK ? 0 : EAGAIN;
 }
 
 static struct msy_lmdb_txn *others_let_go(struct msy_lmdb_txn *txn)

@@ -254,8 +254,9 @@ void msy_lmdb_keep_none(struct msy_lmdb_store *store);
 bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd);
 /* True if another process has the store open for reading. */
 bool msy_lmdb_is_watched(const struct msy_store *store);
-/* Keeps readers away from this data file until the store is closed. False: there is one. */
-bool msy_lmdb_bar_readers(const struct msy_lmdb_store *store);
+/* Keeps readers away from this data file until the store is closed. Returns 0, EAGAIN if there is
+ * one, or another errno. Readers of older versions are only noticed, not kept away. */
+int msy_lmdb_bar_readers(const struct msy_lmdb_store *store);
 
 /* For the journaled store: the number of the commit that a transaction reads. */
 uint64_t msy_lmdb_txn_id(const struct msy_store_txn *txn);

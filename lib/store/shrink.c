@@ -33,8 +33,12 @@ static meshsync_status shrink_fail(meshsync_error *error, const char *what)
     return msy_fail_errno(error, status, reason, "shrink: %s", what);
 }
 
-static meshsync_status shrink_refuse_readers(const struct shrink *at)
+static meshsync_status shrink_bar_readers(const struct shrink *at)
 {
+    errno = msy_lmdb_bar_readers(at->tree);
+    if (errno != EAGAIN) {
+        return errno == 0 ? MESHSYNC_OK : shrink_fail(at->error, "lock " MSY_LMDB_DATA_NAME);
+    }
     return msy_fail(at->error, MESHSYNC_E_STORE_LOCKED,
                     "shrink: a program has the store open for reading: close it, and try again");
 }
@@ -71,8 +75,9 @@ static meshsync_status shrink_switch(struct shrink *at)
     if (msy_journal_remove(&at->store->journal) != MESHSYNC_OK || !shrink_sync_names(at)) {
         return shrink_fail(at->error, "remove the journal");
     }
-    if (!msy_lmdb_bar_readers(at->tree)) {
-        return shrink_refuse_readers(at);
+    meshsync_status status = shrink_bar_readers(at); /* One of an older version may have come. */
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     /* LMDB's table of readers has the number of the old file's last commit, too. */
     if (unlinkat(at->folder_fd, "lock.mdb", 0) != 0 ||
@@ -85,14 +90,15 @@ static meshsync_status shrink_switch(struct shrink *at)
 
 static meshsync_status shrink_run(struct shrink *at)
 {
-    if (msy_lmdb_is_watched(&at->tree->head)) {
-        return shrink_refuse_readers(at);
+    meshsync_status status = shrink_bar_readers(at);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     int fd = openat(at->folder_fd, MSY_LMDB_NEW_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0) {
         return shrink_fail(at->error, "create " MSY_LMDB_NEW_NAME);
     }
-    meshsync_status status = shrink_copy(at, fd);
+    status = shrink_copy(at, fd);
     (void)close(fd); /* The copy was synced. */
     if (status == MESHSYNC_OK) {
         status = shrink_switch(at);
