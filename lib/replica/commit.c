@@ -203,8 +203,27 @@ static meshsync_status commit_heads(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
+/* A copy of this machine may have drawn the same tag, and its epoch may be here already. Beginning
+ * that epoch again would be a fork which all nodes see but this one. */
+static meshsync_status commit_draw_tag(struct msy_replica *replica, uint32_t space)
+{
+    struct msy_change_header *header = &replica->header;
+    replica->entropy.fill(replica->entropy.user, header->tag, sizeof header->tag);
+    for (;;) { /* Each round passes another epoch of the store. */
+        struct msy_actor actor;
+        bool taken = false;
+        msy_change_actor_id(&replica->hasher, header, &actor);
+        meshsync_status status = msy_history_has(replica->txn, space, &actor, 1, &taken);
+        if (status != MESHSYNC_OK || !taken) {
+            return status;
+        }
+        msy_put_be64(header->tag, msy_get_be64(header->tag) + 1);
+    }
+}
+
 /* Who writes: the next change of this epoch, or the first of a new one. */
-static void commit_identify(struct msy_replica *replica, const struct msy_space_state *space)
+static meshsync_status commit_identify(struct msy_replica *replica,
+                                       const struct msy_space_state *space)
 {
     struct msy_change_header *header = &replica->header;
     memset(header, 0, sizeof *header);
@@ -213,14 +232,14 @@ static void commit_identify(struct msy_replica *replica, const struct msy_space_
         header->actor = space->own.last.actor;
         header->seq = space->own.last.seq + 1;
         memcpy(header->prev, space->own.last.hash, sizeof header->prev);
-        return;
+        return MESHSYNC_OK;
     }
     header->seq = 1;
     memcpy(header->device, msy_identity_public(replica->identity), sizeof header->device);
     header->ordinal = space->own.ordinal + 1;
-    replica->entropy.fill(replica->entropy.user, header->tag, sizeof header->tag);
     header->has_predecessor = space->has_own;
     header->predecessor = space->own.last;
+    return commit_draw_tag(replica, space->number);
 }
 
 static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
@@ -276,8 +295,8 @@ static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
     return MESHSYNC_OK;
 }
 
-static void commit_begin(struct msy_commit *at, struct msy_replica *replica,
-                         struct msy_space_state *space)
+static meshsync_status commit_begin(struct msy_commit *at, struct msy_replica *replica,
+                                    struct msy_space_state *space)
 {
     memset(at, 0, sizeof *at);
     at->replica = replica;
@@ -285,7 +304,7 @@ static void commit_begin(struct msy_commit *at, struct msy_replica *replica,
     at->lsn = replica->lsn_last + 1;
     msy_builder_reset(&replica->builder);
     replica->added_count = 0;
-    commit_identify(replica, space);
+    return commit_identify(replica, space);
 }
 
 /* A change that says nothing but which others came before it. */
@@ -296,9 +315,12 @@ static meshsync_status commit_merge_some(struct msy_replica *replica, struct msy
     struct msy_ws_leaf *leaf = NULL;
     uint8_t path[32];
     size_t len = 0;
-    commit_begin(&at, replica, space);
+    meshsync_status status = commit_begin(&at, replica, space);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     (void)msy_path_append(path, &len, sizeof path, msy_key_name("merge"));
-    meshsync_status status = commit_enter(&at, msy_bytes(NULL, 0), true);
+    status = commit_enter(&at, msy_bytes(NULL, 0), true);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -373,15 +395,18 @@ meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_s
     if (done == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    commit_begin(&at, replica, space);
+    if (status == MESHSYNC_OK) {
+        status = commit_begin(&at, replica, space);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     for (uint32_t i = 0; i < count; i++) {
         ops += events[i].request->intents_count;
         bytes += events[i].request->bytes.len;
     }
     msy_dead_begin(&at, ops, bytes);
-    if (status == MESHSYNC_OK) {
-        status = msy_rights_begin(&at);
-    }
+    status = msy_rights_begin(&at);
     at.explicit_txn = count == 1 && events[0].request->explicit_txn;
     at.meta = count == 1 ? events[0].request->meta : msy_bytes(NULL, 0);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {

@@ -719,6 +719,26 @@ static void test_both_sides_of_a_removed_fork(void **state)
     end();
 }
 
+/* Two copies of a machine draw the same random numbers. One begins an epoch, and the other hears of
+ * it before it writes: it must not begin the same epoch again. */
+static void test_a_copy_does_not_begin_an_epoch_that_it_knows(void **state)
+{
+    (void)state;
+    story(8);
+    lab.replicas[LATE].prng = lab.replicas[BAD].prng;
+    take_store(LATE, &lab.replicas[BAD]);
+    lab_reopen(&lab, BAD);
+    const uint32_t first = lab.model.count;
+    write_key(BAD, MSY_INTENT_PUT);
+    tell(LATE);
+    write_key(LATE, MSY_INTENT_PUT);
+    assert_memory_not_equal(&lab.model.changes[first].parsed.header.actor,
+                            &lab.model.changes[first + 1].parsed.header.actor,
+                            sizeof(struct msy_actor));
+    assert_int_equal(lives_at_last(), 1);
+    end();
+}
+
 /* A device kills a value without naming it as a cause, and is removed. One node got the kill before
  * the value, another after it, a third one between the removal and the value: as the kill does not
  * count, all show the value. */
@@ -917,6 +937,7 @@ int main(void)
         cmocka_unit_test(test_what_only_it_deleted_is_back_everywhere),
         cmocka_unit_test(test_what_somebody_deleted_after_it_stays_deleted),
         cmocka_unit_test(test_both_sides_of_a_removed_fork),
+        cmocka_unit_test(test_a_copy_does_not_begin_an_epoch_that_it_knows),
         cmocka_unit_test(test_a_kill_without_cause_does_not_count_either),
         cmocka_unit_test(test_a_reset_by_number_before_a_fork_is_known),
         cmocka_unit_test(test_a_removal_of_a_restored_device),
