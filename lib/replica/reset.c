@@ -109,6 +109,9 @@ static meshsync_status reset_history(struct msy_commit *at, meshsync_bytes path,
         struct msy_record record;
         uint64_t before = 0;
         status = msy_history_record(at->replica->txn, lsn, &record);
+        if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
+            break; /* From a path's first increment on nothing of it is forgotten. */
+        }
         if (status == MESHSYNC_OK) {
             status = msy_change_parse(change, record.change, NULL);
             status = status == MESHSYNC_OK || status == MESHSYNC_E_NO_MEMORY

@@ -255,6 +255,47 @@ static void test_a_peer_that_is_away_holds(void **state)
     api_remove(folders[1]);
 }
 
+enum field_op { FIELD_PUT, FIELD_ADD, FIELD_DELETE };
+
+static void write_field(meshsync_space *space, const meshsync_path *path, enum field_op op)
+{
+    const meshsync_value value = meshsync_value_int(1);
+    meshsync_error error = {0};
+    meshsync_txn *txn = NULL;
+    API_OK(meshsync_txn_begin(space, &txn, &error));
+    switch (op) {
+    case FIELD_PUT: API_OK(meshsync_txn_put(txn, "m", path, &value, NULL, &error)); break;
+    case FIELD_ADD: API_OK(meshsync_txn_add(txn, "m", path, 5, &error)); break;
+    case FIELD_DELETE: API_OK(meshsync_txn_delete(txn, "m", path, NULL, &error)); break;
+    }
+    API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
+}
+
+/* Deleting a counter reads its path's history, which here leads to a forgotten change. */
+static void test_a_field_becomes_a_counter_after_its_values_were_forgotten(void **state)
+{
+    meshsync_space *space = ((struct one *)*state)->space;
+    meshsync_verify_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    meshsync_bytes parts[2];
+    const meshsync_path path = api_path(parts, "k", "field");
+    for (int i = 0; i < 4; i++) {
+        write_field(space, &path, FIELD_PUT);
+    }
+    assert_true(compact(space, 0, 0).changes > 0);
+    write_field(space, &path, FIELD_ADD);
+    write_field(space, &path, FIELD_ADD);
+    write_field(space, &path, FIELD_DELETE);
+    write_field(space, &path, FIELD_ADD);
+    API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+    API_OK(meshsync_get(snapshot, "m", &path, &entry, &error));
+    assert_int_equal(entry.value.integer, 5);
+    meshsync_snapshot_close(snapshot);
+    API_OK(meshsync_space_verify(space, &report, &error));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -263,6 +304,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_keeps_a_span_of_history, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_a_node_forgets_by_itself, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_what_is_refused, one_open, one_close),
+        cmocka_unit_test_setup_teardown(
+            test_a_field_becomes_a_counter_after_its_values_were_forgotten, one_open, one_close),
         cmocka_unit_test(test_a_peer_that_is_away_holds),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
