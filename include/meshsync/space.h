@@ -258,6 +258,7 @@ typedef struct meshsync_policy {
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID    A name or number is out of range.
  * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
+ * @retval MESHSYNC_E_REFUSED    The space has administrators, and this device is none.
  * @threads Any. Blocks on the disk if the policy is new.
  * @since 0.1
  */

@@ -110,7 +110,7 @@ static uint64_t alarms(uint32_t node)
 
 /* ---- Stories ---- */
 
-/* S16. A device starts with its clock in 1970 among normal peers, and knows no other stamps: it
+/* A device starts with its clock in 1970 among normal peers, and knows no other stamps: it
  * joins, takes what they write, is heard, and says once what is wrong. */
 static void test_starts_in_1970(void **state)
 {

@@ -175,7 +175,7 @@ static uint32_t holders_of(uint32_t node, const struct msy_tip *tip)
     return count;
 }
 
-/* --- S5 -------------------------------------------------------------------------------------- */
+/* --- hidden causes --------------------------------------------------------------------------- */
 
 /* A faulty member has seen b's change, leaves it out of its causes, and kills its value. One
  * replica gets the kill before the value, another after it: the value is dead at both. */
@@ -211,7 +211,7 @@ static void test_kill_without_cause(void **state)
     end();
 }
 
-/* --- S6, S13: forks -------------------------------------------------------------------------- */
+/* --- forks ----------------------------------------------------------------------------------- */
 
 /* Changes of a forked actor, one after another, handed to one node as they are made. */
 static void forge_run(struct forge *forge, uint32_t node, const char *key, uint32_t count)
@@ -455,7 +455,7 @@ static void test_stranger_waits(void **state)
     end();
 }
 
-/* --- S9 -------------------------------------------------------------------------------------- */
+/* --- bad signatures -------------------------------------------------------------------------- */
 
 /* c5 has a bad signature, c6 over it a good one, so that c5 is proven by its successor. One peer
  * gets them in one stream, one singly, one in two streams that were cut between them with a
@@ -508,7 +508,7 @@ static void test_proof_by_successor(void **state)
     end();
 }
 
-/* --- S10, S12: counters ---------------------------------------------------------------------- */
+/* --- counters -------------------------------------------------------------------------------- */
 
 /* A adds 5; B, who saw it, removes the counter; meanwhile A adds 1: what is left is 1. */
 static void test_counter_reset_spares_concurrent(void **state)
@@ -551,7 +551,7 @@ static void test_counter_cloned(void **state)
     end();
 }
 
-/* --- S14 ------------------------------------------------------------------------------------- */
+/* --- relays that crash ----------------------------------------------------------------------- */
 
 /* A relay has received a change and crashes before it is durable there. Whoever waits for a peer
  * that holds it durably has not counted the relay; it gets the change again and then counts. */
@@ -577,7 +577,7 @@ static void test_ack_is_durable(void **state)
     end();
 }
 
-/* --- S16: clocks; S15 is in test_ahead.c ------------------------------------------------------ */
+/* --- clocks; see also test_ahead.c ----------------------------------------------------------- */
 
 /* A device starts with its clock in 1970. The others take what it writes, and are not held up. */
 static void test_clock_in_1970(void **state)
@@ -597,7 +597,7 @@ static void test_clock_in_1970(void **state)
     end();
 }
 
-/* --- S18, S19: epochs ------------------------------------------------------------------------ */
+/* --- epochs ---------------------------------------------------------------------------------- */
 
 /* An epoch was published up to 20. A backup taken at 10 opens another epoch. Q, who never saw 11 to
  * 20, takes the new epoch first, and then meets P: P sends Q 11 to 20. */
@@ -669,7 +669,7 @@ static void test_epochs_of_one_device(void **state)
     end();
 }
 
-/* --- S20 ------------------------------------------------------------------------------------- */
+/* --- commits in one group -------------------------------------------------------------------- */
 
 /* Two callers put one key in the same moment and share one change: the later wins, and neither
  * shows as a conflict. */
@@ -759,7 +759,7 @@ static void test_group_over_its_cap(void **state)
     end();
 }
 
-/* --- S22, S23 -------------------------------------------------------------------------------- */
+/* --- unknown and mixed kinds ----------------------------------------------------------------- */
 
 /* A member of a later version writes ops of a kind that nobody here knows. They are stored, carried
  * and counted in the digests like any other, and die like any other. */
@@ -830,7 +830,7 @@ static void test_value_and_map(void **state)
     end();
 }
 
-/* --- S24, S25: bounds ------------------------------------------------------------------------ */
+/* --- bounds ---------------------------------------------------------------------------------- */
 
 /* A peer reads its catch-up at one byte per second. What its server keeps for it is bounded, and
  * the others are served as if it were not there. */
@@ -899,7 +899,7 @@ static void test_flood_of_fake_causes(void **state)
     end();
 }
 
-/* --- S26 ------------------------------------------------------------------------------------- */
+/* --- large removals -------------------------------------------------------------------------- */
 
 /* A large map is removed while another node adds one field: the removal is one small change, and
  * the field lives. */

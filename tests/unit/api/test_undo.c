@@ -155,7 +155,7 @@ static void test_a_later_delete_stays(void **state)
     expect(one->space, "tea", "");
 }
 
-/* Scenario S11: a counter gets 5, by mistake 1000, and 1; without the mistake it has 6. */
+/* A counter gets 5, by mistake 1000, and 1; without the mistake it has 6. */
 static void test_s11_a_bad_number_goes(void **state)
 {
     struct one *one = *state;

@@ -180,7 +180,7 @@ static void test_one_entry_of_any_size(void **state)
     msy_buf_fini(&bytes);
 }
 
-/* S10 and S11 of the scenarios, on one leaf: what a reset saw is taken off, what it did not stays;
+/* A counter in one leaf: what a reset saw is taken off, what it did not stays;
  * of several resets the one that saw most counts, in any order. */
 static void test_resets(void **state)
 {
