@@ -30,7 +30,7 @@ static meshsync_status shrink_fail(meshsync_error *error, const char *what)
     const int reason = errno;
     const meshsync_status status =
         reason == ENOENT || reason == ENOTDIR ? MESHSYNC_E_NOT_FOUND : msy_lmdb_status(reason);
-    return msy_fail_errno(error, status, reason, "shrink: %s", what);
+    return msy_fail_errno(error, status, reason, "cannot %s", what);
 }
 
 static meshsync_status shrink_bar_readers(const struct shrink *at)
@@ -40,7 +40,7 @@ static meshsync_status shrink_bar_readers(const struct shrink *at)
         return errno == 0 ? MESHSYNC_OK : shrink_fail(at->error, "lock " MSY_LMDB_DATA_NAME);
     }
     return msy_fail(at->error, MESHSYNC_E_STORE_LOCKED,
-                    "shrink: a program has the store open for reading: close it, and try again");
+                    "a program has the store open for reading: close it, and try again");
 }
 
 /* Fills the new file, and reads it back: the old one is about to go. */
@@ -54,7 +54,7 @@ static meshsync_status shrink_copy(struct shrink *at, int fd)
     meshsync_status status = msy_store_copy(&at->store->head, fd, at->error);
     if (status == MESHSYNC_E_DISK_FULL) {
         return msy_fail(at->error, status,
-                        "shrink: the disk has no room for a copy of the data in use: make room, or "
+                        "the disk has no room for a copy of the data in use: make room, or "
                         "back up to another disk and restore");
     }
     if (status != MESHSYNC_OK) {
@@ -119,7 +119,7 @@ static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc,
     if (S_ISLNK(at->before.st_mode)) {
         return msy_fail(
             at->error, MESHSYNC_E_UNSUPPORTED,
-            "shrink: " MSY_LMDB_DATA_NAME
+            MSY_LMDB_DATA_NAME
             " is a link, and the copy would land on another disk: link the whole folder instead");
     }
     const struct msy_store_options options = {.alloc = alloc,
@@ -128,7 +128,7 @@ static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc,
                                                            SHRINK_MAP_MORE_BYTES};
     meshsync_status status = msy_store_open_lmdb(&options, &store, at->error);
     if (status == MESHSYNC_E_STORE_LOCKED) {
-        return msy_fail(at->error, status, "shrink: a node runs on %.120s: stop it first", folder);
+        return msy_fail(at->error, status, "a node runs on %.120s: stop it first", folder);
     }
     if (status != MESHSYNC_OK) {
         return status;
