@@ -236,6 +236,16 @@ static void draw_op(struct lab_op *op)
     }
 }
 
+/* Commits, and notes what the writer could not see because it did not count there. */
+static void commit(uint32_t replica, struct lab_request *request)
+{
+    const uint32_t before = lab.model.count;
+    lab_commit(&lab, replica, request, 1);
+    for (uint32_t i = before; i < lab.model.count; i++) {
+        unseen[i] = lab.replicas[replica].holes;
+    }
+}
+
 /* Who knows that it may not is refused. */
 static void act_write(uint32_t replica)
 {
@@ -254,11 +264,7 @@ static void act_write(uint32_t replica)
     }
     request.refused = (actions & needs) != needs;
     reached.refused += request.refused ? 1 : 0;
-    const uint32_t before = lab.model.count;
-    lab_commit(&lab, replica, &request, 1);
-    for (uint32_t i = before; i < lab.model.count; i++) {
-        unseen[i] = lab.replicas[replica].holes;
-    }
+    commit(replica, &request);
 }
 
 /* --- what happens to nodes -------------------------------------------------------------------- */
@@ -313,7 +319,7 @@ static void write_first(uint32_t replica)
     request.ops[0].type = MSY_INTENT_PUT;
     lab_path(&request.ops[0], &key, 1);
     lab_payload_int(&lab, &request.ops[0], (int64_t)replica);
-    lab_commit(&lab, replica, &request, 1);
+    commit(replica, &request);
 }
 
 /* Both go on. If both have drawn the same, they sign in one name, and fork. */
