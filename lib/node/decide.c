@@ -2,6 +2,7 @@
 #include "node/decide.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
 
 #include "base/array.h"
@@ -156,18 +157,16 @@ static meshsync_status decide_list(struct decide *decide)
     return status;
 }
 
-static int decide_order(const void *device, const void *id)
+static int decide_order(const void *id, const void *device)
 {
-    return memcmp(((const struct decide_device *)device)->id, id, 32);
+    return memcmp(id, ((const struct decide_device *)device)->id, 32);
 }
 
 static struct decide_device *decide_find(struct decide *decide, const uint8_t id[32])
 {
-    uint32_t at = 0;
-    return msy_array_find(decide->devices, decide->devices_count, sizeof *decide->devices, id,
-                          decide_order, &at)
-               ? &decide->devices[at]
-               : NULL;
+    return decide->devices_count == 0 ? NULL
+                                      : bsearch(id, decide->devices, decide->devices_count,
+                                                sizeof *decide->devices, decide_order);
 }
 
 /* Did a member come in by a ticket of another device, or through members that did? */
