@@ -253,16 +253,18 @@ static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repai
     meshsync_bytes has = {NULL, 0}, has_value = {NULL, 0};
     meshsync_bytes should = {NULL, 0}, should_value = {NULL, 0};
     meshsync_status status = repair_next(repair, stored, &has, &has_value, left);
-    if (status == MESHSYNC_E_BUSY) {
-        repair_pass_by(repair, has); /* All before it are others'. */
-        return MESHSYNC_OK;
-    }
-    if (status == MESHSYNC_OK) {
+    const bool others = status == MESHSYNC_E_BUSY; /* All stored ones up to `has` are others'. */
+    if (status == MESHSYNC_OK || others) {
         status = repair_next(repair, model, &should, &should_value, left);
     }
     *end = has.len == 0 && should.len == 0;
     if (status != MESHSYNC_OK || *end) {
         return status;
+    }
+    /* A leaf of the replay that lies among them was lost, and must not be passed over. */
+    if (others && (should.len == 0 || msy_bytes_compare(has, should) < 0)) {
+        repair_pass_by(repair, has);
+        return MESHSYNC_OK;
     }
     const meshsync_bytes none = {NULL, 0};
     bool same = false;

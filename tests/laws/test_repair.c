@@ -20,7 +20,7 @@
 #include "state/control.h"
 #include "tries.h"
 
-enum { REPAIRS_DEFAULT = 300, SEED_BASE = 70000, TICKS_MAX = 100000, ROUNDS_MAX = 4 };
+enum { REPAIRS_DEFAULT = 300, SEED_BASE = 70000, TICKS_MAX = 100000 };
 
 static struct msy_prng prng;
 static uint64_t damaged, rounds, ticks_most;
@@ -201,13 +201,16 @@ static void test_a_wrong_state_becomes_right(void **state)
             (void)forget(replica);
         }
         damage(replica);
-        uint32_t round = 0;
-        do { /* What was written upon a wrong leaf may have damaged its digest: found anew. */
-            assert_true(round < ROUNDS_MAX);
-            repair(replica, index, round == 0 && !holds_up);
-            round += 1;
-        } while (!is_sound(replica));
-        rounds += round;
+        repair(replica, index, !holds_up);
+        rounds += 1;
+        /* What was written upon a wrong leaf may have damaged its digest: found anew. */
+        if (!holds_up && !is_sound(replica)) {
+            repair(replica, index, false);
+            rounds += 1;
+        }
+        if (!is_sound(replica)) {
+            lab_fail(&schedule_lab, "a repair beside which nothing was written left a wrong state");
+        }
         uint32_t *changes = schedule_lab.scratch;
         uint32_t missing = lab_missing(&schedule_lab, index, changes);
         if (missing > 0) {
@@ -230,7 +233,6 @@ static void test_with_changes_that_do_not_count(void **state)
 {
     schedule_excludes = 15;
     test_a_wrong_state_becomes_right(state);
-    schedule_excludes = 0;
 }
 
 /* Also where some of them are forgotten: nothing that they had killed comes back. */
@@ -238,7 +240,6 @@ static void test_with_forgotten_changes(void **state)
 {
     forgets = true;
     test_a_wrong_state_becomes_right(state);
-    forgets = false;
 }
 
 /* What was replayed before a change was forgotten does not bring back what it had killed. */
@@ -287,11 +288,21 @@ static int teardown(void **state)
     return 0;
 }
 
+/* Also after a failure, so that the next test shows only its own. */
+static int as_before(void **state)
+{
+    (void)state;
+    schedule_excludes = 0;
+    forgets = false;
+    return 0;
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_wrong_state_becomes_right),
-                                       cmocka_unit_test(test_with_changes_that_do_not_count),
-                                       cmocka_unit_test(test_with_forgotten_changes),
-                                       cmocka_unit_test(test_forgetting_during_a_repair)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_wrong_state_becomes_right),
+        cmocka_unit_test_teardown(test_with_changes_that_do_not_count, as_before),
+        cmocka_unit_test_teardown(test_with_forgotten_changes, as_before),
+        cmocka_unit_test(test_forgetting_during_a_repair)};
     return cmocka_run_group_tests(tests, setup, teardown);
 }
