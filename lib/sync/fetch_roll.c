@@ -114,11 +114,13 @@ static struct msy_channel *roll_choose(struct msy_mesh *mesh, struct msy_mesh_sp
     struct msy_channel *channel = NULL;
     struct msy_channel *best = NULL;
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
-        if ((link->features & MSY_FEATURE_NAMES) == 0 || !channel->has_ours ||
-            !channel->fetch->through || channel->fetch->rolling || !roll_affords(mesh, link)) {
+        if ((link->features & MSY_FEATURE_NAMES) == 0 || !channel->fetch->through) {
             continue;
         }
-        if (channel->fetch->roll_rest_ms > mesh->now_ms) {
+        if (!channel->has_ours || channel->fetch->rolling || !roll_affords(mesh, link)) {
+            /* No change need come when that ends, so nothing else would wake us. */
+            msy_space_wake(mesh, &space->roll_at_ms, mesh->now_ms + MSY_ROLL_WAIT_MS);
+        } else if (channel->fetch->roll_rest_ms > mesh->now_ms) {
             msy_space_wake(mesh, &space->roll_at_ms, channel->fetch->roll_rest_ms);
         } else if (best == NULL || channel->fetch->roll_fails < best->fetch->roll_fails) {
             best = channel;

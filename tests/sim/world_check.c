@@ -283,6 +283,10 @@ static void world_tell(struct world *world)
                       model_set_count(&world->nodes[i].accepted),
                       (unsigned long long)stats.changes_pending,
                       (unsigned long long)stats.changes_held, (unsigned long long)at->alarms);
+        if (world_holds(world, i) && world_owes(world, i)) {
+            print_message("  took names, and %s\n",
+                          world_complete(world, i) ? "asks what lives" : "waits for their ground");
+        }
         for (uint32_t k = 0; msy_mesh_peer_at(at->mesh, k, &info) == MESHSYNC_OK; k++) {
             print_message("  %s %s %s, spaces %llu, lag %llu, behind %llu: %s\n",
                           info.outbound ? "to" : "from", info.address, states[info.state],
