@@ -364,30 +364,30 @@ meshsync_status msy_history_owed(struct msy_store_txn *txn, uint32_t space,
     return floor_number(txn, floor_actor_key(key, space, MSY_NAME_ROW_OWED, actor), seq);
 }
 
-meshsync_status msy_floor_owe(struct msy_store_txn *txn, uint32_t space,
-                              const struct msy_actor *actor, uint64_t seq)
+/* The number in an actor's row only grows. */
+static meshsync_status floor_raise(struct msy_store_txn *txn, uint32_t space,
+                                   enum msy_name_row kind, const struct msy_actor *actor,
+                                   uint64_t seq)
 {
-    uint8_t key[MSY_FORK_LINE_KEY_BYTES];
-    uint64_t owed = 0;
+    uint8_t bytes[MSY_FORK_LINE_KEY_BYTES];
+    const meshsync_bytes key = floor_actor_key(bytes, space, kind, actor);
+    uint64_t before = 0;
     meshsync_status status = msy_log_need(txn, MSY_NEED_FORGOTTEN);
     if (status == MESHSYNC_OK) {
-        status = msy_history_owed(txn, space, actor, &owed);
+        status = floor_number(txn, key, &before);
     }
-    if (status != MESHSYNC_OK || owed >= seq) {
-        return status;
-    }
-    return floor_put_number(txn, floor_actor_key(key, space, MSY_NAME_ROW_OWED, actor), seq);
+    return status == MESHSYNC_OK && before < seq ? floor_put_number(txn, key, seq) : status;
 }
 
-meshsync_status msy_history_next_owed(struct msy_store_txn *txn, uint32_t space,
-                                      struct msy_actor *actor, uint64_t *seq)
+static meshsync_status floor_next(struct msy_store_txn *txn, uint32_t space, enum msy_name_row kind,
+                                  struct msy_actor *actor, uint64_t *seq)
 {
     uint8_t from[MSY_FORK_LINE_KEY_BYTES];
     bool found = false;
     if (!msy_store_forgot(txn)) {
         return MESHSYNC_E_END;
     }
-    (void)floor_actor_key(from, space, MSY_NAME_ROW_OWED, actor);
+    (void)floor_actor_key(from, space, kind, actor);
     struct msy_store_each row = {.txn = txn,
                                  .table = MSY_TABLE_NAMES,
                                  .prefix = msy_bytes(from, 5),
@@ -403,6 +403,30 @@ meshsync_status msy_history_next_owed(struct msy_store_txn *txn, uint32_t space,
         }
     }
     return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+}
+
+meshsync_status msy_floor_owe(struct msy_store_txn *txn, uint32_t space,
+                              const struct msy_actor *actor, uint64_t seq)
+{
+    return floor_raise(txn, space, MSY_NAME_ROW_OWED, actor, seq);
+}
+
+meshsync_status msy_history_next_owed(struct msy_store_txn *txn, uint32_t space,
+                                      struct msy_actor *actor, uint64_t *seq)
+{
+    return floor_next(txn, space, MSY_NAME_ROW_OWED, actor, seq);
+}
+
+meshsync_status msy_floor_ground(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_actor *actor, uint64_t seq)
+{
+    return floor_raise(txn, space, MSY_NAME_ROW_GROUND, actor, seq);
+}
+
+meshsync_status msy_history_next_ground(struct msy_store_txn *txn, uint32_t space,
+                                        struct msy_actor *actor, uint64_t *seq)
+{
+    return floor_next(txn, space, MSY_NAME_ROW_GROUND, actor, seq);
 }
 
 meshsync_status msy_floor_settle(struct msy_store_txn *txn, uint32_t space,

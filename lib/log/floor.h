@@ -69,8 +69,7 @@ meshsync_status msy_history_spared(struct msy_store_txn *txn, uint32_t space,
 /*
  * A node that takes names from another one does not know yet what those changes had killed. Until a
  * node that knows has told which values live (state/living.h), it owes an answer for these names:
- * up to which number for each actor. Meanwhile it compares no digest of the space. Whoever gets
- * these names from it owes the same.
+ * up to which number for each actor. Meanwhile it compares no digest of the space.
  */
 meshsync_status msy_floor_owe(struct msy_store_txn *txn, uint32_t space,
                               const struct msy_actor *actor, uint64_t seq);
@@ -83,5 +82,16 @@ meshsync_status msy_history_next_owed(struct msy_store_txn *txn, uint32_t space,
 /* Nothing is owed any more for an actor up to a number. */
 meshsync_status msy_floor_settle(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_actor *actor, uint64_t seq);
+
+/*
+ * The ground of names: the changes that killed what they stand for. For what was forgotten here
+ * these lie before the floor. For names from a peer they are what that peer told, and stay noted,
+ * since the next one who gets the names must wait for them, too (log/owing.h).
+ */
+meshsync_status msy_floor_ground(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_actor *actor, uint64_t seq);
+/* The next actor after `actor` with such a note; begin with zeros. E_END. */
+meshsync_status msy_history_next_ground(struct msy_store_txn *txn, uint32_t space,
+                                        struct msy_actor *actor, uint64_t *seq);
 
 #endif

@@ -102,15 +102,14 @@ meshsync_status msy_names_tips(struct msy_store_txn *txn, uint32_t space, struct
     for (uint32_t i = 0; i < vector.count && status == MESHSYNC_OK; i++) {
         struct msy_tip tip = vector.tips[i];
         bool found = false;
-        /* The floor may stand at a change that killed some already. */
-        status = owing_back(txn, space, floor.past, &tip, &found);
+        status = floor.lsn > 0 ? owing_back(txn, space, floor.lsn - 1, &tip, &found) : status;
         if (status == MESHSYNC_OK && found) {
             status = owing_put(out, &tip.actor, tip.seq, stamp);
         }
     }
     msy_vector_fini(&vector);
     while (status == MESHSYNC_OK) {
-        status = msy_history_next_owed(txn, space, &actor, &seq);
+        status = msy_history_next_ground(txn, space, &actor, &seq);
         if (status == MESHSYNC_OK) {
             status = owing_put(out, &actor, seq, stamp);
         }

@@ -2,7 +2,7 @@
 /*
  * What a node lacks that took names of forgotten changes (log/floor.h). A value that one of these
  * had written is dead, but what had killed it may still be on its way. So the node owes an answer
- * for the last changes of whoever sent the names, too. While one of these is not here the node is
+ * for the ground of the names, too. While one of these is not here the node is
  * incomplete: it may lack values that live.
  */
 #ifndef MSY_LOG_OWING_H
@@ -20,10 +20,10 @@ meshsync_status msy_history_complete(struct msy_store_txn *txn, uint32_t space, 
  * has exceeds: names do not tell their stamps, and what follows from them must have later ones. */
 enum { MSY_NAMES_HEAD_BYTES = 60 };
 
-/* Appends, in that form, the last changes that this node had when it last forgot or took some, and
- * those for which it owes an answer itself. What came later killed nothing of what the names stand
- * for, and a peer need not wait for it. They go before the first names that a peer gets, and again
- * when the floor's `past` has grown since. */
+/* Appends, in that form, the ground of this node's names: its last changes before the floor, and
+ * what it was told with names. Nothing else: a peer waits for each of these, and a change that
+ * only this node has may be lost with it. They go before the first names that a peer gets, and
+ * again when the floor's `past` has grown since. */
 meshsync_status msy_names_tips(struct msy_store_txn *txn, uint32_t space, struct msy_buf *out);
 
 #endif

@@ -361,22 +361,14 @@ static meshsync_status forget_ops(struct forget_step *at, bool *keeps)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-static meshsync_status forget_change(struct forget_step *at, const struct msy_record *record)
+static meshsync_status forget_pass(struct forget_step *at)
 {
     struct msy_forget *own = at->own;
     struct msy_victim *victim = NULL;
     bool keeps = false;
-    msy_buf_reset(&own->bytes);
     msy_buf_reset(&own->leaves);
-    meshsync_status status = msy_buf_append(&own->bytes, record->change.data, record->change.len);
-    if (status == MESHSYNC_OK) {
-        status = msy_change_parse(&own->change, msy_buf_bytes(&own->bytes), NULL);
-        status = status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
-    }
-    if (status == MESHSYNC_OK) {
-        at->ops += own->change.ops_count;
-        status = forget_ops(at, &keeps);
-    }
+    at->ops += own->change.ops_count;
+    meshsync_status status = forget_ops(at, &keeps);
     if (status == MESHSYNC_OK) {
         status = forget_before(at);
     }
@@ -393,6 +385,27 @@ static meshsync_status forget_change(struct forget_step *at, const struct msy_re
         at->floor.hlc = own->change.header.hlc;
     }
     return status == MESHSYNC_OK ? forget_leaves(at) : status;
+}
+
+static meshsync_status forget_change(struct forget_step *at, const struct msy_record *record)
+{
+    struct msy_forget *own = at->own;
+    const struct msy_change_header *header = &own->change.header;
+    msy_buf_reset(&own->bytes);
+    meshsync_status status = msy_buf_append(&own->bytes, record->change.data, record->change.len);
+    if (status == MESHSYNC_OK) {
+        status = msy_change_parse(&own->change, msy_buf_bytes(&own->bytes), NULL);
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    status = forget_pass(at);
+    if (status != MESHSYNC_E_STORE_CORRUPT) {
+        return status;
+    }
+    /* The floor stays before the change, some of whose victims may be names already. */
+    status = msy_floor_ground(at->replica->txn, at->space->number, &header->actor, header->seq);
+    return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
 /* ---- The step ---- */

@@ -56,14 +56,15 @@ static meshsync_status names_has(struct msy_replica *replica, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* A last change of the sender. Among those that are not here are some that killed what the names
- * stand for. */
+/* A tip of the ground of the names: with its causes it killed what they stand for. */
 static meshsync_status names_tip(struct msy_replica *replica, struct msy_space_state *space,
                                  const struct msy_tip *tip)
 {
     bool has = false;
-    meshsync_status status =
-        msy_history_has(replica->txn, space->number, &tip->actor, tip->seq, &has);
+    meshsync_status status = msy_floor_ground(replica->txn, space->number, &tip->actor, tip->seq);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_has(replica->txn, space->number, &tip->actor, tip->seq, &has);
+    }
     msy_apply_stamp(replica, space, msy_get_be64(tip->hash));
     return status == MESHSYNC_OK && !has
                ? msy_floor_owe(replica->txn, space->number, &tip->actor, tip->seq)

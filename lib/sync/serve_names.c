@@ -54,9 +54,8 @@ static meshsync_status names_before(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Says what may have killed the values of names, and for what we owe an answer ourselves, so that
- * the peer knows when it has all of that: before the first names of a stream, and again when we
- * have forgotten or taken more since. */
+/* Says what killed the values of names, so that the peer knows when it has all of that: before the
+ * first names of a stream, and again when we have forgotten or taken more since. */
 static meshsync_status names_put_tips(struct msy_store_txn *txn, struct msy_channel *channel,
                                       struct msy_buf *out)
 {

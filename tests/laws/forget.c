@@ -99,14 +99,14 @@ struct item {
 };
 static struct item items[MODEL_CHANGES_MAX];
 
-/* What goes before names: the sender's last changes, then what it owes for itself. */
+/* What goes before names: the sender's last changes before its floor, then what it was told. */
 static void tell(struct lab *lab, struct msy_store_txn *txn, uint32_t space, struct msy_buf *bytes)
 {
     struct msy_actor actor = {{0}};
     uint64_t seq = 0;
     size_t debts = 0;
     must(lab, msy_names_tips(txn, space, bytes), "tips");
-    while (msy_history_next_owed(txn, space, &actor, &seq) == MESHSYNC_OK) {
+    while (msy_history_next_ground(txn, space, &actor, &seq) == MESHSYNC_OK) {
         debts += MSY_NAMES_HEAD_BYTES;
     }
     assert_true(debts <= bytes->len);

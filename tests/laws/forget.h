@@ -11,7 +11,7 @@
 
 enum forget_rule {
     FORGET_ROLL_CALL = 1, /* Names are settled by asking which values live. */
-    FORGET_DEBTS = 2,     /* Who sends names tells for which it owes itself. */
+    FORGET_DEBTS = 2,     /* Who sends names tells what it was told with them. */
     FORGET_TIPS = 4,      /* Who sends names tells its own last changes. */
     FORGET_VOUCH = 8,     /* Who owes for an actor does not settle it for others. */
     FORGET_NOTES = 16     /* What the roll call found dead is noted. */

@@ -421,7 +421,7 @@ static void test_each_rule_is_needed(void **state)
         enum forget_rule rule;
         const char *words;
     } rules[] = {{FORGET_ROLL_CALL, "nobody asks what lives"},
-                 {FORGET_DEBTS, "who sends names does not tell its debts"},
+                 {FORGET_DEBTS, "who sends names does not pass on their ground"},
                  {FORGET_TIPS, "who sends names does not tell its last changes"},
                  {FORGET_VOUCH, "who owes itself settles it for others"},
                  {FORGET_NOTES, "dead values are not noted"}};

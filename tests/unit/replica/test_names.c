@@ -139,6 +139,53 @@ static void test_a_name_stands_for_its_change(void **state)
     assert_int_equal(all.pending + all.rejected, 0);
 }
 
+/* The last number of an actor that a node says its names rest on; 0: none. */
+static uint64_t rests_on(struct kit *kit, const struct msy_actor *actor, struct msy_buf *tips)
+{
+    struct msy_store_txn *txn = reads(kit);
+    uint64_t seq = 0;
+    msy_buf_reset(tips);
+    assert_int_equal(msy_names_tips(txn, kit->space, tips), MESHSYNC_OK);
+    msy_store_abort(txn);
+    for (size_t at = 0; at < tips->len; at += MSY_NAMES_HEAD_BYTES) {
+        const uint64_t told = msy_get_be64(tips->data + at + sizeof actor->id);
+        seq = memcmp(tips->data + at, actor->id, sizeof actor->id) == 0 && told > seq ? told : seq;
+    }
+    return seq;
+}
+
+static bool never_enough(struct msy_replica_brake *brake)
+{
+    (void)brake;
+    return false;
+}
+
+/* Whoever takes names waits for all that they rest on, for ever if that was lost with its store. So
+ * a change that killed nothing of them is not among these, wherever it lies in the sender's log. */
+static void test_names_rest_only_on_what_a_floor_has_passed(void **state)
+{
+    struct msy_replica_brake brake = {never_enough};
+    struct msy_buf tips;
+    (void)state;
+    msy_buf_init(&tips, &ours.alloc, BYTES_MAX);
+    const struct msy_tip before = put(&ours, "a");
+    assert_int_equal(kit_bring(&theirs, &ours).pending, 0);
+    const struct msy_tip own = put(&theirs, "own");
+    const struct msy_tip spent = put(&ours, "b");
+    const struct msy_tip killer = put(&ours, "b");
+    struct msy_replica_event forget = {
+        .type = MSY_REPLICA_FORGET, .space = ours.space, .lsn = UINT64_MAX, .brake = &brake};
+    assert_int_equal(kit_step(&ours, &forget).accepted, 1);
+    (void)put(&ours, "at the floor");
+    assert_int_equal(rests_on(&ours, &killer.actor, &tips), killer.seq);
+
+    assert_int_equal(say(&theirs, MSY_REPLICA_NAMES, msy_buf_bytes(&tips)).status, MESHSYNC_OK);
+    assert_int_equal(names(&theirs, &before, &spent, 1).accepted, 1);
+    assert_int_equal(rests_on(&theirs, &killer.actor, &tips), killer.seq);
+    assert_int_equal(rests_on(&theirs, &own.actor, &tips), 0);
+    msy_buf_fini(&tips);
+}
+
 static void test_what_waits_for_a_change_takes_its_name(void **state)
 {
     (void)state;
@@ -301,6 +348,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_name_stands_for_its_change, open_pair, close_pair),
+        cmocka_unit_test_setup_teardown(test_names_rest_only_on_what_a_floor_has_passed, open_pair,
+                                        close_pair),
         cmocka_unit_test_setup_teardown(test_what_waits_for_a_change_takes_its_name, open_pair,
                                         close_pair),
         cmocka_unit_test_setup_teardown(test_a_name_without_what_was_before_is_left_out, open_pair,
