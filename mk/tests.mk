@@ -52,6 +52,7 @@ TESTS := \
     tests/sim/test_clocks.c \
     tests/sim/test_early.c \
     tests/sim/test_excluded.c \
+    tests/sim/test_expiry.c \
     tests/sim/test_forgotten.c \
     tests/sim/test_histories.c \
     tests/sim/test_malicious.c \

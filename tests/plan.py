@@ -20,7 +20,8 @@ LESS = {"MESHSYNC_HISTORIES": 100, "MESHSYNC_ROUTES": 24, "MESHSYNC_HISTORY_SEED
         "MESHSYNC_MEETINGS": 3, "MESHSYNC_READ_FAILS": 1, "MESHSYNC_REPAIRS": 20,
         "MESHSYNC_SINCE": 4, "MESHSYNC_BEHIND": 1000, "MESHSYNC_MESH_FAILS_STRIDE": 15,
         "MESHSYNC_STRIDE": 25, "MESHSYNC_DAMAGES": 60, "MESHSYNC_POWER_STATES": 60,
-        "MESHSYNC_KILL_STRIDE": 60, "MESHSYNC_STEPS": 2, "MESHSYNC_DECISIONS": 100}
+        "MESHSYNC_KILL_STRIDE": 60, "MESHSYNC_STEPS": 2, "MESHSYNC_DECISIONS": 100,
+        "MESHSYNC_EXPIRIES": 3}
 LESS_ASAN = {**LESS, "MESHSYNC_SCHEDULES": 1500, "MESHSYNC_SEEDS": 60, "MESHSYNC_STEPS": 3,
              "MESHSYNC_SECONDS": 5}
 LESS_TSAN = {**LESS, "MESHSYNC_SCHEDULES": 200, "MESHSYNC_SEEDS": 10, "MESHSYNC_SECONDS": 10}
@@ -44,7 +45,7 @@ PROOFS = {"MESHSYNC_SCHEDULES": 100000, "MESHSYNC_SEEDS": 1000, "MESHSYNC_STEPS"
           "MESHSYNC_DAMAGES": 5000, "MESHSYNC_STORE_FAILS": 1500, "MESHSYNC_READ_FAILS": 12,
           "MESHSYNC_MESH_FAILS_STRIDE": 1, "MESHSYNC_STRIDE": 1,
           "MESHSYNC_POWER_STATES": 10000, "MESHSYNC_KILLS": 1000, "MESHSYNC_KILL_STRIDE": 1,
-          "MESHSYNC_DECISIONS": 50000}
+          "MESHSYNC_DECISIONS": 50000, "MESHSYNC_EXPIRIES": 2000}
 CAMPAIGN = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 5, "MESHSYNC_STRIDE": 7,
             "MESHSYNC_POWER_STATES": 1000, "MESHSYNC_KILLS": 100, "MESHSYNC_KILL_STRIDE": 7,
             "MESHSYNC_SECONDS": 15}
@@ -56,8 +57,8 @@ DRAWN = ("fault/test_alloc_api", "fault/test_alloc_replica", "fault/test_damage"
          "laws/test_dead", "laws/test_decisions", "laws/test_diff", "laws/test_exclude",
          "laws/test_forget", "laws/test_forks", "laws/test_past", "laws/test_removal",
          "laws/test_repair", "laws/test_routes", "laws/test_schedules", "laws/test_undo",
-         "sim/test_forgotten", "sim/test_histories", "sim/test_malicious", "sim/test_meetings",
-         "unit/sync/test_compare_since", "unit/sync/test_forgetful")
+         "sim/test_expiry", "sim/test_forgotten", "sim/test_histories", "sim/test_malicious",
+         "sim/test_meetings", "unit/sync/test_compare_since", "unit/sync/test_forgetful")
 SWARM_SECONDS = 90  # For each of two processes.
 ANALYSED_SHARE = 8   # One file of so many goes through the slow analyser in a campaign.
 

@@ -89,6 +89,7 @@ enum cli_option {
     CLI_OPT_INPUT,
     CLI_OPT_GUARD,
     CLI_OPT_MASS,
+    CLI_OPT_TTL,
     CLI_OPT_OF,
     CLI_OPT_NOTE,
     CLI_OPT_DELETE,
@@ -220,6 +221,8 @@ bool parse_seconds(const char *text, uint64_t *ms);
 bool parse_bytes(const char *text, uint64_t *bytes);
 /* A time with its unit, as 90s, 15min, 12h, 30d, 8w or 1y; more than 0. */
 bool parse_span(const char *text, uint64_t *ms);
+/* The other way, in the largest unit that is exact; out has room for 32 bytes. */
+const char *format_span(uint64_t ms, char out[32]);
 uint64_t monotonic_ms(void);
 /* 1234567 as "1,234,567"; out has room for 32 bytes. */
 const char *group_digits(uint64_t number, char out[32]);

@@ -24,7 +24,7 @@ static json_t *collection_json(meshsync_space *space, const meshsync_collection_
     if (good && info->fields > 0) {
         good = json_put(line, "fields", columns_json(space, info->name));
     }
-    good = good && guard_put(line, space, info->name);
+    good = good && policy_put(line, space, info->name);
     if (good && info->clash != 0) {
         char words[CLASH_BYTES];
         good = json_put(line, "clash", json_string(collection_clash(info, words, sizeof words)));
@@ -59,7 +59,7 @@ static int collection_list(struct cli_context *ctx, meshsync_space *space)
                 collection_view_name(info.view), priority_name(info.priority), info.entries,
                 info.clash != 0 ? "; clash: " : "", collection_clash(&info, words, sizeof words));
             columns_print(ctx, space, info.name);
-            guard_print(ctx, space, info.name);
+            policy_print(ctx, space, info.name);
             io_text(&ctx->io, "\n");
         }
     }
@@ -119,7 +119,7 @@ static int collection_make(struct cli_context *ctx, meshsync_space *space, const
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_collection_info info = {.size = sizeof info};
     meshsync_policy policy;
-    int code = guard_read(ctx, percent, &policy);
+    int code = policy_read(ctx, percent, &policy);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
@@ -130,7 +130,7 @@ static int collection_make(struct cli_context *ctx, meshsync_space *space, const
         return cli_usage(ctx, "--fields takes NAME:TYPE,... with names of 1 to %d bytes",
                          MESHSYNC_NAME_BYTES_MAX);
     }
-    if ((priority_text == NULL && fields_text == NULL && !cli_given(&ctx->args, CLI_OPT_GUARD)) ||
+    if ((priority_text == NULL && fields_text == NULL && !policy_given(ctx)) ||
         cli_text(&ctx->args, CLI_OPT_TYPE) != NULL) {
         code = collection_declare(ctx, space, name);
     } else {
@@ -145,7 +145,7 @@ static int collection_make(struct cli_context *ctx, meshsync_space *space, const
         code = columns_set(ctx, space, name, fields_text);
     }
     if (code == CLI_EXIT_DONE) {
-        code = guard_set(ctx, space, name, &policy);
+        code = policy_set(ctx, space, name, &policy);
     }
     if (code == CLI_EXIT_DONE) {
         code = find_collection(ctx, space, name, &info);
@@ -157,7 +157,7 @@ static int collection_make(struct cli_context *ctx, meshsync_space *space, const
         io_printf(&ctx->io, "collection '%s': %s (%s), %s", name, collection_type_name(info.type),
                   collection_view_name(info.view), priority_name(info.priority));
         columns_print(ctx, space, name);
-        guard_print(ctx, space, name);
+        policy_print(ctx, space, name);
         io_text(&ctx->io, "\n");
         return CLI_EXIT_DONE;
     }

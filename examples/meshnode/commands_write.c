@@ -25,7 +25,11 @@ static int write_begin(struct write_run *run, struct cli_context *ctx, char **ar
 {
     *run = (struct write_run){.ctx = ctx, .collection = argv[1]};
     field_path_init(&run->path, meshsync_bytes_of(argv[2]));
+    uint64_t ttl_ms = 0;
     int code = read_ack(ctx, &run->ack);
+    if (code == CLI_EXIT_DONE) {
+        code = read_ttl(ctx, &ttl_ms);
+    }
     if (code == CLI_EXIT_DONE) {
         code = find_space(ctx, argv[0], &run->space);
     }
@@ -33,6 +37,9 @@ static int write_begin(struct write_run *run, struct cli_context *ctx, char **ar
         return code;
     }
     meshsync_status status = meshsync_txn_begin(run->space, &run->txn, &run->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_set_ttl(run->txn, ttl_ms, &run->error);
+    }
     return status == MESHSYNC_OK ? write_lineage(ctx, run->txn)
                                  : cli_error(ctx, status, &run->error);
 }

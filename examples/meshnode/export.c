@@ -19,6 +19,7 @@ struct export_run {
     bool sheet;     /* --spreadsheet. */
     bool long_text; /* One was too long for it. */
     uint64_t runs;  /* Texts that a spreadsheet would run as formulas. */
+    uint64_t timed; /* Values whose end CSV has no column for. */
 };
 
 static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
@@ -31,7 +32,7 @@ static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
     if (entry->kind == ENTRY_ELEMENT) {
         good = good && json_put(line, "value", json_of_part(entry->key, 1));
     } else if (entry->kind != ENTRY_CONTAINER) {
-        good = good && json_set_value(line, &entry->value);
+        good = good && json_set_value(line, &entry->value) && reading_set_due(&run->reading, line);
     }
     if (!good) {
         json_decref(line);
@@ -160,6 +161,7 @@ static bool export_csv(struct export_run *run, const meshsync_entry *entry)
         type = "element";
     } else {
         good = export_cell_value(run, &entry->value);
+        run->timed += reading_due(&run->reading) != 0 ? 1 : 0;
     }
     if (good) {
         export_field(run, type, strlen(type));
@@ -184,15 +186,15 @@ static int export_fail(struct export_run *run, const meshsync_entry *entry)
                     cell_show((const char *)part, len, shown));
 }
 
-static void export_note(const struct export_run *run)
+/* Tells how often something was met, if at all. */
+static void export_note(const struct export_run *run, const char *what, uint64_t count,
+                        const char *cure)
 {
     char number[32];
     char line[192];
-    if (run->runs > 0 && !run->reading.ctx->json) {
-        (void)snprintf(line, sizeof line,
-                       "meshnode: export: texts that a spreadsheet would run as formulas: %s; with "
-                       "--spreadsheet they stay texts there\n",
-                       group_digits(run->runs, number));
+    if (count > 0 && !run->reading.ctx->json) {
+        (void)snprintf(line, sizeof line, "meshnode: export: %s: %s; %s\n", what,
+                       group_digits(count, number), cure);
         io_flush(&run->reading.ctx->io);
         io_err(&run->reading.ctx->io, line);
     }
@@ -248,7 +250,10 @@ int cmd_export(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         run.type = info.type;
         code = export_all(&run, csv);
-        export_note(&run);
+        export_note(&run, "texts that a spreadsheet would run as formulas", run.runs,
+                    "with --spreadsheet they stay texts there");
+        export_note(&run, "values with a time to live, which CSV leaves out", run.timed,
+                    "--format jsonl keeps it");
     }
     reading_close(&run.reading);
     return code;

@@ -354,6 +354,9 @@ int cmd_import(struct cli_context *ctx, int argc, char **argv)
         code = read_ack(ctx, &import.ack);
     }
     if (code == CLI_EXIT_DONE) {
+        code = read_ttl(ctx, &import.target.ttl_ms);
+    }
+    if (code == CLI_EXIT_DONE) {
         code = find_space(ctx, argv[0], &import.space);
     }
     if (code == CLI_EXIT_DONE) {

@@ -77,23 +77,36 @@ bool parse_bytes(const char *text, uint64_t *bytes)
     return false;
 }
 
+static const struct {
+    const char *name;
+    uint64_t ms;
+} span_units[] = {{"s", 1000},     {"min", 60000},   {"h", 3600000},
+                  {"d", 86400000}, {"w", 604800000}, {"y", UINT64_C(31557600000)}};
+enum { SPAN_UNITS = sizeof span_units / sizeof span_units[0] };
+
+const char *format_span(uint64_t ms, char out[32])
+{
+    size_t unit = SPAN_UNITS;
+    while (unit > 0 && ms % span_units[unit - 1].ms != 0) {
+        unit--;
+    }
+    (void)snprintf(out, 32, "%" PRIu64 "%s", unit > 0 ? ms / span_units[unit - 1].ms : ms,
+                   unit > 0 ? span_units[unit - 1].name : " ms");
+    return out;
+}
+
 bool parse_span(const char *text, uint64_t *ms)
 {
-    static const struct {
-        const char *name;
-        uint64_t ms;
-    } units[] = {{"s", 1000},     {"min", 60000},   {"h", 3600000},
-                 {"d", 86400000}, {"w", 604800000}, {"y", UINT64_C(31557600000)}};
     const uint64_t most = UINT64_C(100) * 31557600000;
     const size_t digits = strspn(text, "0123456789");
     uint64_t value = 0;
     for (size_t i = 0; i < digits && value <= most; i++) {
         value = value * 10 + (uint64_t)(text[i] - '0');
     }
-    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
-        if (strcmp(text + digits, units[i].name) == 0) {
-            *ms = value * units[i].ms;
-            return value > 0 && value <= most / units[i].ms;
+    for (size_t i = 0; i < SPAN_UNITS; i++) {
+        if (strcmp(text + digits, span_units[i].name) == 0) {
+            *ms = value * span_units[i].ms;
+            return value > 0 && value <= most / span_units[i].ms;
         }
     }
     return false;

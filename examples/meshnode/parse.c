@@ -114,6 +114,7 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_GUARD] = {"guard", "KEYS [PERCENT]",
                        "refuse to delete more than both at once (default 50 %), or 'off'", 0},
     [CLI_OPT_MASS] = {"mass", NULL, "however much is removed is meant: no guard refuses it", 0},
+    [CLI_OPT_TTL] = {"ttl", "SPAN", "values end after so long (90s, 15min, 12h, 30d), or 'off'", 0},
     [CLI_OPT_OF] = {"as", "OTHER", "make or move an alias: NAME stands for the tag OTHER", 0},
     [CLI_OPT_NOTE] = {"note", "TEXT", "what the tag is for", 0},
     [CLI_OPT_DELETE] = {"delete", NULL, "delete the tag or alias; no data goes", 0},

@@ -30,6 +30,18 @@ int reading_fail(struct reading *reading, meshsync_status status)
     return cli_error(reading->ctx, status, &reading->error);
 }
 
+uint64_t reading_due(struct reading *reading)
+{
+    uint64_t due_ms = 0;
+    return meshsync_entry_due(reading->snapshot, &due_ms, NULL) == MESHSYNC_OK ? due_ms : 0;
+}
+
+bool reading_set_due(struct reading *reading, json_t *line)
+{
+    const uint64_t due_ms = reading_due(reading);
+    return due_ms == 0 || json_put(line, "due_ms", json_of_u64(due_ms));
+}
+
 static json_t *sibling_json(const meshsync_sibling *sibling)
 {
     json_t *item = json_object();
@@ -75,6 +87,7 @@ bool reading_set_entry(struct reading *reading, json_t *line, const meshsync_ent
         entry->value.type == MESHSYNC_VALUE_MSGPACK ? json_of_msgpack(entry->value.bytes) : NULL;
     bool good = json_set_value(line, &entry->value) &&
                 (unpacked == NULL || json_put(line, "unpacked", unpacked)) &&
+                reading_set_due(reading, line) &&
                 json_put(line, "conflict", json_boolean(conflict && entry->kind == ENTRY_VALUE));
     json_t *siblings = reading_siblings(reading, entry->siblings_count, status);
     if (siblings == NULL) {

@@ -21,6 +21,10 @@ void reading_close(struct reading *reading);
 /* Reports a status of the library. */
 int reading_fail(struct reading *reading, meshsync_status status);
 
+/* When the value that was read last ends, in Unix ms; 0: never. */
+uint64_t reading_due(struct reading *reading);
+/* Sets that as "due_ms", if it ends. False: no memory. */
+bool reading_set_due(struct reading *reading, json_t *line);
 /* The siblings of the entry read last, as a JSON array; NULL with *status on failure. */
 json_t *reading_siblings(struct reading *reading, uint32_t count, meshsync_status *status);
 /* {"value","conflict","siblings","context"} into line. False with *status on failure. */

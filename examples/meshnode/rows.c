@@ -10,6 +10,7 @@
 
 /* Of a list of names in a message. */
 enum { ROW_MEMBERS_BYTES = 160 };
+#define ROW_DUE_MS_MIN INT64_C(100000000000) /* In 1973. */
 
 bool row_wrong(struct row_error *error, const char *member, const char *words)
 {
@@ -64,6 +65,23 @@ static bool row_delta(const json_t *json, const char *member, int64_t *delta,
     *delta = value.value.integer;
     owned_value_fini(&value);
     return wrong == NULL || row_wrong(error, member, wrong);
+}
+
+/* Says when the values of the next row end. due: its member "due_ms", or NULL. */
+static bool row_end(const struct row_target *target, const json_t *due, struct row_error *error)
+{
+    meshsync_error failure = {.status = MESHSYNC_OK};
+    if (due == NULL || json_is_null(due)) {
+        return row_check(error, meshsync_txn_set_ttl(target->txn, target->ttl_ms, &failure),
+                         &failure);
+    }
+    /* Seconds would be a time in 1970, and every such row would be gone at once. */
+    if (json_integer_value(due) < ROW_DUE_MS_MIN) {
+        return row_wrong(error, "due_ms", "must be a whole number of milliseconds since 1970");
+    }
+    meshsync_status status =
+        meshsync_txn_set_due(target->txn, (uint64_t)json_integer_value(due), &failure);
+    return row_check(error, status, &failure);
 }
 
 static bool row_add(struct row_target *target, const struct field_path *fields, int64_t delta,
@@ -189,6 +207,9 @@ bool row_apply_exported(struct row_target *target, const json_t *row, struct row
     if (!json_is_object(row)) {
         return row_wrong(error, "row", "is no JSON object");
     }
+    if (!row_end(target, json_object_get(row, "due_ms"), error)) {
+        return false;
+    }
     struct owned_bytes key;
     const json_t *key_json = json_object_get(row, "key");
     if (key_json == NULL) {
@@ -270,7 +291,7 @@ bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_mem
     }
     struct field_path path;
     field_path_init(&path, bytes);
-    bool good = row_keyed(target, &path, row, error);
+    bool good = row_end(target, NULL, error) && row_keyed(target, &path, row, error);
     field_path_fini(&path);
     return good;
 }
@@ -307,7 +328,7 @@ static bool row_run_op(struct row_target *target, enum row_op op, struct field_p
     return row_wrong(error, "op", "must be put, del, incr, add, remove, mset or mdel");
 }
 
-bool row_apply_op(meshsync_txn *txn, const json_t *line, struct row_error *error)
+bool row_apply_op(meshsync_txn *txn, uint64_t ttl_ms, const json_t *line, struct row_error *error)
 {
     if (!json_is_object(line)) {
         return row_wrong(error, "line", "is no JSON object");
@@ -317,11 +338,14 @@ bool row_apply_op(meshsync_txn *txn, const json_t *line, struct row_error *error
     while (op < ROW_OPS && (name == NULL || strcmp(name, row_op_names[op]) != 0)) {
         op++;
     }
-    struct row_target target = {.txn = txn};
+    struct row_target target = {.txn = txn, .ttl_ms = ttl_ms};
     const json_t *collection = json_object_get(line, "collection");
     target.collection = json_string_value(collection);
     if (!json_is_text(collection)) {
         return row_wrong(error, "collection", collection == NULL ? "is missing" : "is no string");
+    }
+    if (!row_end(&target, json_object_get(line, "due_ms"), error)) {
+        return false;
     }
     struct owned_bytes key;
     const char *wrong = bytes_from_json(json_object_get(line, "key"), &key);

@@ -17,6 +17,7 @@ struct row_target {
     meshsync_txn *txn;
     const char *collection;
     int32_t type;       /* enum meshsync_collection_type. */
+    uint64_t ttl_ms;    /* --ttl, for rows that name no due time. */
     uint64_t ops_count; /* Counts up with every write. */
     struct seen *seen;  /* What was put before, or NULL: it does not matter. */
     bool repeated;      /* Becomes true when a put took the place of one before it. */
@@ -27,8 +28,8 @@ bool row_wrong(struct row_error *error, const char *member, const char *words);
 bool row_check(struct row_error *error, meshsync_status status, const meshsync_error *from);
 
 /* A line of 'meshnode txn'. */
-bool row_apply_op(meshsync_txn *txn, const json_t *line, struct row_error *error);
-/* A row as export writes it: {"key","value","type","field"}. */
+bool row_apply_op(meshsync_txn *txn, uint64_t ttl_ms, const json_t *line, struct row_error *error);
+/* A row as export writes it: {"key","value","type","field","due_ms"}. */
 bool row_apply_exported(struct row_target *target, const json_t *row, struct row_error *error);
 /* Any object, whose member key_member is the key; the whole object is the value. */
 bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_member,

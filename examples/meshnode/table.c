@@ -11,7 +11,7 @@
 #define REMOVE_OPTIONS (WRITE_OPTIONS | CLI_BIT(CLI_OPT_MASS))
 #define VALUE_OPTIONS                                                                              \
     (CLI_BIT(CLI_OPT_FILE) | CLI_BIT(CLI_OPT_JSON_VALUE) | CLI_BIT(CLI_OPT_MSGPACK) |              \
-     CLI_BIT(CLI_OPT_VALUE_TYPE))
+     CLI_BIT(CLI_OPT_VALUE_TYPE) | CLI_BIT(CLI_OPT_TTL))
 #define CONDITION_OPTIONS                                                                          \
     (CLI_BIT(CLI_OPT_CONTEXT) | CLI_BIT(CLI_OPT_IF_ABSENT) | CLI_BIT(CLI_OPT_IF_CONTEXT))
 
@@ -23,7 +23,7 @@ static const char value_details[] =
 static const char txn_details[] =
     "Each line of standard input is an object\n"
     "  {\"op\":\"put|del|incr|add|remove|mset|mdel\",\"collection\":C,\"key\":K,\n"
-    "   \"field\":[PART,...],\"value\":V,\"delta\":N}\n"
+    "   \"field\":[PART,...],\"value\":V,\"delta\":N,\"due_ms\":UNIX_MS}\n"
     "All lines become visible at once, here and at every other node, or none of them does.\n";
 
 static const char import_details[] =
@@ -160,9 +160,9 @@ static const struct cli_command commands[] = {
     {"access", "SPACE", "The devices of a space, what each may do, and who let it in", NULL, 0, 0,
      1, 1, cmd_access},
     {"collection list", "SPACE", "The collections of a space", NULL, 0, 0, 1, 1, cmd_collection},
-    {"collection", "SPACE NAME", "Make a collection, or change its view, priority or guard", NULL,
+    {"collection", "SPACE NAME", "Make a collection, or change its view, priority or policy", NULL,
      CLI_BIT(CLI_OPT_TYPE) | CLI_BIT(CLI_OPT_VIEW) | CLI_BIT(CLI_OPT_PRIORITY) |
-         CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_GUARD),
+         CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_GUARD) | CLI_BIT(CLI_OPT_TTL),
      CLI_WRITES, 2, 3, cmd_collection},
     {"meter", "off|critical|notes", "Say whether links cost, and what goes over them by itself",
      NULL, 0, CLI_RUNNING, 1, 1, cmd_meter},
@@ -198,9 +198,10 @@ static const struct cli_command commands[] = {
     {"mdel", "SPACE COLLECTION KEY FIELD[.FIELD...]", "Remove a field of a map and what is below",
      NULL, REMOVE_OPTIONS, CLI_WRITES, 4, 4, cmd_mdel},
     {"txn", "SPACE", "Apply JSON lines from standard input as one transaction", txn_details,
-     REMOVE_OPTIONS | CLI_BIT(CLI_OPT_ENCODING), CLI_WRITES | CLI_STDIN | CLI_STAYS, 1, 1, cmd_txn},
+     REMOVE_OPTIONS | CLI_BIT(CLI_OPT_ENCODING) | CLI_BIT(CLI_OPT_TTL),
+     CLI_WRITES | CLI_STDIN | CLI_STAYS, 1, 1, cmd_txn},
     {"import", "SPACE COLLECTION FILE", "Read rows from a file into a collection", import_details,
-     REMOVE_OPTIONS | CLI_BIT(CLI_OPT_FORMAT_IN) | CLI_BIT(CLI_OPT_KEY) |
+     REMOVE_OPTIONS | CLI_BIT(CLI_OPT_TTL) | CLI_BIT(CLI_OPT_FORMAT_IN) | CLI_BIT(CLI_OPT_KEY) |
          CLI_BIT(CLI_OPT_ENCODING) | CLI_BIT(CLI_OPT_SEPARATOR) | CLI_BIT(CLI_OPT_DECIMAL) |
          CLI_BIT(CLI_OPT_LIST) | CLI_BIT(CLI_OPT_REPLACE) | CLI_BIT(CLI_OPT_SPREADSHEET) |
          CLI_BIT(CLI_OPT_VERBOSE),

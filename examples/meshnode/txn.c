@@ -13,7 +13,8 @@ static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_txn 
     char *line = NULL;
     size_t len = 0;
     const char *wrong = NULL;
-    int code = CLI_EXIT_DONE;
+    uint64_t ttl_ms = 0;
+    int code = read_ttl(ctx, &ttl_ms);
     int got = 0;
     line_reader_init(&reader, &ctx->io, encoding);
     while (code == CLI_EXIT_DONE && (got = line_reader_next(&reader, &line, &len, &wrong)) > 0) {
@@ -27,7 +28,7 @@ static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_txn 
             code = cli_fail(ctx, MESHSYNC_E_INVALID,
                             "line %" PRIu64 ": no valid JSON: %s; nothing was written",
                             reader.number, parse_error.words);
-        } else if (!row_apply_op(txn, json, &error)) {
+        } else if (!row_apply_op(txn, ttl_ms, json, &error)) {
             code = cli_fail(ctx, error.status, "line %" PRIu64 ": %s; nothing was written",
                             reader.number, error.words);
         }

@@ -214,6 +214,20 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sibling_at(meshsync_sna
                                                                     meshsync_error *error);
 
 /**
+ * Get the time at which the value ends that this snapshot's last get or scan step showed
+ * (meshsync_txn_set_ttl()). A snapshot does not show values that had ended when it was opened or
+ * renewed. One of an earlier version shows all that were not deleted then.
+ *
+ * @param[out] due_ms  Unix milliseconds; 0: the value has no end.
+ *
+ * @threads One at a time per snapshot. Does not block.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_entry_due(meshsync_snapshot *snapshot,
+                                                                   uint64_t *due_ms,
+                                                                   meshsync_error *error);
+
+/**
  * Check whether a set has an element: MESHSYNC_OK if so, else MESHSYNC_E_NOT_FOUND.
  *
  * @threads One at a time per snapshot.

@@ -249,6 +249,8 @@ typedef struct meshsync_policy {
     size_t size;            /**< sizeof, set by the caller. */
     uint64_t guard_keys;    /**< So many may always go; 0: there is no guard. */
     uint64_t guard_percent; /**< And so many of a hundred, up to 99; 0: 50. */
+    uint64_t ttl_ms;        /**< Values that are put from now on end after so long, unless their
+                                 transaction says otherwise (meshsync_txn_set_ttl()); 0: never. */
 } meshsync_policy;
 
 /**
@@ -258,6 +260,7 @@ typedef struct meshsync_policy {
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID    A name or number is out of range.
  * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
+ * @retval MESHSYNC_E_TYPE       Counters and sets have no time to live.
  * @retval MESHSYNC_E_REFUSED    The space has administrators, and this device is none.
  * @threads Any. Blocks on the disk if the policy is new.
  * @since 0.1

@@ -160,6 +160,36 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_touch(meshsync_txn 
                                                                    const meshsync_path *path,
                                                                    meshsync_error *error);
 
+/** A time to live: the value has no end, whatever the policy of its collection says. */
+#define MESHSYNC_TTL_NONE UINT64_MAX
+
+/**
+ * Give the values that this transaction puts from now on a time to live, counted from each put by
+ * this node's clock. When it is over no read of now shows the value, at any node, and a running
+ * node deletes it for all. Counters and elements of sets have none. See docs/expiry.md.
+ *
+ * @param[in] ttl_ms  Or MESHSYNC_TTL_NONE. 0: as the policy of each collection says, which is how
+ *                    a transaction begins.
+ *
+ * @threads One at a time per transaction. Does not block.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_set_ttl(meshsync_txn *txn,
+                                                                     uint64_t ttl_ms,
+                                                                     meshsync_error *error);
+
+/**
+ * The same with the moment at which the values end. The last call of the two counts.
+ *
+ * @param[in] due_ms  Unix milliseconds. 0: as the policy of each collection says.
+ *
+ * @threads One at a time per transaction. Does not block.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_set_due(meshsync_txn *txn,
+                                                                     uint64_t due_ms,
+                                                                     meshsync_error *error);
+
 /**
  * Say why this transaction is committed, and from what its data was made. The last call counts. The
  * commit then gets a change of its own instead of sharing one with other commits, which costs some

@@ -113,6 +113,15 @@ class transaction
         return *this;
     }
 
+    /** The values that it puts from now on end after so long: meshsync_txn_set_ttl(). */
+    transaction &ttl(milliseconds time) noexcept
+    {
+        if (error_.status == MESHSYNC_OK) {
+            (void)error_.good(meshsync_txn_set_ttl(raw(), detail::count(time), &error_));
+        }
+        return *this;
+    }
+
     /** Says that all it removes is meant, however much: no guard refuses it. */
     transaction &mass() noexcept
     {

@@ -32,15 +32,14 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
         return msy_fail(error, MESHSYNC_E_INVALID, "policy: guard_percent is %llu, over %d",
                         (unsigned long long)full.guard_percent, POLICY_PERCENT_MAX);
     }
-    const struct msy_policy_guard guard = {.keys = full.guard_keys,
-                                           .percent = full.guard_keys > 0 && full.guard_percent == 0
-                                                          ? POLICY_PERCENT_DEFAULT
-                                                          : full.guard_percent};
+    if (full.guard_keys > 0 && full.guard_percent == 0) {
+        full.guard_percent = POLICY_PERCENT_DEFAULT;
+    }
     status = msy_check_enter(space->node, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_policy_set_guard(space, collection, &guard, msy_check_words(&words));
+    status = msy_policy_set(space, collection, &full, msy_check_words(&words));
     status = msy_check_said(status, &words, "changing the policy", error);
     msy_news_leave(&space->node->news);
     return status;
@@ -63,6 +62,7 @@ static meshsync_status policy_read(meshsync_space *space, const char *collection
         if (status == MESHSYNC_OK) {
             policy->guard_keys = found.guard.keys;
             policy->guard_percent = found.guard.percent;
+            policy->ttl_ms = found.ttl_ms;
         }
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }

@@ -114,6 +114,21 @@ static meshsync_status read_sibling(meshsync_snapshot *snapshot, uint32_t index,
     return status;
 }
 
+meshsync_status meshsync_entry_due(meshsync_snapshot *snapshot, uint64_t *due_ms,
+                                   meshsync_error *error)
+{
+    meshsync_status status = msy_check_given(due_ms, "due_ms", error);
+    if (status == MESHSYNC_OK) {
+        status = msy_read_take(snapshot, &snapshot, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_snapshot_check(snapshot, error);
+    *due_ms = status == MESHSYNC_OK ? snapshot->view.due_ms : 0;
+    return msy_read_give(snapshot, status);
+}
+
 meshsync_status meshsync_sibling_at(meshsync_snapshot *snapshot, uint32_t index,
                                     meshsync_sibling *sibling, meshsync_error *error)
 {

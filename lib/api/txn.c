@@ -111,6 +111,16 @@ static meshsync_status txn_encode(meshsync_txn *txn, const meshsync_value *value
     return msy_check_said(status, &words, "value", error);
 }
 
+static meshsync_status txn_time(meshsync_txn *txn, meshsync_bytes *payload, meshsync_error *error)
+{
+    meshsync_error words;
+    if ((txn->policy_ttl_ms | txn->ttl_ms | txn->due_ms) == 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_txn_time(txn, payload, msy_check_words(&words));
+    return msy_check_said(status, &words, "value", error);
+}
+
 static meshsync_status txn_wrong_type(const char *collection, int32_t type, const char *what,
                                       meshsync_error *error)
 {
@@ -201,10 +211,10 @@ static meshsync_status txn_put(meshsync_txn *txn, const char *collection, const 
         return status;
     }
     status = txn_encode(txn, value, &intent.payload, error);
-    if (status != MESHSYNC_OK) {
-        return status;
+    if (status == MESHSYNC_OK) {
+        status = txn_time(txn, &intent.payload, error);
     }
-    return txn_add(txn, &intent, error);
+    return status == MESHSYNC_OK ? txn_add(txn, &intent, error) : status;
 }
 
 meshsync_status meshsync_txn_put(meshsync_txn *txn, const char *collection,
@@ -352,6 +362,30 @@ meshsync_status meshsync_txn_touch(meshsync_txn *txn, const char *collection,
 {
     meshsync_status status = txn_take(txn, &txn, error);
     return status == MESHSYNC_OK ? txn_give(txn, txn_touch(txn, collection, path, error)) : status;
+}
+
+/* ---- Time to live ---- */
+
+static meshsync_status txn_set_end(meshsync_txn *txn, uint64_t ttl_ms, uint64_t due_ms,
+                                   meshsync_error *error)
+{
+    meshsync_status status = txn_take(txn, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    txn->ttl_ms = ttl_ms;
+    txn->due_ms = due_ms;
+    return txn_give(txn, MESHSYNC_OK);
+}
+
+meshsync_status meshsync_txn_set_ttl(meshsync_txn *txn, uint64_t ttl_ms, meshsync_error *error)
+{
+    return txn_set_end(txn, ttl_ms, 0, error);
+}
+
+meshsync_status meshsync_txn_set_due(meshsync_txn *txn, uint64_t due_ms, meshsync_error *error)
+{
+    return txn_set_end(txn, 0, due_ms, error);
 }
 
 /* ---- Committing ---- */

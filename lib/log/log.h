@@ -4,6 +4,7 @@
 #define MSY_LOG_LOG_H
 
 #include "log/called.h"
+#include "log/due.h"
 #include "log/floor.h"
 #include "log/history.h"
 #include "log/holes.h"

@@ -64,7 +64,8 @@ enum msy_name_row {
     MSY_NAME_ROW_OWED = 8,       /* actor -> be64 seq (log/floor.h) */
     MSY_NAME_ROW_SPARED = 9,     /* actor -> be64 LSN of a change that was spared (log/floor.h) */
     MSY_NAME_ROW_CALLED = 10,    /* be64 LSN / 32 -> names of forgotten changes (log/called.h) */
-    MSY_NAME_ROW_GROUND = 11     /* actor -> be64 seq (log/floor.h) */
+    MSY_NAME_ROW_GROUND = 11,    /* actor -> be64 seq (log/floor.h) */
+    MSY_NAME_ROW_DUE = 12        /* be64 Unix ms, be64 LSN -> u8 1 (log/due.h) */
 };
 
 enum msy_record_flag {

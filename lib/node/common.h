@@ -90,6 +90,11 @@ static inline uint64_t msy_node_mono_ms(const meshsync_node *node)
     return msy_clock_mono_of(node->simulation != NULL ? &node->simulation->clock : NULL);
 }
 
+static inline uint64_t msy_node_unix_ms(const meshsync_node *node)
+{
+    return msy_clock_unix_of(node->simulation != NULL ? &node->simulation->clock : NULL);
+}
+
 /* OK in the process that opened the node, else E_PROCESS_FORKED. */
 meshsync_status msy_node_check(const meshsync_node *node, meshsync_error *error);
 /* E_READ_ONLY. */

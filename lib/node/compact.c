@@ -51,11 +51,10 @@ static meshsync_status compact_plan(meshsync_space *space, const meshsync_compac
     meshsync_node *node = space->node;
     struct msy_store_txn *txn = NULL;
     struct msy_floor floor;
-    const struct msy_keep_wish wish = {
-        .now_ms = msy_clock_unix_of(node->simulation != NULL ? &node->simulation->clock : NULL),
-        .keep_ms = options->keep_ms,
-        .lag = compact_lag,
-        .user = node};
+    const struct msy_keep_wish wish = {.now_ms = msy_node_unix_ms(node),
+                                       .keep_ms = options->keep_ms,
+                                       .lag = compact_lag,
+                                       .user = node};
     meshsync_status status = msy_node_begin_read(node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;

@@ -83,14 +83,13 @@ static meshsync_status foreign_heads(const struct msy_foreign *foreign,
 static meshsync_status foreign_stamp(const struct msy_foreign *foreign, uint64_t *hlc)
 {
     const meshsync_node *node = foreign->space->node;
-    const struct msy_clock *clock = node->simulation != NULL ? &node->simulation->clock : NULL;
     struct msy_hlc last = {0};
     meshsync_bytes value;
     meshsync_status status =
         msy_store_get(foreign->txn, MSY_TABLE_META, msy_key_name(MSY_META_HLC), &value);
     if (status == MESHSYNC_OK && value.len == 8) {
         last.last = msy_get_be64(value.data);
-        *hlc = msy_hlc_next(&last, msy_clock_unix_of(clock));
+        *hlc = msy_hlc_next(&last, msy_node_unix_ms(node));
     }
     return status;
 }

@@ -8,8 +8,8 @@
 enum { POLICY_BYTES_MAX = 1 << 20, POLICY_ELEMENTS = 7 };
 
 /* [1, history, amount, ttl ms, guard keys, guard percent, labels]. old: NULL, or what is kept. */
-static meshsync_status policy_array(const struct msy_policy *old,
-                                    const struct msy_policy_guard *guard, struct msy_buf *array)
+static meshsync_status policy_array(const struct msy_policy *old, const meshsync_policy *wish,
+                                    struct msy_buf *array)
 {
     const size_t start = msy_buf_begin(array);
     (void)msy_mp_put_array(array, old != NULL ? old->count : POLICY_ELEMENTS);
@@ -17,12 +17,13 @@ static meshsync_status policy_array(const struct msy_policy *old,
     if (old != NULL) {
         (void)msy_buf_append(array, old->first.data, old->first.len);
     } else {
-        for (uint32_t i = 0; i < 3; i++) {
-            (void)msy_mp_put_uint(array, 0); /* All is kept, without an end. */
+        for (uint32_t i = 0; i < 2; i++) {
+            (void)msy_mp_put_uint(array, 0); /* All history is kept. */
         }
     }
-    (void)msy_mp_put_uint(array, guard->keys);
-    (void)msy_mp_put_uint(array, guard->percent);
+    (void)msy_mp_put_uint(array, wish->ttl_ms);
+    (void)msy_mp_put_uint(array, wish->guard_keys);
+    (void)msy_mp_put_uint(array, wish->guard_percent);
     (void)(old != NULL ? msy_buf_append(array, old->last.data, old->last.len)
                        : msy_mp_put_array(array, 0));
     return msy_buf_end(array, start);
@@ -30,7 +31,7 @@ static meshsync_status policy_array(const struct msy_policy *old,
 
 /* Writes the new record into array, which stays empty when there is nothing to change. */
 static meshsync_status policy_make(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
-                                   const struct msy_policy_guard *guard, struct msy_buf *array)
+                                   const meshsync_policy *wish, struct msy_buf *array)
 {
     struct msy_schema schema;
     struct msy_policy old;
@@ -38,13 +39,17 @@ static meshsync_status policy_make(struct msy_store_txn *txn, uint32_t space, me
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (wish->ttl_ms != 0 && schema.type != MESHSYNC_REGISTER && schema.type != MESHSYNC_MAP) {
+        return MESHSYNC_E_TYPE;
+    }
     status = msy_policy_find(txn, space, name, &old);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        return guard->keys == 0 ? MESHSYNC_OK : policy_array(NULL, guard, array);
+        return wish->guard_keys == 0 && wish->ttl_ms == 0 ? MESHSYNC_OK
+                                                          : policy_array(NULL, wish, array);
     }
-    const bool same = status == MESHSYNC_OK && old.guard.keys == guard->keys &&
-                      old.guard.percent == guard->percent;
-    return status != MESHSYNC_OK || same ? status : policy_array(&old, guard, array);
+    const bool same = status == MESHSYNC_OK && old.guard.keys == wish->guard_keys &&
+                      old.guard.percent == wish->guard_percent && old.ttl_ms == wish->ttl_ms;
+    return status != MESHSYNC_OK || same ? status : policy_array(&old, wish, array);
 }
 
 static meshsync_status policy_write(meshsync_space *space, meshsync_bytes name,
@@ -61,8 +66,8 @@ static meshsync_status policy_write(meshsync_space *space, meshsync_bytes name,
     return msy_admin_write(space, &record, NULL, error);
 }
 
-meshsync_status msy_policy_set_guard(meshsync_space *space, const char *collection,
-                                     const struct msy_policy_guard *guard, meshsync_error *error)
+meshsync_status msy_policy_set(meshsync_space *space, const char *collection,
+                               const meshsync_policy *wish, meshsync_error *error)
 {
     const meshsync_bytes name = msy_key_name(collection);
     struct msy_store_txn *txn = NULL;
@@ -72,11 +77,14 @@ meshsync_status msy_policy_set_guard(meshsync_space *space, const char *collecti
         return status;
     }
     msy_buf_init(&array, &space->node->alloc, POLICY_BYTES_MAX);
-    status = policy_make(txn, space->number, name, guard, &array);
+    status = policy_make(txn, space->number, name, wish, &array);
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         (void)msy_fail(error, status, "collection \"%s\": %s", collection,
-                       status == MESHSYNC_E_NOT_FOUND ? "there is none" : "it cannot be read");
+                       status == MESHSYNC_E_NOT_FOUND ? "there is none"
+                       : status == MESHSYNC_E_TYPE
+                           ? "only values of registers and maps have a time to live"
+                           : "it cannot be read");
     } else if (array.len > 0) {
         status = policy_write(space, name, msy_buf_bytes(&array), error);
     }

@@ -5,8 +5,8 @@
 
 #include "node/common.h"
 
-/* Changes the guard; all else that the record has stays. Blocks. E_NOT_FOUND. */
-meshsync_status msy_policy_set_guard(meshsync_space *space, const char *collection,
-                                     const struct msy_policy_guard *guard, meshsync_error *error);
+/* Elements of the record that this version does not know stay. Blocks. E_NOT_FOUND, E_TYPE. */
+meshsync_status msy_policy_set(meshsync_space *space, const char *collection,
+                               const meshsync_policy *wish, meshsync_error *error);
 
 #endif

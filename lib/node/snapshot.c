@@ -3,6 +3,14 @@
 
 #include "state/state.h"
 
+/* Values that are due now are not shown; those that become due later are, as long as it is open. */
+static void snapshot_set_time(meshsync_snapshot *snapshot)
+{
+    snapshot->view.now_ms = snapshot->of_txn || msy_store_timed(snapshot->txn)
+                                ? msy_node_unix_ms(snapshot->space->node)
+                                : 0;
+}
+
 /* Shows what snapshot->txn reads, and ends that after a failure. */
 static meshsync_status snapshot_show(meshsync_snapshot *snapshot, struct msy_store_txn *over,
                                      meshsync_error *error)
@@ -16,6 +24,7 @@ static meshsync_status snapshot_show(meshsync_snapshot *snapshot, struct msy_sto
         snapshot->txn = NULL;
         return msy_fail(error, status, "snapshot: %s", meshsync_strerror(status));
     }
+    snapshot_set_time(snapshot);
     snapshot->open = true;
     return MESHSYNC_OK;
 }
@@ -35,9 +44,12 @@ static meshsync_status snapshot_join(meshsync_snapshot *snapshot, const meshsync
 {
     snapshot->opened_ms = other->opened_ms;
     meshsync_status status = msy_store_share(other->txn, &snapshot->txn);
-    return status == MESHSYNC_OK
-               ? snapshot_show(snapshot, NULL, error)
-               : msy_fail(error, status, "sharing the snapshot: %s", meshsync_strerror(status));
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "sharing the snapshot: %s", meshsync_strerror(status));
+    }
+    status = snapshot_show(snapshot, NULL, error);
+    snapshot->view.now_ms = other->view.now_ms;
+    return status;
 }
 
 meshsync_status msy_snapshot_pin(meshsync_snapshot *snapshot, meshsync_space *space,
@@ -95,6 +107,7 @@ meshsync_status msy_snapshot_renew(meshsync_snapshot *snapshot, meshsync_error *
     meshsync_status status = MESHSYNC_OK;
     if (snapshot->open && msy_store_is_newest(snapshot->txn)) {
         snapshot->opened_ms = msy_node_mono_ms(snapshot->space->node);
+        snapshot_set_time(snapshot);
     } else if (atomic_load(&snapshot->holds) > 0) {
         return msy_fail(error, MESHSYNC_E_STATE,
                         "the snapshot is held: let it go, or open another");

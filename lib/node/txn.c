@@ -87,6 +87,8 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "transaction: no memory");
     }
     txn->over_index = 0;
+    txn->ttl_ms = 0;
+    txn->due_ms = 0;
     msy_exclusive_give(&txn->exclusive);
     *out = txn;
     return MESHSYNC_OK;
@@ -138,6 +140,15 @@ void msy_txn_end(meshsync_txn *txn)
 
 /* ---- Types ---- */
 
+static meshsync_status txn_read_ttl(meshsync_txn *txn, struct msy_store_txn *read,
+                                    meshsync_bytes collection)
+{
+    struct msy_policy policy;
+    meshsync_status status = msy_policy_find(read, txn->space->number, collection, &policy);
+    txn->policy_ttl_ms = status == MESHSYNC_OK ? policy.ttl_ms : 0;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32_t *type,
                              meshsync_error *error)
 {
@@ -153,6 +164,7 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
             known->name_len == collection.len &&
             memcmp(known->name, collection.data, collection.len) == 0) {
             *type = known->type;
+            txn->policy_ttl_ms = known->ttl_ms;
             return MESHSYNC_OK;
         }
     }
@@ -161,6 +173,9 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
         return status;
     }
     status = msy_schema_find(read, txn->space->number, collection, &schema);
+    if (status == MESHSYNC_OK) {
+        status = txn_read_ttl(txn, read, collection);
+    }
     msy_node_end_read(read);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND
@@ -174,6 +189,7 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
     keep->generation = generation;
     keep->space = txn->space->number;
     keep->type = schema.type;
+    keep->ttl_ms = txn->policy_ttl_ms;
     keep->name_len = collection.len;
     memcpy(keep->name, collection.data, collection.len);
     *type = schema.type;
@@ -189,6 +205,24 @@ meshsync_status msy_txn_encode(meshsync_txn *txn, const meshsync_value *value,
     meshsync_status status = msy_value_encode(value, &txn->value, error);
     *payload = msy_buf_bytes(&txn->value);
     return status;
+}
+
+meshsync_status msy_txn_time(meshsync_txn *txn, meshsync_bytes *payload, meshsync_error *error)
+{
+    const uint64_t ttl_ms = txn->ttl_ms != 0 ? txn->ttl_ms : txn->policy_ttl_ms;
+    if (txn->due_ms == 0 && (ttl_ms == 0 || ttl_ms == MESHSYNC_TTL_NONE)) {
+        return MESHSYNC_OK;
+    }
+    const uint64_t due_ms = txn->due_ms != 0          ? txn->due_ms
+                            : ttl_ms < MSY_DUE_MS_MAX ? msy_node_unix_ms(txn->work.node) + ttl_ms
+                                                      : MSY_DUE_MS_MAX;
+    meshsync_status status =
+        msy_timed_wrap(&txn->value, due_ms < MSY_DUE_MS_MAX ? due_ms : MSY_DUE_MS_MAX);
+    *payload = msy_buf_bytes(&txn->value);
+    return status == MESHSYNC_E_LIMIT
+               ? msy_fail(error, status, "a value with a time to live has at most %u bytes",
+                          (unsigned)MESHSYNC_VALUE_BYTES_MAX - 4)
+               : status;
 }
 
 meshsync_status msy_txn_pack(meshsync_bytes msgpack, struct msy_buf *out, meshsync_error *error)

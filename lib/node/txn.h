@@ -14,6 +14,7 @@ struct msy_txn_type {
     uint64_t generation; /* 0: the entry is empty. */
     uint32_t space;
     int32_t type;
+    uint64_t ttl_ms; /* Of its policy. */
     size_t name_len;
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
@@ -31,6 +32,9 @@ struct meshsync_txn {
     struct msy_buf meta;  /* The lineage, as the change will have it. */
     struct msy_txn_type types[MSY_TXN_TYPES_MAX];
     uint32_t type_next;
+    uint64_t policy_ttl_ms;     /* Of the collection that msy_txn_type() looked up last. */
+    uint64_t ttl_ms;            /* As meshsync_txn_set_ttl() said, */
+    uint64_t due_ms;            /* or meshsync_txn_set_due(). */
     meshsync_snapshot snapshot; /* Open after meshsync_txn_snapshot(). */
     bool has_snapshot;
     struct msy_store *over_store; /* The transaction's own writes, in memory. */
@@ -51,6 +55,8 @@ meshsync_status msy_txn_pin(meshsync_txn *txn, meshsync_error *error);
 /* Encodes value as msgpack. The payload is valid until the next call. */
 meshsync_status msy_txn_encode(meshsync_txn *txn, const meshsync_value *value,
                                meshsync_bytes *payload, meshsync_error *error);
+/* Gives the value that was encoded last its due time, if the transaction or the policy says one. */
+meshsync_status msy_txn_time(meshsync_txn *txn, meshsync_bytes *payload, meshsync_error *error);
 /* Sets what the change will say of why it was made. E_INVALID, E_LIMIT, with words. */
 meshsync_status msy_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage,
                                 meshsync_error *error);

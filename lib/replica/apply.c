@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "replica/clash.h"
 #include "replica/common.h"
+#include "replica/due.h"
 #include "replica/forks.h"
 #include "replica/judging.h"
 #include "replica/range.h"
@@ -234,6 +235,9 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
         return status;
     }
     status = apply_index(replica, space, &change->header, &place, &tip);
+    if (status == MESHSYNC_OK) {
+        status = msy_due_note(replica, change, lsn, flags);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }

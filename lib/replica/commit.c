@@ -44,7 +44,7 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
                                               const struct msy_intent *intent,
                                               meshsync_error *error)
 {
-    struct msy_ws_leaf *leaf = NULL;
+    struct msy_ws_leaf *kept = NULL;
     if (intent->type == MSY_INTENT_EXACT) {
         return msy_exact_check(at, intent, error);
     }
@@ -59,19 +59,24 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
     if (intent->condition == MESHSYNC_WITH_CONTEXT) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_commit_leaf(at, intent->path, &leaf);
+    meshsync_status status = msy_commit_leaf(at, intent->path, &kept);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const struct msy_leaf *leaf = &kept->leaf; /* As reads show it. */
+    status =
+        msy_leaf_lasting(at->replica->txn, &leaf, at->replica->now_ms, &at->replica->scratch_leaf);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (intent->condition == MESHSYNC_IF_ABSENT) {
-        return msy_leaf_empty(&leaf->leaf)
+        return msy_leaf_empty(leaf)
                    ? MESHSYNC_OK
                    : msy_fail(error, MESHSYNC_E_CONFLICT, "something lives at the path already");
     }
-    bool same = commit_context_count(intent->context) == leaf->leaf.entries_count;
-    for (uint32_t i = 0; i < leaf->leaf.entries_count && same; i++) {
-        same = msy_context_has(intent->context, leaf->leaf.entries[i].lsn,
-                               leaf->leaf.entries[i].index);
+    bool same = commit_context_count(intent->context) == leaf->entries_count;
+    for (uint32_t i = 0; i < leaf->entries_count && same; i++) {
+        same = msy_context_has(intent->context, leaf->entries[i].lsn, leaf->entries[i].index);
     }
     return same ? MESHSYNC_OK
                 : msy_fail(error, MESHSYNC_E_CONFLICT,

@@ -310,3 +310,9 @@ uint64_t msy_replica_judging_ms(const struct msy_replica *replica)
     return replica->now_ms > replica->peers_at_least_ms ? replica->now_ms
                                                         : replica->peers_at_least_ms;
 }
+
+bool msy_replica_is_ahead(const struct msy_replica *replica)
+{
+    return replica->peers_at_most_ms != 0 && replica->now_ms > replica->peers_at_most_ms &&
+           replica->now_ms - replica->peers_at_most_ms > replica->clock_ahead_ms_max;
+}

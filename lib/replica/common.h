@@ -36,5 +36,7 @@ void msy_replica_know_device(struct msy_replica *replica, uint32_t space,
 meshsync_status msy_replica_is_member(struct msy_replica *replica,
                                       const struct msy_space_state *space, const uint8_t device[32],
                                       bool *member);
+/* Is our clock so far ahead of the peers' that they would hold our changes back? */
+bool msy_replica_is_ahead(const struct msy_replica *replica);
 
 #endif

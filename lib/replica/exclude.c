@@ -7,6 +7,7 @@
 #include "replica/apply.h"
 #include "replica/arena.h"
 #include "replica/common.h"
+#include "replica/due.h"
 #include "replica/repair.h"
 #include "state/state.h"
 
@@ -38,7 +39,8 @@ struct exclude {
     uint32_t before_cap;
     struct msy_change *change; /* Scratch, for the hashes of some ops. */
     struct msy_buf hashes;
-    uint32_t leaves; /* Made anew and not written yet. */
+    uint32_t leaves;    /* Made anew and not written yet. */
+    struct msy_buf due; /* Of their timed values that came back: be64 LSN, be64 due time. */
 };
 
 /* ---- Marking ---- */
@@ -225,6 +227,11 @@ static meshsync_status exclude_came(struct exclude *at, meshsync_bytes key,
             return MESHSYNC_E_NO_MEMORY;
         }
     }
+    const uint64_t due_ms = msy_timed_open(&said.payload);
+    if (due_ms != 0 && (msy_buf_append_be64(&at->due, entry->lsn) != MESHSYNC_OK ||
+                        msy_buf_append_be64(&at->due, due_ms) != MESHSYNC_OK)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
     return exclude_digest(at, msy_get_be32(key.data + 4), found, entry->index, entry->op_hash,
                           true);
 }
@@ -278,6 +285,11 @@ static meshsync_status exclude_settle(struct exclude *at)
     struct msy_writeset *set = &at->replica->set;
     meshsync_status status = msy_writeset_flush_leaves(set);
     msy_without_forget(&at->without);
+    for (size_t i = 0; i < at->due.len && status == MESHSYNC_OK; i += 16) {
+        status = msy_due_plan(at->replica, msy_get_be64(at->due.data + i),
+                              msy_get_be64(at->due.data + i + 8), 0);
+    }
+    msy_buf_reset(&at->due);
     if (status == MESHSYNC_OK && at->leaves >= EXCLUDE_LEAVES) {
         msy_writeset_drop_lent(set);
         msy_arena_reset(&set->arena);
@@ -475,6 +487,7 @@ static meshsync_status exclude_run(struct msy_replica *replica, struct msy_space
 {
     struct exclude at = {.replica = replica, .space = space, .anew = anew};
     msy_arena_init(&at.arena, replica->alloc);
+    msy_buf_init(&at.due, replica->alloc, MSY_CHANGE_BYTES_MAX);
     msy_buf_init(&at.hashes, replica->alloc, MSY_CHANGE_HASH_BYTES);
     meshsync_status status =
         msy_without_init(&at.without, replica->alloc, replica->txn, space->number);
@@ -489,6 +502,7 @@ static meshsync_status exclude_run(struct msy_replica *replica, struct msy_space
     }
     msy_without_fini(&at.without);
     msy_buf_fini(&at.hashes);
+    msy_buf_fini(&at.due);
     msy_arena_fini(&at.arena);
     msy_free(replica->alloc, at.before, at.before_cap * sizeof *at.before);
     msy_free(replica->alloc, at.paths, at.paths_cap * sizeof *at.paths);

@@ -345,19 +345,23 @@ static meshsync_status guard_count_leaf(void *user, meshsync_bytes key, struct m
 
 static meshsync_status guard_count_erased(struct guard_group *group, const struct guard_item *item)
 {
-    struct msy_ws_leaf *leaf = NULL;
-    meshsync_status status = msy_writeset_leaf(&group->replica->set, item->guard->space,
-                                               item->guard->collection, item->path, &leaf);
+    struct msy_replica *replica = group->replica;
+    struct msy_ws_leaf *kept = NULL;
+    meshsync_status status = msy_writeset_leaf(&replica->set, item->guard->space,
+                                               item->guard->collection, item->path, &kept);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    bool dies = !msy_leaf_empty(&leaf->leaf) && leaf->leaf.entries_count <= item->kills;
-    for (uint32_t i = 0; i < leaf->leaf.entries_count && dies && item->context.data != NULL; i++) {
-        dies =
-            msy_context_has(item->context, leaf->leaf.entries[i].lsn, leaf->leaf.entries[i].index);
+    /* To delete what has ended is no loss. A peer's clock may be a little ahead of ours. */
+    const struct msy_leaf *leaf = &kept->leaf;
+    status = msy_leaf_lasting(replica->txn, &leaf, replica->now_ms + replica->clock_ahead_ms_max,
+                              &replica->scratch_leaf);
+    bool dies = !msy_leaf_empty(leaf) && leaf->entries_count <= item->kills;
+    for (uint32_t i = 0; i < leaf->entries_count && dies && item->context.data != NULL; i++) {
+        dies = msy_context_has(item->context, leaf->entries[i].lsn, leaf->entries[i].index);
     }
     group->removed += dies ? 1 : 0;
-    return MESHSYNC_OK;
+    return status;
 }
 
 /* How many places live now, and would not afterwards. */

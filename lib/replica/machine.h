@@ -232,9 +232,11 @@ struct msy_replica {
     struct msy_vouched vouched[MSY_VOUCHED_MAX];
     uint32_t vouched_count;
     struct msy_suspect suspect;
-    bool peers_agree;     /* Their clocks confirm ours. */
-    bool puts_right;      /* They lack what our clock was ahead for: the next tick goes on anew. */
-    uint64_t ahead_at_ms; /* Not before. */
+    bool peers_agree;      /* Their clocks confirm ours. */
+    bool puts_right;       /* They lack what our clock was ahead for: the next tick goes on anew. */
+    uint64_t ahead_at_ms;  /* Not before. */
+    uint64_t ticked_ms;    /* The time of the last TICK, */
+    uint32_t unsure_ticks; /* and for how many more it is not believed (replica/expire.c). */
     struct msy_replica_stats stats;
     struct msy_vector scratch_vector;
     struct msy_leaf scratch_leaf;
@@ -250,7 +252,7 @@ struct msy_replica {
     bool spaces_changed;
     uint32_t space_changed; /* The only one; 0: several. */
     struct msy_sweep sweep;
-    bool swept;  /* Something of it was done in this batch. */
+    bool swept;  /* Something of it was done in this batch, or something expired. */
     bool forgot; /* Something was forgotten in this batch, or learned of what others forgot. */
     bool mended; /* A record of the log, or of the state, was written anew in this batch. */
     struct msy_forget *forget; /* Owned: what a space that is forgetting knows; else NULL. */

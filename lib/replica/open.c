@@ -253,7 +253,8 @@ static meshsync_status open_tables(struct msy_replica *replica, meshsync_error *
         status = open_new_store(replica);
     }
     if (status == MESHSYNC_OK) {
-        status = open_load(replica);
+        status = msy_store_learn(replica->txn);
+        status = status == MESHSYNC_OK ? open_load(replica) : status;
         if (status != MESHSYNC_OK) {
             (void)msy_fail(error, status, "the store's records of spaces cannot be read");
         }

@@ -9,6 +9,7 @@
 #include "replica/common.h"
 #include "replica/door.h"
 #include "replica/erase.h"
+#include "replica/expire.h"
 #include "replica/forget.h"
 #include "replica/forked_anew.h"
 #include "replica/guard.h"
@@ -185,9 +186,7 @@ static bool replica_clock_off(const struct msy_replica *replica,
 {
     bool stamps = event->type == MSY_REPLICA_COMMIT || event->type == MSY_REPLICA_CREATE ||
                   event->type == MSY_REPLICA_JOIN;
-    return stamps && replica->peers_at_most_ms != 0 &&
-           replica->now_ms > replica->peers_at_most_ms &&
-           replica->now_ms - replica->peers_at_most_ms > replica->clock_ahead_ms_max;
+    return stamps && msy_replica_is_ahead(replica);
 }
 
 static meshsync_status replica_refuse_clock(struct msy_replica *replica,
@@ -240,6 +239,9 @@ static meshsync_status replica_tick(struct msy_replica *replica)
     meshsync_status status = msy_sweep_tick(replica);
     if (status == MESHSYNC_OK) {
         status = msy_ahead_tick(replica);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_expire_tick(replica);
     }
     return status == MESHSYNC_OK ? msy_receive_retry(replica) : status;
 }

@@ -303,7 +303,7 @@ static meshsync_status feed_fill(struct msy_feed_reader *feed, uint32_t index,
     event->collection = feed->name;
     event->key = op->path;
     event->type = msy_feed_type(op->kind, name.len == 0);
-    msy_value_decode(op->payload, &event->value);
+    (void)msy_value_show(op->payload, &event->value);
     event->hlc = change->header.hlc;
     event->lsn = feed->parsed_lsn;
     event->op_index = index;

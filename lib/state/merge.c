@@ -106,26 +106,29 @@ meshsync_status msy_merge_sort(struct msy_view *view, uint32_t kind)
     return status;
 }
 
-static meshsync_status merge_value(struct msy_view *view, uint32_t entry, meshsync_value *value)
+static meshsync_status merge_value(const struct msy_view *view, uint32_t entry,
+                                   meshsync_value *value, uint64_t *due_ms)
 {
     meshsync_bytes payload;
     meshsync_status status = msy_control_payload(view->txn, &view->leaf.entries[entry], &payload);
     if (status == MESHSYNC_OK) {
-        msy_value_decode(payload, value);
+        *due_ms = msy_value_show(payload, value);
     }
     return status;
 }
 
 static meshsync_status merge_extreme(struct msy_view *view, bool greatest, meshsync_value *value)
 {
-    meshsync_status status = merge_value(view, view->order[0].entry, value);
+    meshsync_status status = merge_value(view, view->order[0].entry, value, &view->due_ms);
     for (uint32_t i = 1; i < view->siblings_count && status == MESHSYNC_OK; i++) {
         meshsync_value other;
-        status = merge_value(view, view->order[i].entry, &other);
+        uint64_t due_ms = 0;
+        status = merge_value(view, view->order[i].entry, &other, &due_ms);
         if (status == MESHSYNC_OK) {
             int order = msy_value_compare(&other, value);
             if (greatest ? order >= 0 : order <= 0) {
                 *value = other; /* Of equal values, take the later one. */
+                view->due_ms = due_ms;
             }
         }
     }
@@ -158,7 +161,8 @@ meshsync_status msy_merge_sibling(struct msy_view *view, uint32_t index, meshsyn
     const struct msy_sibling_order *order = &view->order[index];
     const struct msy_leaf_entry *entry = &view->leaf.entries[order->entry];
     memset(sibling, 0, sizeof *sibling);
-    meshsync_status status = merge_value(view, order->entry, &sibling->value);
+    uint64_t due_ms = 0;
+    meshsync_status status = merge_value(view, order->entry, &sibling->value, &due_ms);
     sibling->hlc = order->hlc;
     sibling->seq = order->seq;
     sibling->lsn = entry->lsn;
@@ -182,7 +186,8 @@ static meshsync_status merge_custom(struct msy_view *view, meshsync_value *value
         merge = view->merge.find(view->merge.user, view->schema.merge_name,
                                  view->schema.merge_version, &user);
     }
-    meshsync_status status = merge_value(view, view->order[view->siblings_count - 1].entry, value);
+    meshsync_status status =
+        merge_value(view, view->order[view->siblings_count - 1].entry, value, &view->due_ms);
     if (status != MESHSYNC_OK || merge == NULL) {
         value->reserved = MESHSYNC_MERGE_MISSING;
         return status;
@@ -226,7 +231,7 @@ meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_
     view->siblings_count = count;
     if (count == 1) {
         /* A single value needs no order, so the log is not read. */
-        return merge_value(view, only, value);
+        return merge_value(view, only, value, &view->due_ms);
     }
     meshsync_status status = msy_merge_sort(view, kind);
     if (status != MESHSYNC_OK) {
@@ -238,6 +243,6 @@ meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_
         return merge_extreme(view, view->schema.view == MESHSYNC_VIEW_MAX, value);
     case MESHSYNC_VIEW_CUSTOM: return merge_custom(view, value);
     default: /* LWW, MV, and views of later versions. */
-        return merge_value(view, view->order[view->siblings_count - 1].entry, value);
+        return merge_value(view, view->order[view->siblings_count - 1].entry, value, &view->due_ms);
     }
 }

@@ -7,7 +7,7 @@
 #include "state/order.h"
 #include "wire/msgpack_check.h"
 
-enum { POLICY_FIRST = 3 }; /* Elements between the version and the guard. */
+enum { POLICY_FIRST = 2 }; /* Elements between the version and the time to live. */
 
 /* [1, history, amount, ttl ms, guard keys, guard percent, labels]; more may follow. */
 static bool policy_parse(meshsync_bytes payload, struct msy_policy *policy)
@@ -30,7 +30,8 @@ static bool policy_parse(meshsync_bytes payload, struct msy_policy *policy)
         good = msy_mp_raw(&cursor, &raw);
     }
     policy->first = msy_bytes(first, (size_t)(cursor.at - first));
-    good = good && msy_mp_uint(&cursor, &policy->guard.keys) &&
+    good = good && msy_mp_uint(&cursor, &policy->ttl_ms) &&
+           msy_mp_uint(&cursor, &policy->guard.keys) &&
            msy_mp_uint(&cursor, &policy->guard.percent);
     policy->last = msy_bytes(cursor.at, msy_cursor_left(&cursor));
     return good;

@@ -14,10 +14,11 @@ struct msy_policy_guard {
 
 struct msy_policy {
     char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Of the collection. */
+    uint64_t ttl_ms;                        /* Of values that are put from now on; 0: no end. */
     struct msy_policy_guard guard;
     uint32_t count;       /* Of elements. What is not named above is kept as it is: */
-    meshsync_bytes first; /* those before the guard, but for the version, */
-    meshsync_bytes last;  /* and those behind it. Lent by the transaction. */
+    meshsync_bytes first; /* those before the time to live, but for the version, */
+    meshsync_bytes last;  /* and those behind the guard. Lent by the transaction. */
 };
 
 /* E_NOT_FOUND: the collection has none. */

@@ -20,6 +20,7 @@
 #include "state/control.h"
 #include "state/cut.h"
 #include "state/decision.h"
+#include "state/ended.h"
 #include "state/judge.h"
 #include "state/judges.h"
 #include "state/keep.h"
@@ -40,6 +41,7 @@
 #include "state/without_sum.h"
 #include "wire/array.h"
 #include "wire/change.h"
+#include "wire/timed.h"
 #include "wire/value.h"
 
 /* Finds the application's merge functions. find returns NULL for functions that are not
@@ -55,6 +57,8 @@ struct msy_view {
     struct msy_without *without; /* Lent; shows the state without some changes; NULL: as it is. Not
                                     together with over. */
     const struct msy_cut *cut;   /* Lent; what without shows; NULL: it was set up by hand. */
+    uint64_t now_ms; /* Unix time: values that are due by then are passed over; 0: none is. */
+    uint64_t due_ms; /* Of the value that the last entry showed; 0: it has no end. */
     uint32_t space;
     uint8_t store_id[16];
     struct msy_alloc *alloc;

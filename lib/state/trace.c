@@ -163,7 +163,7 @@ static meshsync_status trace_tell(struct msy_trace *trace, const struct msy_back
     told->key = said.path;
     told->type = msy_feed_type(said.kind, false);
     if (said.kind == MSY_OP_VALUE || said.kind == MSY_OP_ADD) {
-        msy_value_decode(said.payload, &told->value);
+        (void)msy_value_show(said.payload, &told->value);
     }
     trace->ops_count += 1;
     return MESHSYNC_OK;

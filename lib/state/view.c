@@ -94,7 +94,7 @@ meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, m
         return msy_store_doubt_leaf(view->txn, key, status);
     }
     if (view->without == NULL) {
-        return status;
+        return view->now_ms == 0 ? status : msy_leaf_drop_ended(view->txn, leaf, view->now_ms);
     }
     if (view->cut != NULL) {
         msy_cut_enter(view->cut, key, view->without);
@@ -206,6 +206,7 @@ meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, mesh
     memset(entry, 0, sizeof *entry);
     view->ordered = false;
     view->siblings_count = 0;
+    view->due_ms = 0;
     entry->key =
         msy_bytes(view->key + MSY_STATE_PREFIX_BYTES, view->key_len - MSY_STATE_PREFIX_BYTES);
     meshsync_status status = view->brief ? MESHSYNC_OK : view_context(view);
@@ -214,7 +215,7 @@ meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, mesh
     }
     entry->context = (meshsync_bytes){view->context.data, view->brief ? 0 : view->context.len};
     if (view_is_plain(view)) {
-        msy_value_decode(view->leaf.entries[0].payload, &entry->value);
+        view->due_ms = msy_value_show(view->leaf.entries[0].payload, &entry->value);
         view->siblings_count = 1;
         entry->siblings_count = 1;
         return MESHSYNC_OK;

@@ -88,6 +88,7 @@ meshsync_status msy_store_begin(struct msy_store *store, enum msy_txn_mode mode,
     begun->forked = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->forked);
     begun->holed = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->holed);
     begun->forgot = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->forgot);
+    begun->timed = store->read_only ? (uint32_t)MSY_HAS_UNKNOWN : atomic_load(&store->timed);
     begun->uses_reserve = false;
     begun->large = false;
     begun->changes_count = 0;
@@ -359,6 +360,19 @@ void msy_store_set_holed(struct msy_store_txn *txn)
     atomic_store(&txn->store->holed, MSY_HAS_SOME);
 }
 
+bool msy_store_timed(struct msy_store_txn *txn)
+{
+    return txn->timed == MSY_HAS_UNKNOWN
+               ? store_has(txn, MSY_META_TIMED, 0, &txn->timed, &txn->store->timed)
+               : txn->timed == MSY_HAS_SOME;
+}
+
+void msy_store_set_timed(struct msy_store_txn *txn)
+{
+    txn->timed = MSY_HAS_SOME;
+    atomic_store(&txn->store->timed, MSY_HAS_SOME);
+}
+
 bool msy_store_forgot(struct msy_store_txn *txn)
 {
     return txn->forgot == MSY_HAS_UNKNOWN ? store_has(txn, MSY_META_NEEDS, MSY_META_NEEDS_FORGOTTEN,
@@ -371,6 +385,15 @@ void msy_store_set_forgot(struct msy_store_txn *txn)
     txn->forgot = MSY_HAS_SOME;
     txn->store->forgets += 1;
     atomic_store(&txn->store->forgot, MSY_HAS_SOME);
+}
+
+meshsync_status msy_store_learn(struct msy_store_txn *txn)
+{
+    (void)msy_store_forked(txn);
+    (void)msy_store_holed(txn);
+    (void)msy_store_timed(txn);
+    (void)msy_store_forgot(txn);
+    return txn->failed;
 }
 
 uint64_t msy_store_forgets(const struct msy_store *store)

@@ -25,6 +25,7 @@ enum {
 #define MSY_META_FORMAT "format" /* be32 */
 #define MSY_META_NEEDS "needs"   /* be32: enum msy_need, in log/holes.h. */
 #define MSY_META_FORKS "forks"   /* be64: branches found; see log/forks.c. */
+#define MSY_META_TIMED "timed"   /* u8 1: some values have a due time; see log/due.h. */
 enum { MSY_META_NEEDS_FORGOTTEN = 1, MSY_META_NEEDS_HOLES = 2 };
 
 /* Part of the disk format: only append. META, SPACES, CLOCK, HEADS, DIGEST and RECENT are the small
@@ -245,9 +246,16 @@ void msy_store_set_forked(struct msy_store_txn *txn);
 bool msy_store_holed(struct msy_store_txn *txn);
 void msy_store_set_holed(struct msy_store_txn *txn);
 
+/* The same for values with a due time (log/due.h). */
+bool msy_store_timed(struct msy_store_txn *txn);
+void msy_store_set_timed(struct msy_store_txn *txn);
+
 /* The same for changes of which only the name is left (log/floor.h). */
 bool msy_store_forgot(struct msy_store_txn *txn);
 void msy_store_set_forgot(struct msy_store_txn *txn);
+
+/* Looks up all four, so that the writing process has their answers, and none can fail unseen. */
+meshsync_status msy_store_learn(struct msy_store_txn *txn);
 /* Grows with each write transaction that forgets something; also when that is aborted. */
 uint64_t msy_store_forgets(const struct msy_store *store);
 

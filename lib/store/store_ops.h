@@ -41,7 +41,7 @@ enum msy_store_place {
     MSY_PLACE_END = 2,   /* A seek or step found nothing. */
 };
 
-/* Whether the store has forked actors, changes that do not count, or forgotten ones. This never
+/* Whether the store has forked actors, changes that do not count, and the like. This never
  * changes back. */
 enum msy_store_has { MSY_HAS_UNKNOWN = 0, MSY_HAS_NONE = 1, MSY_HAS_SOME = 2 };
 
@@ -87,6 +87,7 @@ struct msy_store {
     bool sealed;              /* Values of the small tables end with a checksum; see store.c. */
     _Atomic uint32_t forked;  /* enum msy_store_has, as far as known; */
     _Atomic uint32_t holed;   /* the same of changes that do not count, */
+    _Atomic uint32_t timed;   /* of values with a due time, */
     _Atomic uint32_t forgot;  /* and of forgotten ones. */
     uint64_t forgets;         /* Of the writer's thread: msy_store_forgets(). */
     _Atomic uint32_t doubted; /* Space; 0: none. damage.c. */
@@ -101,6 +102,7 @@ struct msy_store_txn {
     bool sealed;            /* Of the store. */
     uint32_t forked;        /* enum msy_store_has, of this snapshot; */
     uint32_t holed;         /* the same of changes that do not count, */
+    uint32_t timed;         /* of values with a due time, */
     uint32_t forgot;        /* and of forgotten ones. */
     bool uses_reserve;      /* msy_store_use_reserve. */
     bool large;             /* msy_store_expect_many. */

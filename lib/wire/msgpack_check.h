@@ -66,6 +66,9 @@ meshsync_status msy_mp_put_float(struct msy_buf *buf, double value);
 meshsync_status msy_mp_put_str(struct msy_buf *buf, meshsync_bytes value);
 meshsync_status msy_mp_put_bin(struct msy_buf *buf, meshsync_bytes value);
 meshsync_status msy_mp_put_ext(struct msy_buf *buf, int8_t type, meshsync_bytes value);
+/* Writes the head of an ext with len bytes of data, for those who have the data in place. Returns
+ * its length: up to 6. */
+size_t msy_mp_ext_head(uint8_t *head, int8_t type, size_t len);
 meshsync_status msy_mp_put_array(struct msy_buf *buf, uint32_t count);
 meshsync_status msy_mp_put_map(struct msy_buf *buf, uint32_t count);
 

@@ -119,6 +119,20 @@ meshsync_status msy_mp_put_ext(struct msy_buf *buf, int8_t type, meshsync_bytes 
     return target.status;
 }
 
+size_t msy_mp_ext_head(uint8_t *head, int8_t type, size_t len)
+{
+    const bool fixed = len == 1 || len == 2 || len == 4 || len == 8 || len == 16;
+    const unsigned size = len <= UINT8_MAX ? 1 : (len <= UINT16_MAX ? 2 : 4);
+    const unsigned log = len <= 1 ? 0 : (unsigned)__builtin_ctzll(len);
+    size_t at = 0;
+    head[at++] = (uint8_t)(fixed ? 0xd4 + log : 0xc7 + size / 2);
+    for (unsigned i = fixed ? 0 : size; i > 0; i--) {
+        head[at++] = (uint8_t)(len >> (8 * (i - 1)));
+    }
+    head[at++] = (uint8_t)type;
+    return at;
+}
+
 meshsync_status msy_mp_put_array(struct msy_buf *buf, uint32_t count)
 {
     struct put_target target;

@@ -101,15 +101,7 @@ size_t msy_value_front(const meshsync_value *value, uint8_t front[MSY_VALUE_FRON
     size_t len = value->bytes.len;
     size_t at = 0;
     if (value->type == MESHSYNC_VALUE_ARRAY || value->type == MESHSYNC_VALUE_ROW) {
-        /* The head of an ext, as canonical msgpack has it. */
-        bool fixed = len == 1 || len == 2 || len == 4 || len == 8 || len == 16;
-        unsigned size = len <= UINT8_MAX ? 1 : (len <= UINT16_MAX ? 2 : 4);
-        unsigned log = len <= 1 ? 0 : (unsigned)__builtin_ctzll(len);
-        front[at++] = (uint8_t)(fixed ? 0xd4 + log : 0xc7 + size / 2);
-        for (unsigned i = fixed ? 0 : size; i > 0; i--) {
-            front[at++] = (uint8_t)(len >> (8 * (i - 1)));
-        }
-        front[at++] = value->type == MESHSYNC_VALUE_ARRAY ? EXT_ARRAY : EXT_ROW;
+        at = msy_mp_ext_head(front, value->type == MESHSYNC_VALUE_ARRAY ? EXT_ARRAY : EXT_ROW, len);
     }
     size_t more = len < MSY_VALUE_FRONT_BYTES - at ? len : MSY_VALUE_FRONT_BYTES - at;
     if (more > 0) {

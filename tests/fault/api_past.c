@@ -69,6 +69,40 @@ meshsync_status api_case_policy(struct api_world *world)
     return status;
 }
 
+/* One value that ends long after the test, and one that has ended. */
+meshsync_status api_case_expiry(struct api_world *world)
+{
+    const meshsync_bytes keys[] = {meshsync_bytes_of("lasting"), meshsync_bytes_of("ended")};
+    const meshsync_value value = meshsync_value_int(1);
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_txn *txn = NULL;
+    meshsync_entry entry;
+    uint64_t due_ms = 0;
+    meshsync_status status = meshsync_txn_begin(world->spaces[0], &txn, &world->error);
+    for (size_t i = 0; i < 2 && status == MESHSYNC_OK; i++) {
+        status = i == 0 ? meshsync_txn_set_ttl(txn, 86400000, &world->error)
+                        : meshsync_txn_set_due(txn, 1, &world->error);
+        if (status == MESHSYNC_OK) {
+            status = meshsync_txn_put(txn, "r", &(meshsync_path){&keys[i], 1}, &value, NULL,
+                                      &world->error);
+        }
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_snapshot(txn, &snapshot, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_get(snapshot, "r", &(meshsync_path){&keys[0], 1}, &entry, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_entry_due(snapshot, &due_ms, &world->error);
+    }
+    if (status != MESHSYNC_OK) {
+        meshsync_txn_abort(txn);
+        return status;
+    }
+    return meshsync_txn_commit(txn, NULL, NULL, &world->error);
+}
+
 meshsync_status api_case_diff(struct api_world *world)
 {
     const meshsync_bytes key = meshsync_bytes_of("compared");

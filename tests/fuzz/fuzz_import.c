@@ -151,7 +151,7 @@ static void row(json_t *item, uint32_t number)
     bool good = true;
     switch (number % 3) {
     case 0: good = row_apply_exported(&target, item, &error); break;
-    case 1: good = row_apply_op(txn, item, &error); break;
+    case 1: good = row_apply_op(txn, 0, item, &error); break;
     case 2: good = !json_is_object(item) || row_apply_keyed(&target, item, "key", &error); break;
     }
     kit_must(good || (error.status != MESHSYNC_OK && error.words[0] != 0));

@@ -47,6 +47,7 @@ struct core_txn {
     meshsync_txn *handle;
     struct core_turn turn;
     uint64_t writes;
+    uint64_t ttl_ms;     /* As meshsync_txn_set_ttl() was told. */
     uint64_t pairs;      /* Keys with values that came by table._fill(). */
     size_t fields_bytes; /* Room that rows by column may have taken. */
     bool has_read;       /* Its state is pinned: it sees no table that is made later. */

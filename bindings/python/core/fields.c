@@ -259,9 +259,10 @@ static meshsync_value cell_value(const struct core_head *head)
     return (meshsync_value){.type = MESHSYNC_VALUE_BYTES, .bytes = head->data};
 }
 
-/* Writes the columns that differ from what is there; `there` is empty when there is no row. */
+/* Writes the columns that differ from what is there, or `all` that have something; `there` is empty
+ * when there is no row. */
 static int fields_differ(const struct core_table *table, struct core_txn *txn, meshsync_bytes key,
-                         meshsync_bytes there, meshsync_bytes wanted)
+                         meshsync_bytes there, meshsync_bytes wanted, bool all)
 {
     struct core_head head, old;
     meshsync_bytes parts[2] = {key};
@@ -276,7 +277,7 @@ static int fields_differ(const struct core_table *table, struct core_txn *txn, m
         const bool none = head.type == CORE_MP_NIL;
         empty = empty && none;
         if ((none && old.type == CORE_MP_NIL) ||
-            (before.len == now.len && memcmp(before.data, now.data, now.len) == 0)) {
+            (!all && before.len == now.len && memcmp(before.data, now.data, now.len) == 0)) {
             continue;
         }
         same = false;
@@ -313,6 +314,32 @@ static bool fields_fit(const struct core_table *table, struct core_txn *txn, mes
     return true;
 }
 
+/* Does a column of the row end, or will one that is written now? Then all are written, so that the
+ * row ends as a whole. */
+static meshsync_status fields_timed(const struct core_table *table, const struct core_txn *txn,
+                                    meshsync_snapshot *snapshot, const meshsync_path *row,
+                                    bool *timed, meshsync_error *error)
+{
+    meshsync_policy policy = {.size = sizeof policy};
+    const meshsync_scan_options options = {.size = sizeof options, .below = *row};
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    uint64_t due_ms = 0;
+    meshsync_status status =
+        meshsync_collection_get_policy(table->space->handle, table->name, &policy, error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_scan_open(snapshot, table->name, &options, &scan, error);
+    }
+    while (status == MESHSYNC_OK && due_ms == 0) {
+        status = meshsync_scan_next(scan, &entry, error);
+        status = status == MESHSYNC_OK ? meshsync_entry_due(snapshot, &due_ms, error) : status;
+    }
+    meshsync_scan_close(scan);
+    *timed = due_ms != 0 ||
+             (txn->ttl_ms != MESHSYNC_TTL_NONE && (txn->ttl_ms != 0 || policy.ttl_ms != 0));
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 int core_fields_put(const struct core_table *table, struct core_txn *txn, const meshsync_path *path,
                     const struct core_value *row)
 {
@@ -333,14 +360,19 @@ int core_fields_put(const struct core_table *table, struct core_txn *txn, const 
         Py_XDECREF((PyObject *)snapshot);
         return -1;
     }
-    const meshsync_status status = core_fields_read(table, snapshot->handle, key, &there, &error);
+    bool timed = false;
+    meshsync_status status = core_fields_read(table, snapshot->handle, key, &there, &error);
+    if (status == MESHSYNC_OK) {
+        status = fields_timed(table, txn, snapshot->handle, path, &timed, &error);
+    }
     core_snapshot_end(snapshot);
     Py_DECREF((PyObject *)snapshot);
     int failed = -1;
     if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
         (void)core_raise(status, &error);
     } else {
-        failed = fields_differ(table, txn, key, (meshsync_bytes){there.data, there.len}, wanted);
+        const meshsync_bytes before = {there.data, there.len};
+        failed = fields_differ(table, txn, key, before, wanted, timed);
     }
     core_buf_end(&there);
     return failed;

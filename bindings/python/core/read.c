@@ -176,6 +176,32 @@ static PyObject *snapshot_entry(struct core_snapshot *self, PyObject *args)
     return found;
 }
 
+/* When the value at a key ends, in Unix ms; 0: never. None: there is no value. */
+static PyObject *snapshot_due(struct core_snapshot *self, PyObject *args)
+{
+    const char *collection = NULL;
+    PyObject *key = NULL, *found = NULL;
+    struct core_path path;
+    meshsync_entry entry;
+    meshsync_error error = {.status = 0};
+    uint64_t due_ms = 0;
+    if (!PyArg_ParseTuple(args, "sO", &collection, &key) || core_path_from(key, &path) != 0) {
+        return NULL;
+    }
+    if (core_snapshot_take(self) == 0) {
+        meshsync_status status = meshsync_get(self->handle, collection, &path.path, &entry, &error);
+        if (status == MESHSYNC_OK) {
+            status = meshsync_entry_due(self->handle, &due_ms, &error);
+        }
+        found = status == MESHSYNC_OK            ? PyLong_FromUnsignedLongLong(due_ms)
+                : status == MESHSYNC_E_NOT_FOUND ? Py_BuildValue("")
+                                                 : core_raise(status, &error);
+        core_snapshot_end(self);
+    }
+    core_path_end(&path);
+    return found;
+}
+
 static PyObject *snapshot_contains(struct core_snapshot *self, PyObject *args)
 {
     const char *collection = NULL;
@@ -471,6 +497,7 @@ static PyObject *snapshot_conflicts(struct core_snapshot *self, PyObject *args)
 static PyMethodDef snapshot_methods[] = {
     {"close", (PyCFunction)snapshot_close, METH_NOARGS, NULL},
     {"_entry", (PyCFunction)snapshot_entry, METH_VARARGS, NULL},
+    {"_due", (PyCFunction)snapshot_due, METH_VARARGS, NULL},
     {"_cursor", (PyCFunction)snapshot_cursor, METH_NOARGS, NULL},
     {"_info", (PyCFunction)snapshot_info, METH_NOARGS, NULL},
     {"_collection", (PyCFunction)snapshot_collection, METH_VARARGS, NULL},

@@ -273,6 +273,41 @@ static PyObject *space_priority(struct core_space *self, PyObject *args)
     Py_RETURN_NONE;
 }
 
+/* (ttl in ms, guard keys, guard percent) of a collection. */
+static PyObject *space_policy(struct core_space *self, PyObject *args)
+{
+    const char *name = NULL;
+    meshsync_policy policy = {.size = sizeof policy};
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "s", &name) || core_check(self->node) != 0) {
+        return NULL;
+    }
+    const meshsync_status status =
+        meshsync_collection_get_policy(self->handle, name, &policy, &error);
+    return status != MESHSYNC_OK ? core_raise(status, &error)
+                                 : Py_BuildValue("KKK", (unsigned long long)policy.ttl_ms,
+                                                 (unsigned long long)policy.guard_keys,
+                                                 (unsigned long long)policy.guard_percent);
+}
+
+static PyObject *space_set_policy(struct core_space *self, PyObject *args)
+{
+    const char *name = NULL;
+    unsigned long long ttl_ms = 0, keys = 0, percent = 0;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "sKKK", &name, &ttl_ms, &keys, &percent) ||
+        core_check(self->node) != 0) {
+        return NULL;
+    }
+    const meshsync_policy policy = {
+        .size = sizeof policy, .guard_keys = keys, .guard_percent = percent, .ttl_ms = ttl_ms};
+    PyThreadState *state = core_release(self->node);
+    const meshsync_status status =
+        meshsync_collection_set_policy(self->handle, name, &policy, &error);
+    core_regain(self->node, state);
+    return status != MESHSYNC_OK ? core_raise(status, &error) : Py_BuildValue("");
+}
+
 /* How many transactions are open that writes may join: 1 more, or 1 less. */
 static PyObject *space_joining(struct core_space *self, PyObject *args)
 {
@@ -296,6 +331,8 @@ static PyMethodDef space_methods[] = {
     {"_collections", (PyCFunction)space_collections, METH_NOARGS, NULL},
     {"_create", (PyCFunction)space_create, METH_VARARGS, NULL},
     {"_priority", (PyCFunction)space_priority, METH_VARARGS, NULL},
+    {"_policy", (PyCFunction)space_policy, METH_VARARGS, NULL},
+    {"_set_policy", (PyCFunction)space_set_policy, METH_VARARGS, NULL},
     {"_joining", (PyCFunction)space_joining, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

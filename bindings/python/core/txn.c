@@ -169,18 +169,35 @@ static void txn_dealloc(PyObject *object)
     core_free(object);
 }
 
-/* The version as text; "" when there was nothing to write. */
+/* _ttl(ms): for the values that are put from now on. Returns what held before. */
+static PyObject *txn_ttl(struct core_txn *self, PyObject *args)
+{
+    unsigned long long ttl_ms = 0;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "K", &ttl_ms) || txn_take(self) != 0) {
+        return NULL;
+    }
+    const uint64_t before_ms = self->ttl_ms;
+    const meshsync_status status = meshsync_txn_set_ttl(self->handle, ttl_ms, &error);
+    self->ttl_ms = status == MESHSYNC_OK ? ttl_ms : before_ms;
+    core_turn_end(self->space->node, &self->turn);
+    return status != MESHSYNC_OK ? core_raise(status, &error)
+                                 : PyLong_FromUnsignedLongLong(before_ms);
+}
+
+/* _commit(mass): the version as text; "" when there was nothing to write. */
 static PyObject *txn_commit(struct core_txn *self, PyObject *args)
 {
     meshsync_token token = {.len = 0};
     meshsync_error error = {.status = 0};
-    (void)args;
-    if (txn_take(self) != 0) {
+    int mass = 0;
+    if (!PyArg_ParseTuple(args, "|p", &mass) || txn_take(self) != 0) {
         return NULL;
     }
+    const meshsync_commit_options options = {.size = sizeof options, .mass = (uint64_t)mass};
     meshsync_txn *handle = self->handle;
     PyThreadState *state = PyEval_SaveThread();
-    const meshsync_status status = meshsync_txn_commit(handle, NULL, &token, &error);
+    const meshsync_status status = meshsync_txn_commit(handle, &options, &token, &error);
     PyEval_RestoreThread(state);
     self->handle = NULL;
     core_turn_end(self->space->node, &self->turn);
@@ -220,7 +237,8 @@ static PyObject *txn_has_read(PyObject *self, void *unused)
 }
 
 static PyMethodDef txn_methods[] = {
-    {"_commit", (PyCFunction)txn_commit, METH_NOARGS, NULL},
+    {"_commit", (PyCFunction)txn_commit, METH_VARARGS, NULL},
+    {"_ttl", (PyCFunction)txn_ttl, METH_VARARGS, NULL},
     {"_abort", (PyCFunction)txn_abort, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -21,6 +21,7 @@ from ._errors import (Busy, ClockWrong, Closed, Conflict, Corrupt, DiskFull, Err
 from ._frozen import Frozen, clean  # noqa: E402
 from ._history import Change, Op  # noqa: E402
 from ._node import Contested, Node, Snapshot, Space, Ticket, Txn, Written, open  # noqa: E402
+from ._policy import Policy  # noqa: E402
 from ._table import (ByColumn, Counters, Elements, Entry, Fields, Maps, Sets,  # noqa: E402
                      Table)
 from ._values import Extension  # noqa: E402
@@ -34,9 +35,9 @@ __all__ = [
     "Conflict", "Contested", "Corrupt", "Counters", "Decision", "Difference", "DiskFull",
     "Elements", "Entry", "Error", "Event", "Exists", "Expired", "Extension", "Fields", "Forgotten",
     "Forked", "Frozen", "Invalid", "Invitation", "Limit", "Locked", "Maps", "MergeMissing", "Node",
-    "NotFound", "Op", "ReadOnly", "RecoveryKey", "Refused", "Sets", "Snapshot", "Space", "Table",
-    "Tag", "Ticket", "Timeout", "Txn", "Undone", "Unsupported", "Watch", "Written", "WrongState",
-    "WrongType", "clean", "open", "restore", "shrink",
+    "NotFound", "Op", "Policy", "ReadOnly", "RecoveryKey", "Refused", "Sets", "Snapshot", "Space",
+    "Table", "Tag", "Ticket", "Timeout", "Txn", "Undone", "Unsupported", "Watch", "Written",
+    "WrongState", "WrongType", "clean", "open", "restore", "shrink",
 ]
 
 

@@ -16,7 +16,7 @@ from datetime import datetime, timedelta
 from html import escape
 from typing import Any, NamedTuple, TypeVar, cast
 
-from . import _access, _core, _log, _schema, _versions
+from . import _access, _core, _log, _policy, _schema, _versions
 from ._errors import (Exists, Invalid, MergeMissing, NotFound, Timeout, WrongState, WrongType,
                       process_ends)
 from ._frozen import Frozen, freeze
@@ -321,16 +321,32 @@ class Space(_access.Members):
         return {facts["name"]: _TYPES.get(facts["type"], "other")
                 for facts in self._collections() if facts["name"] != _schema.TABLE}
 
+    def policy(self, table: str) -> _policy.Policy:
+        """What holds for a table, at all nodes."""
+        return _policy.get(self, table)
+
+    def set_policy(self, table: str, *, ttl: _policy.Span | None = None,
+                   guard_keys: int | None = None, guard_percent: int | None = None) -> None:
+        """Changes what is given, for all nodes. Values that are written from now on end after
+        `ttl`, a timedelta or seconds; math.inf lifts that. No node deletes more than `guard_keys`
+        keys and more than `guard_percent` (50) at once, unless it says `mass=True`; 0 keys lift
+        that."""
+        _policy.change(self, table, ttl, guard_keys, guard_percent)
+
     # Writing and reading as a whole.
 
     def txn(self, *, peers: int = 0, timeout: float = 30, why: str | None = None,
             job: str | None = None, run: str | None = None, inputs: Sequence[str] = (),
-            notes: Mapping[str, str] | None = None) -> Txn:
+            notes: Mapping[str, str] | None = None, ttl: _policy.Span | None = None,
+            mass: bool = False) -> Txn:
         """A transaction: `with space.txn():` makes all writes inside visible at once, everywhere.
         With `peers=k` it ends when k peers have it on disk, or raises Timeout. `why`, the `job`
         with its `run`, the `inputs` from which the data was made, and `notes` are kept with it:
-        table.history(key) shows them."""
+        table.history(key) shows them. Values that are put inside end after `ttl`, a timedelta or
+        seconds. `mass=True` says that all it deletes is meant: no guard refuses it."""
         txn = Txn(self, peers, timeout)
+        txn._ttl_ms = None if ttl is None else _policy.ttl_ms(ttl)
+        txn._mass = mass
         txn._reason = Reason(why, job, run, inputs, notes)
         return txn
 
@@ -507,6 +523,9 @@ class Txn:
         self._core: _core.Txn | None = None
         self._token: Token[_core.Txn | None] | None = None
         self._reason = Reason()
+        self._ttl_ms: int | None = None
+        self._outer_ttl_ms: int | None = None
+        self._mass = False
         self.version: str | None = None
         """What the commit made; None before, and within an outer transaction."""
 
@@ -523,9 +542,16 @@ class Txn:
             if self._reason != Reason():
                 raise WrongState("a transaction within another one has no reason of its own: give "
                                  "it to the outer one")
+            if self._mass:
+                raise WrongState("a transaction within another one is not committed by itself: "
+                                 "give mass=True to the outer one")
             self._core = outer
+            if self._ttl_ms is not None:
+                self._outer_ttl_ms = outer._ttl(self._ttl_ms)
             return self
         self._core = _core.Txn(self._space)
+        if self._ttl_ms is not None:
+            self._core._ttl(self._ttl_ms)
         if self._reason != Reason():
             self._reason.give(self._core)
         self._token = self._space._joined.set(self._core)
@@ -534,6 +560,9 @@ class Txn:
 
     def _leave(self) -> bool:
         """Whether there is something to end: an inner transaction leaves that to the outer one."""
+        if self._outer_ttl_ms is not None:
+            cast(_core.Txn, self._core)._ttl(self._outer_ttl_ms)
+            self._outer_ttl_ms = None
         if self._token is None:
             return False
         self._space._joined.reset(self._token)
@@ -542,7 +571,7 @@ class Txn:
         return True
 
     def _commit(self) -> None:
-        version = cast(_core.Txn, self._core)._commit()
+        version = cast(_core.Txn, self._core)._commit(self._mass)
         self.version = version or self._space.version
         if self._peers > 0 and version:
             self._space.wait(version, timeout=self._timeout, peers=self._peers)

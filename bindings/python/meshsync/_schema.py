@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Callable, Mapping
 from datetime import datetime
@@ -80,5 +81,7 @@ def agree(space: Space, table: str, wanted: Columns | None) -> Columns | None:
                             f"behind them, and {dict(wanted)} changes what is there")
     if space._collection(TABLE) is None:
         space._create(TABLE, 1, 1, None, 0)
-    _core.Table(space, TABLE, None, None, None)[table] = {"columns": [list(one) for one in wanted]}
+    with space.txn(ttl=math.inf):  # The schema stays when the rows of a transaction around end.
+        _core.Table(space, TABLE, None, None, None)[table] = {
+            "columns": [list(one) for one in wanted]}
     return wanted

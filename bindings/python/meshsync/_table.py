@@ -5,14 +5,16 @@ from __future__ import annotations
 
 from collections.abc import (Callable, ItemsView, Iterable, Iterator, KeysView, Mapping,
                              MutableMapping, MutableSet, Sequence, ValuesView)
+from datetime import datetime
 from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple, SupportsIndex, Unpack, cast
 
 from . import _core
 from ._columns import Columns as ColumnsOf
 from ._columns import Progress, keyed, source_of, told
-from ._errors import Invalid, Limit, ReadOnly, Unsupported
+from ._errors import Invalid, Limit, NotFound, ReadOnly, Unsupported
 from ._history import Past, Said
+from ._policy import Span
 from ._schema import Columns, agree, cell, columns_of
 from ._values import from_us
 from ._watch import Watch
@@ -28,6 +30,7 @@ Key = str | bytes | tuple[str | bytes, ...]
 _KEYS, _VALUES, _ITEMS = 0, 1, 2
 _DELETE, _ADD, _SET_ADD, _SET_REMOVE, _TOUCH = 1, 2, 3, 4, 5
 _IF_ANY, _IF_ABSENT, _IF_SEEN, _REPLACING_SEEN = 0, 1, 2, 3
+_LAST_MS = 253402300799999  # Of the year 9999, behind which Python has no dates.
 _Range = tuple[Any, Any, Any, Any, bool, int]
 _EVERYTHING: _Range = (None, None, None, None, False, 0)
 
@@ -84,6 +87,13 @@ class _Items(ItemsView[str, Any]):
 
     def __contains__(self, item: object) -> bool:
         return any(item == one for one in self)
+
+
+def _due(table: _core.Table, key: Key) -> datetime | None:
+    due_ms = table._source()._due(table.name, key)
+    if due_ms is None:
+        raise NotFound(repr(key))
+    return from_us(min(due_ms, _LAST_MS) * 1000) if due_ms else None
 
 
 def _reopened(path: str, space: str, name: str) -> Table:
@@ -154,6 +164,10 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
                         for merge in (self._merge, list))
         return Entry(shown.get(key), source._entry(self.name, key)[1], every.get(key, []))
 
+    def due(self, key: Key) -> datetime | None:
+        """When the value at a key ends; None if it has no time to live."""
+        return _due(self, key)
+
     def view(self, key: Key) -> memoryview:
         """A value of bytes or text as memory of the store, without a copy. It keeps its snapshot:
         release() it before the node is closed."""
@@ -166,9 +180,14 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
     # Writing.
 
     def put(self, key: Key, value: Any, *, if_absent: bool = False,
-            if_seen: Entry | None = None) -> str | None:
+            if_seen: Entry | None = None, ttl: Span | None = None) -> str | None:
         """Writes durably and returns the version; within a transaction None. With a condition it
-        raises Conflict when somebody else was faster."""
+        raises Conflict when somebody else was faster. The value ends after `ttl`, a timedelta or
+        seconds."""
+        if ttl is not None:
+            with self.space.txn(ttl=ttl) as txn:
+                self.put(key, value, if_absent=if_absent, if_seen=if_seen)
+            return txn.version
         if if_seen is not None:
             return self._put(key, value, _IF_SEEN, if_seen.seen)
         return self._put(key, value, _IF_ABSENT if if_absent else _IF_ANY)
@@ -203,13 +222,13 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
             done(count)
 
     def _fill_all(self, pairs: Iterable[Any], done: Callable[[int], object] | None = None,
-                  **said: Unpack[Said]) -> int:
+                  ttl: Span | None = None, **said: Unpack[Said]) -> int:
         """Like _bulk() for pairs of key and value, which the extension takes. Returns how many."""
         joined = self.space._joined.get()
         rest = iter(pairs)
         count, pair = 0, None
         while joined is None:
-            with self.space.txn(**said) as txn:
+            with self.space.txn(ttl=ttl, **said) as txn:
                 core = cast(_core.Txn, txn._core)
                 pair = self._fill(core, rest, pair)
             count += core.pairs
@@ -218,7 +237,7 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
             if pair is None:
                 return count
         before = joined.pairs
-        with self.space.txn(**said):  # Raises WrongState where the caller's has to say why.
+        with self.space.txn(ttl=ttl, **said):  # WrongState where the caller's has to say why.
             while (pair := self._fill(joined, rest, None)) is not None:
                 self._put(pair[0], pair[1])  # Raises Limit: the transaction is the caller's.
         return joined.pairs - before
@@ -229,15 +248,15 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
         self._fill_all(chain(pairs, more.items()) if more else pairs)
 
     def load(self, frame: Any, key: str | Sequence[str] | Callable[[dict[str, Any]], str], *,
-             progress: Progress = False, **said: Unpack[Said]) -> int:
+             progress: Progress = False, ttl: Span | None = None, **said: Unpack[Said]) -> int:
         """Writes the rows of a frame of pandas or polars, a table of Arrow, a csv file or of dicts,
         and returns their number.
 
         `key` names the column that has the keys, or several, whose values are joined by "/", or is
         a function of a row. Key columns that the schema lacks are not stored again. A table without
         a schema takes that of the frame. `progress` is True, or a function of rows and total.
-        `why`, `job`, `run`, `inputs` and `notes` are kept with each transaction, as those of
-        space.txn() are."""
+        `ttl`, `why`, `job`, `run`, `inputs` and `notes` go to each transaction, as in
+        space.txn()."""
         if self._snapshot is not None or self.space.node.read_only:
             raise ReadOnly("load into the table of a space that is open for writing")
         source = source_of(frame, self.columns_kinds)
@@ -258,7 +277,7 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
             raise Invalid(f"table {self.name} has no columns for {sorted(unknown)}: leave them "
                           "out, or add them to the end of its schema")
         return self._fill_all(keyed(source, key, self.columns_kinds),
-                              told(progress, source.total), **said)
+                              told(progress, source.total), ttl, **said)
 
     # As columns.
 
@@ -312,15 +331,24 @@ class ByColumn(Table):
         self.put(key, value)
 
     def put(self, key: Key, value: Any, *, if_absent: bool = False,
-            if_seen: Entry | None = None) -> str | None:
+            if_seen: Entry | None = None, ttl: Span | None = None) -> str | None:
         """Writes the columns that differ, durably, and returns the version; within a transaction
-        None."""
+        None. Where a time to live is given or taken away it writes all columns."""
         if if_absent or if_seen is not None:
             raise Unsupported(f"table {self.name} is stored by column, where a row has no "
                               "condition: use a table with packed rows for that")
-        with self.space.txn() as txn:
+        with self.space.txn(ttl=ttl) as txn:
             self._put(key, value)
         return txn.version
+
+    def due(self, key: Key) -> datetime | None:
+        """When the last column of a row ends, or with (row, column) that one; None if never."""
+        if isinstance(key, tuple):
+            return _due(self, key)
+        row = self[key]
+        ends = [_due(self, (key, name)) for name, _ in self.columns_kinds or ()
+                if row[name] is not None]
+        return None if None in ends else max(filter(None, ends), default=None)
 
     def entry(self, key: Key) -> Entry:
         """Not for rows by column: each column may have several values."""
@@ -429,6 +457,10 @@ class Fields(MutableMapping[str, Any]):
 
     def __len__(self) -> int:
         return sum(1 for _ in self)
+
+    def due(self, field: str) -> datetime | None:
+        """When the value of a field ends; None if it has no time to live."""
+        return _due(self._maps, (*self._path, field))
 
     def plain(self) -> dict[str, Any]:
         """All fields, and those below, as dicts."""

@@ -133,6 +133,12 @@ static void test_writes(meshsync::space &home)
     CHECK(home.begin()->erase("tags", "b").commit().status() == MESHSYNC_E_REFUSED);
     CHECK(home.begin()->erase("tags", "b").mass().commit());
 
+    std::uint64_t due_ms = 0;
+    auto timed = home.begin();
+    auto shown = timed->ttl(std::chrono::hours(1)).put("notes", "timed", 1).pin();
+    CHECK(shown && shown->get("notes", "timed"));
+    CHECK(meshsync_entry_due(shown->raw(), &due_ms, nullptr) == MESHSYNC_OK && due_ms > 0);
+
     auto txn = home.begin();
     CHECK(txn);
     txn->put("docs", {"d", "title"}, "T").put("docs", {"d", "size", "x"}, 3).add("visits", "b", -2);

@@ -1,0 +1,57 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What holds for a table at all nodes: when its values end, and how many may be deleted at once."""
+
+from __future__ import annotations
+
+import math
+from datetime import timedelta
+from typing import NamedTuple
+
+from . import _core
+from ._errors import Invalid
+
+Span = timedelta | float
+"""A time to live: a timedelta, or seconds; math.inf for none."""
+
+_NEVER = 2**64 - 1
+_LONGEST_MS = 2**48 - 1
+
+
+class Policy(NamedTuple):
+    """What space.set_policy() has said of a table."""
+
+    ttl: timedelta | None
+    """Values that are written end after so long."""
+    guard_keys: int
+    """So many keys may be deleted at once; 0: there is no guard."""
+    guard_percent: int
+    """And more, as long as they are at most so many of a hundred."""
+
+
+def ttl_ms(ttl: Span) -> int:
+    """The library's form of a time to live."""
+    seconds = ttl.total_seconds() if isinstance(ttl, timedelta) else ttl
+    if isinstance(seconds, bool) or not seconds > 0:
+        raise Invalid(f"ttl={ttl!r}: a time to live is a timedelta or seconds, more than 0, or "
+                      "math.inf for none")
+    return _NEVER if seconds * 1000 > _LONGEST_MS else math.ceil(seconds * 1000)
+
+
+def get(space: _core.Space, table: str) -> Policy:
+    """The policy of a table."""
+    ms, keys, percent = space._policy(table)
+    return Policy(timedelta(milliseconds=min(ms, _LONGEST_MS)) if ms else None, keys, percent)
+
+
+def change(space: _core.Space, table: str, ttl: Span | None, keys: int | None,
+           percent: int | None) -> None:
+    """Changes the parts of a policy that are not None."""
+    ms, old_keys, old_percent = space._policy(table)
+    if ttl is not None:
+        ms = ttl_ms(ttl) % _NEVER
+    keys = old_keys if keys is None else keys
+    if percent is not None and not (keys and 0 < percent < 100):
+        raise Invalid(f"guard_percent={percent!r}: it is 1 to 99, and goes with guard_keys")
+    if not 0 <= keys <= _NEVER:
+        raise Invalid(f"guard_keys={keys!r}: it is a number of keys, or 0 for no guard")
+    space._set_policy(table, ms, keys, (percent or old_percent) if keys else 0)

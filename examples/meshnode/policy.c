@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The policy of a collection: --guard against mass deletion, and --ttl. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "helpers.h"
+
+enum { GUARD_PERCENT_DEFAULT = 50, GUARD_PERCENT_MAX = 99 };
+
+int read_ttl(struct cli_context *ctx, uint64_t *ttl_ms)
+{
+    const char *text = cli_text(&ctx->args, CLI_OPT_TTL);
+    *ttl_ms = text != NULL && strcmp(text, "off") == 0 ? MESHSYNC_TTL_NONE : 0;
+    return text == NULL || *ttl_ms != 0 || parse_span(text, ttl_ms)
+               ? CLI_EXIT_DONE
+               : cli_usage(ctx,
+                           "--ttl takes a span such as 90s, 15min or 30d, or 'off', not '%.80s'",
+                           text);
+}
+
+static int policy_read_guard(struct cli_context *ctx, const char *percent, meshsync_policy *policy)
+{
+    const char *keys = cli_text(&ctx->args, CLI_OPT_GUARD);
+    if (keys == NULL) {
+        return percent == NULL ? CLI_EXIT_DONE
+                               : cli_usage(ctx, "'%s' is one word too many", percent);
+    }
+    if (strcmp(keys, "off") == 0 && percent == NULL) {
+        return CLI_EXIT_DONE;
+    }
+    policy->guard_percent = GUARD_PERCENT_DEFAULT;
+    if (!parse_u64(keys, UINT64_MAX, &policy->guard_keys) || policy->guard_keys == 0) {
+        return cli_usage(ctx, "--guard takes a number of keys from 1, or 'off', not '%s'", keys);
+    }
+    return percent == NULL || (parse_u64(percent, GUARD_PERCENT_MAX, &policy->guard_percent) &&
+                               policy->guard_percent > 0)
+               ? CLI_EXIT_DONE
+               : cli_usage(ctx, "--guard takes 1 to %d percent, not '%s'", GUARD_PERCENT_MAX,
+                           percent);
+}
+
+bool policy_given(const struct cli_context *ctx)
+{
+    return cli_given(&ctx->args, CLI_OPT_GUARD) || cli_given(&ctx->args, CLI_OPT_TTL);
+}
+
+int policy_read(struct cli_context *ctx, const char *percent, meshsync_policy *wish)
+{
+    *wish = (meshsync_policy){.size = sizeof *wish};
+    int code = read_ttl(ctx, &wish->ttl_ms);
+    wish->ttl_ms = wish->ttl_ms == MESHSYNC_TTL_NONE ? 0 : wish->ttl_ms;
+    return code == CLI_EXIT_DONE ? policy_read_guard(ctx, percent, wish) : code;
+}
+
+int policy_set(struct cli_context *ctx, meshsync_space *space, const char *collection,
+               const meshsync_policy *wish)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_policy policy = {.size = sizeof policy};
+    if (!policy_given(ctx)) {
+        return CLI_EXIT_DONE;
+    }
+    meshsync_status status = meshsync_collection_get_policy(space, collection, &policy, &error);
+    if (cli_given(&ctx->args, CLI_OPT_GUARD)) {
+        policy.guard_keys = wish->guard_keys;
+        policy.guard_percent = wish->guard_percent;
+    }
+    if (cli_given(&ctx->args, CLI_OPT_TTL)) {
+        policy.ttl_ms = wish->ttl_ms;
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_collection_set_policy(space, collection, &policy, &error);
+    }
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
+/* All zeros when it has none, or was deleted meanwhile. */
+static meshsync_policy policy_of(meshsync_space *space, const char *collection)
+{
+    meshsync_policy policy = {.size = sizeof policy};
+    meshsync_status status = meshsync_collection_get_policy(space, collection, &policy, NULL);
+    return status == MESHSYNC_OK ? policy : (meshsync_policy){.size = sizeof policy};
+}
+
+static json_t *policy_guard_json(const meshsync_policy *policy)
+{
+    json_t *guard = json_object();
+    if (json_put(guard, "keys", json_of_u64(policy->guard_keys)) &&
+        json_put(guard, "percent", json_of_u64(policy->guard_percent))) {
+        return guard;
+    }
+    json_decref(guard);
+    return NULL;
+}
+
+bool policy_put(json_t *line, meshsync_space *space, const char *collection)
+{
+    const meshsync_policy policy = policy_of(space, collection);
+    return (policy.guard_keys == 0 || json_put(line, "guard", policy_guard_json(&policy))) &&
+           (policy.ttl_ms == 0 || json_put(line, "ttl_ms", json_of_u64(policy.ttl_ms)));
+}
+
+void policy_print(struct cli_context *ctx, meshsync_space *space, const char *collection)
+{
+    const meshsync_policy policy = policy_of(space, collection);
+    char span[32];
+    if (policy.guard_keys > 0) {
+        io_printf(&ctx->io, "; guard %" PRIu64 " keys, %" PRIu64 " %%", policy.guard_keys,
+                  policy.guard_percent);
+    }
+    if (policy.ttl_ms > 0) {
+        io_printf(&ctx->io, "; values end after %s", format_span(policy.ttl_ms, span));
+    }
+}

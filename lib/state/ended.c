@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "state/ended.h"
+
+#include "state/control.h"
+#include "wire/timed.h"
+
+meshsync_status msy_entry_ended(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
+                                uint64_t now_ms, bool *ended)
+{
+    meshsync_bytes payload;
+    *ended = false;
+    if (entry->kind != MSY_OP_VALUE) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_control_payload(txn, entry, &payload);
+    const uint64_t due_ms = status == MESHSYNC_OK ? msy_timed_open(&payload) : 0;
+    *ended = due_ms != 0 && due_ms <= now_ms;
+    return status;
+}
+
+meshsync_status msy_leaf_drop_ended(struct msy_store_txn *txn, struct msy_leaf *leaf,
+                                    uint64_t now_ms)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = leaf->entries_count; i > 0 && status == MESHSYNC_OK; i--) {
+        bool ended = false;
+        status = msy_entry_ended(txn, &leaf->entries[i - 1], now_ms, &ended);
+        if (ended) {
+            msy_leaf_remove(leaf, i - 1);
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_leaf_lasting(struct msy_store_txn *txn, const struct msy_leaf **leaf,
+                                 uint64_t now_ms, struct msy_leaf *scratch)
+{
+    const struct msy_leaf *whole = *leaf;
+    meshsync_status status = MESHSYNC_OK;
+    if (whole->entries_count == 0 || !msy_store_timed(txn)) {
+        return MESHSYNC_OK;
+    }
+    msy_leaf_reset(scratch);
+    scratch->plus = whole->plus;
+    scratch->minus = whole->minus;
+    scratch->has_counter = whole->has_counter;
+    for (uint32_t i = 0; i < whole->resets_count && status == MESHSYNC_OK; i++) {
+        status = msy_leaf_add_reset(scratch, &whole->resets[i]);
+    }
+    for (uint32_t i = 0; i < whole->entries_count && status == MESHSYNC_OK; i++) {
+        status = msy_leaf_add(scratch, &whole->entries[i]);
+    }
+    *leaf = scratch;
+    return status == MESHSYNC_OK ? msy_leaf_drop_ended(txn, scratch, now_ms) : status;
+}

@@ -1,0 +1,118 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Shows the time to live as a user of meshnode meets it: given by a collection, by a write and by a
+row; in answers and exports; hidden while no node runs, and deleted at both nodes when one does."""
+
+import json
+import time
+
+from support import Place, Shapes, converged, main, until
+
+DAY_MS = 86400000
+FAR_MS = 7258118400000  # 2200-01-01.
+
+
+def now_ms():
+    return int(time.time() * 1000)
+
+
+def due(node, *words):
+    return node.json(*words).one().get("due_ms")
+
+
+def entries(node, name):
+    return next(line["entries"] for line in node.json("collection", "list", "lab").lines()
+                if line["name"] == name)
+
+
+def policy(checks, shapes, node):
+    told = node.json("collection", "lab", "seen", "--type", "register", "--ttl", "30d").one()
+    checks.equal((told.get("ttl_ms"), shapes.wrong("collection", told)), (30 * DAY_MS, ""),
+                 "a collection with a time to live")
+    told = node.json("collection", "lab", "seen", "--guard", "9").one()
+    checks.equal((told.get("ttl_ms"), told["guard"]["keys"]), (30 * DAY_MS, 9), "a guard keeps it")
+    checks.that("values end after 30d" in node.run("collection", "list", "lab").out, "in words")
+    before = now_ms()
+    node.run("put", "lab", "seen", "usual", "1")
+    node.run("put", "lab", "seen", "never", "1", "--ttl", "off")
+    got = node.json("get", "lab", "seen", "usual").one()
+    checks.that(before <= got.get("due_ms", 0) - 30 * DAY_MS <= now_ms(), "a put has it", got)
+    checks.equal(shapes.wrong("get", got), "", "the answer's form")
+    checks.equal(due(node, "get", "lab", "seen", "never"), None, "unless it says off")
+    told = node.json("collection", "lab", "seen", "--ttl", "off").one()
+    checks.equal((told.get("ttl_ms"), told["guard"]["keys"]), (None, 9), "it is lifted alone")
+
+
+def refusals(checks, node):
+    node.run("collection", "lab", "hits", "--type", "counter")
+    answer = node.run("collection", "lab", "hits", "--ttl", "1h")
+    checks.that(answer.code != 0 and "registers and maps" in answer.err, "not of counters", answer)
+    for words in (("put", "lab", "r", "k", "v"), ("collection", "lab", "r"), ("txn", "lab"),
+                  ("import", "lab", "r", "-")):
+        for span in ("0s", "5", "5m", ""):
+            answer = node.run(*words, "--ttl", span, data="")
+            checks.that(answer.code == 2 and "15min" in answer.err, f"{words} {span!r}", answer)
+    for wrong in (now_ms() // 1000, "tomorrow", -1, 1.5e12):
+        row = json.dumps({"key": "wrong", "value": 1, "due_ms": wrong}) + "\n"
+        answer = node.run("import", "lab", "r", "-", data=row)
+        checks.that(answer.code != 0 and "milliseconds" in answer.err, f"due {wrong!r}", answer)
+    checks.equal(entries(node, "r"), 0, "nothing of that was written")
+
+
+def files(checks, shapes, node):
+    """What is exported as JSON lines and imported again ends when it would have."""
+    lines = [{"op": "mset", "collection": "m", "key": "k", "field": [name], "value": 1, **more}
+             for name, more in (("a", {"due_ms": FAR_MS}), ("b", {}))]
+    node.run("txn", "lab", "--ttl", "1d", data="".join(json.dumps(one) + "\n" for one in lines))
+    node.run("mset", "lab", "m", "k", "c", "1")
+    ends = [due(node, "mget", "lab", "m", "k", name) for name in "abc"]
+    checks.that(ends[0] == FAR_MS and 0 <= now_ms() + DAY_MS - ends[1] < DAY_MS // 24
+                and ends[2] is None, "a line says it, or else the option", ends)
+    rows = node.run("export", "lab", "m")
+    checks.equal([shapes.wrong("export", row) for row in rows.lines()], [""] * 3, "their form")
+    node.run("collection", "lab", "copy", "--type", "map")
+    node.run("import", "lab", "copy", "-", data=rows.out)
+    checks.equal([due(node, "mget", "lab", "copy", "k", name) for name in "abc"], ends, "a copy")
+    answer = node.run("export", "lab", "m", "--format", "csv")
+    checks.that("which CSV leaves out: 2" in answer.err, "CSV says what it lacks", answer)
+    node.run("import", "lab", "copy", "-", "--format", "csv", "--key", "id", "--ttl", "1y",
+             data="id,n\nrow,5\n")
+    checks.that(due(node, "mget", "lab", "copy", "row", "n") > now_ms() + 364 * DAY_MS, "a table")
+
+
+def ending(checks, first, second):
+    first.run("put", "lab", "r", "short", "gone", "--ttl", "1s")
+    first.run("put", "lab", "r", "long", "stays", "--ttl", "1h")
+    checks.that(until(lambda: first.run("get", "lab", "r", "short").code == 1, 20), "it is hidden")
+    checks.equal([row["key"] for row in first.json("scan", "lab", "r").lines()], ["long"], "a scan")
+    checks.that(first.start(), "the first starts")
+    second.run("init")
+    checks.that(second.start(peers=(first.address(),)), "the second starts")
+    second.run("space", "join", "-", data=first.run("space", "invite", "lab").out)
+    checks.that(until(lambda: entries(first, "r") == 1, 30), "a running node deletes it")
+    checks.that(converged((first, second), "lab"), "both agree")
+    told = second.json("history", "lab", "r", "short").lines()
+    checks.equal([(line.get("why"), line["ops"][0].get("value")) for line in told],
+                 [("expired", None), (None, "gone")], "the history says why")
+    checks.equal(second.run("get", "lab", "r", "short", "--at", told[1]["version"]).out, "gone\n",
+                 "the earlier version has it")
+    checks.equal(due(second, "get", "lab", "r", "long"), due(first, "get", "lab", "r", "long"),
+                 "the other one ends at the same time at both")
+    checks.equal(second.run("verify", "lab").code, 0, "verify")
+
+
+def test(checks):
+    shapes = Shapes()
+    with Place("expiry") as place:
+        first = place.node("first")
+        first.run("space", "create", "lab")
+        first.run("collection", "lab", "r", "--type", "register")
+        first.run("collection", "lab", "m", "--type", "map")
+        policy(checks, shapes, first)
+        refusals(checks, first)
+        files(checks, shapes, first)
+        ending(checks, first, place.node("second"))
+
+
+if __name__ == "__main__":
+    main(test)
