@@ -258,7 +258,7 @@ static size_t page_node_bytes(const uint8_t *at, bool leaf)
 }
 
 const char *msy_page_check(const uint8_t *bytes, size_t page_bytes, uint64_t number, bool leaf,
-                           uint8_t *covered)
+                           uint8_t *begins)
 {
     size_t lower = page_u16(bytes + 12);
     size_t upper = page_u16(bytes + 14);
@@ -272,7 +272,7 @@ const char *msy_page_check(const uint8_t *bytes, size_t page_bytes, uint64_t num
     if (lower <= MSY_PAGE_HEAD_BYTES || lower % 2 != 0 || lower > upper || upper > page_bytes) {
         return "its room is impossible";
     }
-    memset(covered, 0, page_bytes / 2);
+    memset(begins, 0, page_bytes / 2);
     for (size_t i = MSY_PAGE_HEAD_BYTES; i < lower; i += 2) {
         size_t at = page_u16(bytes + i);
         if (at < upper || at % 2 != 0 || at + PAGE_NODE_BYTES > page_bytes) {
@@ -282,15 +282,18 @@ const char *msy_page_check(const uint8_t *bytes, size_t page_bytes, uint64_t num
         if (node_bytes > page_bytes - at) {
             return "an entry reaches out of it";
         }
-        for (size_t k = at / 2; k < (at + node_bytes) / 2; k++) {
-            if (covered[k] != 0) {
-                return "two entries share their bytes";
-            }
-            covered[k] = 1;
-        }
+        begins[at / 2] = 1;
         taken += node_bytes;
     }
-    return taken == page_bytes - upper ? NULL : "its entries do not fill their room";
+    if (taken < page_bytes - upper) {
+        return "its entries do not fill their room";
+    }
+    /* The entries share nothing if each begins where another ends, and none is left over. */
+    size_t at = upper;
+    while (at < page_bytes && begins[at / 2] != 0) {
+        at += page_node_bytes(bytes + at, leaf);
+    }
+    return at == page_bytes && taken == page_bytes - upper ? NULL : "two entries share their bytes";
 }
 
 uint64_t msy_page_overflow_count(const uint8_t *head, uint64_t number)

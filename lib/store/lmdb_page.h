@@ -51,10 +51,10 @@ uint64_t msy_page_u64(const uint8_t *bytes);
 void msy_page_tree_read(const uint8_t *bytes, struct msy_page_tree *tree);
 /* Reads a root page. Returns NULL, or words for what is wrong. */
 const char *msy_page_root_read(const uint8_t *bytes, uint64_t number, struct msy_page_root *root);
-/* Checks the inside of a branch or leaf page. Returns NULL, or words for what is wrong. covered:
+/* Checks the inside of a branch or leaf page. Returns NULL, or words for what is wrong. begins:
  * scratch memory of at least half a page. */
 const char *msy_page_check(const uint8_t *bytes, size_t page_bytes, uint64_t number, bool leaf,
-                           uint8_t *covered);
+                           uint8_t *begins);
 uint32_t msy_page_count(const uint8_t *bytes);
 void msy_page_node_read(const uint8_t *bytes, uint32_t index, struct msy_page_node *node);
 /* Changes the page number to which an entry refers: the child of a branch, the large value of a

@@ -98,11 +98,46 @@ static void a_damaged_page_is_not_left(void **state)
     free(page);
 }
 
+static bool page_is_sound(const uint8_t *page)
+{
+    uint8_t begins[PAGE_BYTES / 2];
+    return msy_page_check(page, PAGE_BYTES, 0, true, begins) == NULL;
+}
+
+/* Also where the sizes of the entries add up to their room. */
+static void entries_that_share_bytes_are_found(void **state)
+{
+    const size_t value_bytes = ENTRY_BYTES - NODE_HEAD_BYTES - KEY_BYTES;
+    uint8_t *sound = page_new();
+    uint8_t page[PAGE_BYTES];
+    (void)state;
+    page_put_u16(sound + 10, 2); /* A leaf. */
+    page_put_u16(sound + 14, PAGE_BYTES - ENTRIES * ENTRY_BYTES);
+    assert_false(page_is_sound(sound)); /* There is room between its entries. */
+    for (uint32_t i = 0; i < ENTRIES; i++) {
+        page_put_u16(sound + page_entry_at(i), value_bytes);
+    }
+    assert_true(page_is_sound(sound));
+    for (uint32_t one = 0; one < ENTRIES; one++) {
+        for (uint32_t other = 0; other < ENTRIES; other++) {
+            memcpy(page, sound, PAGE_BYTES);
+            page_put_u16(page + MSY_PAGE_HEAD_BYTES + 2 * (size_t)one, page_entry_at(other));
+            assert_int_equal(page_is_sound(page), one == other);
+            memcpy(page, sound, PAGE_BYTES);
+            page_put_u16(page + page_entry_at(one), value_bytes + 2);
+            page_put_u16(page + page_entry_at(other), value_bytes - 2);
+            assert_false(page_is_sound(page));
+        }
+    }
+    free(sound);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_entry_is_found),
         cmocka_unit_test(a_damaged_page_is_not_left),
+        cmocka_unit_test(entries_that_share_bytes_are_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
