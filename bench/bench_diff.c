@@ -93,7 +93,7 @@ int main(int argc, char **argv)
                                        "changed keys that were loaded together, two old versions"};
     static const char *const far[] = {"changed keys from everywhere, against now",
                                       "changed keys from everywhere, two old versions"};
-    struct kit_options options;
+    struct kit_options options = {.puts = 100000, .batch = 1000, .single = 1, .rounds = 5};
     struct own_store own;
     kit_options(argc, argv, &options);
     const uint64_t keys = options.puts / options.batch * options.batch;

@@ -17,16 +17,17 @@ E2E_SOURCES := $(sort $(wildcard tests/e2e/*.c))
 PUBLIC_HEADERS := $(sort $(wildcard include/meshsync/*.h include/meshsync/*.hpp))
 
 # Where ops spend their time: each of these has at least one in 200 of the instructions of a row of
-# bench/profile.py, or holds up a simulated node. All others are compiled for size.
+# bench/profile.py, or reads timed values, or holds up a simulated node. Others are made small.
 FAST_SOURCES := $(wildcard lib/base/*.c lib/clock/*.c) \
     $(addprefix lib/api/,check.c read.c txn.c) \
     lib/node/handle.c \
-    $(addprefix lib/state/,leaf.c merge.c request.c view.c walk.c) \
+    $(addprefix lib/state/,ended.c leaf.c merge.c request.c view.c walk.c) \
     $(addprefix lib/replica/,apply.c common.c dead.c intent.c step.c writeset.c) \
     $(addprefix lib/secure/,crypto.c lanes.c lthash.c) \
     $(addprefix lib/store/,lmdb_guard.c lmdb_page.c lmdb_rows.c lmdb_step.c lmdb_tree.c store.c \
         store_lmdb.c memtable.c store_memory.c treap.c) \
-    $(addprefix lib/wire/,change_hash.c change_parse.c msgpack_check.c msgpack_put.c value.c)
+    $(addprefix lib/wire/,change_hash.c change_parse.c msgpack_check.c msgpack_put.c timed.c \
+        value.c)
 
 objects = $(patsubst %.c,$(O)/obj/%.o,$(1))
 LIB_OBJECTS := $(call objects,$(LIB_SOURCES))

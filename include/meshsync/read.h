@@ -169,6 +169,24 @@ meshsync_snapshot_collection(meshsync_snapshot *snapshot, const char *collection
                              meshsync_collection_info *info, meshsync_error *error);
 
 /**
+ * Count the values of a collection whose time to live is over, and which are not deleted yet. The
+ * snapshot does not show them, but the collection's digest and number of entries have them. Two
+ * snapshots with the same digest and the same count show the same.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The snapshot has no such collection.
+ * @retval MESHSYNC_E_UNSUPPORTED  It is the snapshot of an earlier version, which hides none.
+ * @retval MESHSYNC_E_EXPIRED
+ * @threads One at a time per snapshot. Reads the whole collection, if the node has ever had a value
+ *          with a time to live.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_ended(meshsync_snapshot *snapshot,
+                                                                        const char *collection,
+                                                                        uint64_t *values,
+                                                                        meshsync_error *error);
+
+/**
  * Count the keys of a collection: the entries of a scan without options. Reads all of them.
  *
  * @retval MESHSYNC_OK

@@ -209,6 +209,34 @@ meshsync_status meshsync_snapshot_collection(meshsync_snapshot *snapshot, const 
                : status;
 }
 
+static meshsync_status snapshot_ended(meshsync_snapshot *snapshot, const char *collection,
+                                      uint64_t *values, meshsync_error *error)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_status status = snapshot_collection(snapshot, collection, &info, error);
+    if (status != MESHSYNC_OK || snapshot->view.now_ms == 0) {
+        return status;
+    }
+    status = msy_ended_count(&snapshot->view, msy_key_name(collection), values);
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(error, status, "reading \"%s\": %s", collection,
+                                            meshsync_strerror(status));
+}
+
+meshsync_status meshsync_snapshot_ended(meshsync_snapshot *snapshot, const char *collection,
+                                        uint64_t *values, meshsync_error *error)
+{
+    meshsync_status status = msy_check_given(values, "values", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *values = 0;
+    status = msy_read_take(snapshot, &snapshot, error);
+    return status == MESHSYNC_OK
+               ? msy_read_give(snapshot, snapshot_ended(snapshot, collection, values, error))
+               : status;
+}
+
 static meshsync_status snapshot_count(meshsync_snapshot *snapshot, const char *collection,
                                       uint64_t *keys, meshsync_error *error)
 {

@@ -2,6 +2,7 @@
 #include "state/ended.h"
 
 #include "state/control.h"
+#include "state/state.h"
 #include "wire/timed.h"
 
 meshsync_status msy_entry_ended(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
@@ -52,4 +53,31 @@ meshsync_status msy_leaf_lasting(struct msy_store_txn *txn, const struct msy_lea
     }
     *leaf = scratch;
     return status == MESHSYNC_OK ? msy_leaf_drop_ended(txn, scratch, now_ms) : status;
+}
+
+meshsync_status msy_ended_count(const struct msy_view *view, meshsync_bytes collection,
+                                uint64_t *count)
+{
+    uint8_t prefix[MSY_KEY_BYTES_MAX];
+    struct msy_store_each row = {.txn = view->txn, .table = MSY_TABLE_STATE};
+    struct msy_leaf leaf;
+    uint32_t number = 0;
+    meshsync_status status = msy_control_number(view->txn, view->space, collection, &number);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* It has no data yet. */
+    }
+    row.prefix = msy_key_state(prefix, view->space, number, msy_bytes(NULL, 0));
+    msy_leaf_init(&leaf, view->alloc);
+    while (msy_store_each(&row)) {
+        row.status = msy_leaf_read(&leaf, row.key, row.value);
+        if (row.status != MESHSYNC_OK) {
+            row.status = msy_store_doubt_leaf(view->txn, row.key, row.status);
+            continue;
+        }
+        const uint32_t all = leaf.entries_count;
+        row.status = msy_leaf_drop_ended(view->txn, &leaf, view->now_ms);
+        *count += all - leaf.entries_count;
+    }
+    msy_leaf_fini(&leaf);
+    return row.status;
 }

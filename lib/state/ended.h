@@ -20,4 +20,9 @@ meshsync_status msy_leaf_drop_ended(struct msy_store_txn *txn, struct msy_leaf *
 meshsync_status msy_leaf_lasting(struct msy_store_txn *txn, const struct msy_leaf **leaf,
                                  uint64_t now_ms, struct msy_leaf *scratch);
 
+struct msy_view;
+/* Adds to *count how many values of a collection a view of now passes over. */
+meshsync_status msy_ended_count(const struct msy_view *view, meshsync_bytes collection,
+                                uint64_t *count);
+
 #endif

@@ -5,6 +5,7 @@
 
 #include "base/error.h"
 #include "wire/array.h"
+#include "wire/timed.h"
 
 enum { EXT_JSON = 1, EXT_MSGPACK = 2, EXT_ARRAY = 5, EXT_ROW = 6 };
 
@@ -116,10 +117,6 @@ void msy_value_decode(meshsync_bytes payload, meshsync_value *value)
     struct msy_cursor cursor;
     struct msy_msgpack_head head;
     memset(value, 0, sizeof *value);
-    if (msy_mp_short_bin(payload, &value->bytes)) { /* Most values have this form. */
-        value->type = MESHSYNC_VALUE_BYTES;
-        return;
-    }
     value->type = MESHSYNC_VALUE_OPAQUE;
     value->bytes = payload;
     msy_cursor_init(&cursor, payload);
@@ -160,4 +157,16 @@ void msy_value_decode(meshsync_bytes payload, meshsync_value *value)
     case MSY_MP_MAP: return;
     }
     value->bytes = (meshsync_bytes){NULL, 0};
+}
+
+uint64_t msy_value_show(meshsync_bytes payload, meshsync_value *value)
+{
+    memset(value, 0, sizeof *value);
+    if (msy_mp_short_bin(payload, &value->bytes)) { /* Most values have this form. */
+        value->type = MESHSYNC_VALUE_BYTES;
+        return 0;
+    }
+    const uint64_t due_ms = msy_timed_open(&payload);
+    msy_value_decode(payload, value);
+    return due_ms;
 }

@@ -4,7 +4,6 @@
 #define MSY_WIRE_VALUE_H
 
 #include "wire/msgpack_check.h"
-#include "wire/timed.h"
 
 /* Appends the msgpack form of a value. E_INVALID: the type is wrong, STRING or JSON is not UTF-8,
  * or MSGPACK is not one canonical value. Does not check JSON syntax. E_LIMIT: over
@@ -15,12 +14,7 @@ meshsync_status msy_value_encode(const meshsync_value *value, struct msy_buf *ou
 void msy_value_decode(meshsync_bytes payload, meshsync_value *value);
 /* The same for the payload of an op on data, which may be a timed value. Returns the Unix ms at
  * which it is due; 0: never. */
-static inline uint64_t msy_value_show(meshsync_bytes payload, meshsync_value *value)
-{
-    const uint64_t due_ms = msy_timed_open(&payload);
-    msy_value_decode(payload, value);
-    return due_ms;
-}
+uint64_t msy_value_show(meshsync_bytes payload, meshsync_value *value);
 
 /* Gets the stored form of an ARRAY, ROW or OPAQUE value in two parts: its first bytes, whose number
  * is returned, and the rest. */

@@ -69,19 +69,20 @@ meshsync_status api_case_policy(struct api_world *world)
     return status;
 }
 
-/* One value that ends long after the test, and one that has ended. */
+/* Values that end long after the test, so that no node writes by itself meanwhile. */
 meshsync_status api_case_expiry(struct api_world *world)
 {
-    const meshsync_bytes keys[] = {meshsync_bytes_of("lasting"), meshsync_bytes_of("ended")};
+    const meshsync_bytes keys[] = {meshsync_bytes_of("lasting"), meshsync_bytes_of("until")};
     const meshsync_value value = meshsync_value_int(1);
     meshsync_snapshot *snapshot = NULL;
     meshsync_txn *txn = NULL;
     meshsync_entry entry;
     uint64_t due_ms = 0;
+    uint64_t ended = 0;
     meshsync_status status = meshsync_txn_begin(world->spaces[0], &txn, &world->error);
     for (size_t i = 0; i < 2 && status == MESHSYNC_OK; i++) {
         status = i == 0 ? meshsync_txn_set_ttl(txn, 86400000, &world->error)
-                        : meshsync_txn_set_due(txn, 1, &world->error);
+                        : meshsync_txn_set_due(txn, UINT64_MAX, &world->error);
         if (status == MESHSYNC_OK) {
             status = meshsync_txn_put(txn, "r", &(meshsync_path){&keys[i], 1}, &value, NULL,
                                       &world->error);
@@ -100,7 +101,16 @@ meshsync_status api_case_expiry(struct api_world *world)
         meshsync_txn_abort(txn);
         return status;
     }
-    return meshsync_txn_commit(txn, NULL, NULL, &world->error);
+    snapshot = NULL;
+    status = meshsync_txn_commit(txn, NULL, NULL, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_open(world->spaces[0], &snapshot, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_ended(snapshot, "r", &ended, &world->error);
+    }
+    meshsync_snapshot_close(snapshot);
+    return status;
 }
 
 meshsync_status api_case_diff(struct api_world *world)

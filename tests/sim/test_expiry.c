@@ -320,6 +320,7 @@ static void a_snapshot_keeps_its_time_and_a_tag_its_values(void **state)
     meshsync_snapshot *snapshot = NULL;
     meshsync_tag_report report = {.size = sizeof report};
     uint64_t keys = 0;
+    uint64_t ended = 0;
     (void)state;
     put(0, "k", 7, 5 * SECOND_MS);
     MUST(meshsync_tag_create(space_at(0), "v1", NULL, NULL, NULL, &error));
@@ -329,9 +330,17 @@ static void a_snapshot_keeps_its_time_and_a_tag_its_values(void **state)
     run(SOON_MS);
     MUST(meshsync_snapshot_count(snapshot, "r", &keys, &error));
     assert_int_equal(keys, 1);
+    MUST(meshsync_snapshot_ended(snapshot, "r", &ended, &error));
+    assert_int_equal(ended, 0);
     MUST(meshsync_snapshot_renew(snapshot, &error));
     MUST(meshsync_snapshot_count(snapshot, "r", &keys, &error));
     assert_int_equal(keys, 0);
+    MUST(meshsync_snapshot_ended(snapshot, "r", &ended, &error));
+    assert_int_equal(ended, 1);
+    MUST(meshsync_snapshot_ended(snapshot, "m", &ended, &error));
+    assert_int_equal(ended, 0);
+    assert_int_equal(meshsync_snapshot_ended(snapshot, "none", &ended, &error),
+                     MESHSYNC_E_NOT_FOUND);
     meshsync_snapshot_close(snapshot);
     assert_int_equal(read_at(2, "k", "v1").values[0], 7); /* Not deleted yet, */
     assert_int_equal(read_at(0, "k", "v1").values[0], 7); /* and deleted. */

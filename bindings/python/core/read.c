@@ -258,7 +258,8 @@ static PyObject *snapshot_cursor(struct core_snapshot *self, PyObject *args)
     return status != MESHSYNC_OK ? core_raise(status, &error) : PyUnicode_FromString(text);
 }
 
-/* The digest of one collection, or None when the snapshot does not have it. */
+/* What names the content of one collection, or None when the snapshot does not have it: its digest,
+ * and the number of values that have ended but still count in that. */
 static PyObject *snapshot_collection(struct core_snapshot *self, PyObject *args)
 {
     const char *name = NULL;
@@ -267,13 +268,22 @@ static PyObject *snapshot_collection(struct core_snapshot *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "s", &name) || core_snapshot_take(self) != 0) {
         return NULL;
     }
-    const meshsync_status status = meshsync_snapshot_collection(self->handle, name, &info, &error);
+    uint64_t ended = 0;
+    meshsync_status status = meshsync_snapshot_collection(self->handle, name, &info, &error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_ended(self->handle, name, &ended, &error);
+    }
     core_snapshot_end(self);
     if (status == MESHSYNC_E_NOT_FOUND) {
         Py_RETURN_NONE;
     }
-    return status != MESHSYNC_OK ? core_raise(status, &error)
-                                 : core_hex(info.digest, sizeof info.digest);
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, &error);
+    }
+    char text[2 * MESHSYNC_DIGEST_BYTES + 1];
+    meshsync_hex_format(info.digest, sizeof info.digest, text);
+    return ended == 0 ? PyUnicode_FromString(text)
+                      : PyUnicode_FromFormat("%s less %llu", text, (unsigned long long)ended);
 }
 
 /* Scans. */

@@ -78,6 +78,22 @@ def test_a_row_by_column_ends_as_a_whole(space):
     until(lambda: "k" not in rows)
 
 
+def test_a_frozen_table_is_named_by_the_rows_that_are_left(tmp_path):
+    with ms.open(tmp_path / "node", network=False) as node:
+        rows = node.space("lab").table("rows", {"n": "i4"})
+        rows["stays"] = {"n": 1}
+        rows.put("ends", {"n": 2}, ttl=2)
+        with rows.space.snapshot() as now:
+            before = now.freeze("rows")
+    with ms.open(tmp_path / "node", read_only=True) as node:  # Nobody deletes meanwhile.
+        space = node.space("lab")
+        until(lambda: "ends" not in space.table("rows"))
+        with space.snapshot() as now:
+            after = now.freeze("rows")
+    assert list(after["n"]) == [1]
+    assert before.digest != after.digest or before.rows == 1  # On a slow day it had ended already.
+
+
 def test_a_guard_refuses_what_is_not_meant(space):
     table = space.table("t")
     table.update((str(i), i) for i in range(10))
