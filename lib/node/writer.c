@@ -325,6 +325,7 @@ static meshsync_status writer_open_machine(struct msy_writer *writer, meshsync_e
         .log = &node->log,
         .clock_ahead_ms_max = node->options.clock_ahead_ms_max,
         .helper = &writer->helper.port,
+        .ticking = &writer->ticking,
     };
     if (!writer->checked && msy_store_is_suspect(node->store)) {
         options.check_entries_max = MSY_CHECK_ENTRIES_MAX;
@@ -383,6 +384,7 @@ static void writer_failed(struct msy_writer *writer, meshsync_status status, mes
     if (status == MESHSYNC_E_INTERNAL && writer->frozen == MESHSYNC_OK) {
         writer_freeze(writer, status);
     }
+    writer->refused_full = writer_is_full(status) && writer->count > 0;
     if (writer_is_full(status)) {
         msy_network_restart_full(writer->node->network);
         writer_remove(writer);
@@ -519,6 +521,11 @@ static void writer_tick(struct msy_writer *writer)
     writer->rests = true;
     (void)msy_remember_save(writer->node->remember, NULL); /* Tried again if it fails. */
     writer_look(writer);
+    /* In a full store values must go on ending: that is the way to new room. */
+    if (writer->replica == NULL && writer->refused_full && writer->frozen == MESHSYNC_OK &&
+        msy_store_known_timed(writer->node->store)) {
+        (void)writer_open_machine(writer, NULL);
+    }
     if (writer->replica == NULL || writer->frozen != MESHSYNC_OK) {
         return; /* The machine is opened again when there is work. */
     }

@@ -44,7 +44,9 @@ struct msy_writer {
     uint32_t count;
     uint64_t id_first; /* In this batch works[i] has the id id_first + i. */
     uint64_t sweep_at_ms;
-    bool rests;          /* No batch since the last tick. */
+    bool rests;        /* No batch since the last tick. */
+    bool refused_full; /* What failed last was work, for lack of room. */
+    struct msy_ticking ticking;
     uint32_t last_count; /* Size and duration of the last batch. */
     uint64_t last_us;
     struct msy_replica_stats base; /* Sums of earlier machines. */

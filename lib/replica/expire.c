@@ -8,9 +8,11 @@
 #include "replica/standing.h"
 
 enum {
-    EXPIRE_TICK_OPS = 16384,   /* A tick begins no further change when it has seen so many ops. */
-    EXPIRE_CHANGE_OPS = 4096,  /* Deletes in one change of ours. */
-    EXPIRE_RETRY_MS = 3600000, /* Then a change is looked at again that we could not deal with. */
+    EXPIRE_TICK_OPS = 16384,    /* A tick begins no further change when it has seen so many ops. */
+    EXPIRE_CHANGE_OPS = 4096,   /* Deletes in one change of ours. */
+    EXPIRE_RETRY_MS = 3600000,  /* Then a change is looked at again that we could not deal with. */
+    EXPIRE_DELETE_BYTES = 256,  /* The most that a delete adds to the store, besides its path, */
+    EXPIRE_CHANGE_BYTES = 2048, /* and a change, besides its deletes. */
     /* After so large a step forward the clock must hold for so many ticks, or peers confirm it: a
      * clock that is wrong for a moment must not delete what has time left. */
     EXPIRE_JUMP_MS = 3600000,
@@ -25,6 +27,7 @@ struct expire {
     struct msy_replica *replica;
     uint64_t now_ms;
     uint32_t ops;                  /* Looked at in this tick. */
+    uint64_t spare_bytes;          /* What its deletes may still add: compacting needs the rest. */
     struct msy_space_state *space; /* Of the request. */
     struct msy_request request;
     struct msy_buf bytes; /* Of the change at hand: what a store lends ends with a write. */
@@ -36,18 +39,29 @@ struct expire {
 /* Up to when values are deleted now; 0: the clock is not believed yet. */
 static uint64_t expire_horizon(struct msy_replica *replica)
 {
+    struct msy_ticking *ticking = replica->ticking;
     const uint64_t before_ms =
-        replica->ticked_ms != 0 ? replica->ticked_ms : msy_hlc_ms(replica->hlc.last);
+        ticking->last_ms != 0 ? ticking->last_ms : msy_hlc_ms(replica->hlc.last);
     if (replica->now_ms > before_ms + EXPIRE_JUMP_MS) {
-        replica->unsure_ticks = EXPIRE_JUMP_TICKS;
+        ticking->unsure_ticks = EXPIRE_JUMP_TICKS;
     }
-    replica->ticked_ms = replica->now_ms;
-    replica->unsure_ticks -= replica->unsure_ticks > 0 ? 1 : 0;
-    const bool believed = replica->unsure_ticks == 0 || replica->peers_agree;
+    ticking->last_ms = replica->now_ms;
+    ticking->unsure_ticks -= ticking->unsure_ticks > 0 ? 1 : 0;
+    const bool believed = ticking->unsure_ticks == 0 || replica->peers_agree;
     return believed && !msy_replica_is_ahead(replica) ? replica->now_ms : 0;
 }
 
 /* ---- Deleting ---- */
+
+static bool expire_has_room(const struct expire *at)
+{
+    return at->spare_bytes > EXPIRE_CHANGE_BYTES;
+}
+
+static void expire_take_room(struct expire *at, uint64_t bytes)
+{
+    at->spare_bytes -= bytes < at->spare_bytes ? bytes : at->spare_bytes;
+}
 
 static meshsync_status expire_commit(struct expire *at)
 {
@@ -55,6 +69,7 @@ static meshsync_status expire_commit(struct expire *at)
     if (at->request.intents_count == 0) {
         return MESHSYNC_OK;
     }
+    expire_take_room(at, EXPIRE_CHANGE_BYTES);
     at->request.meta = msy_bytes(expire_meta, sizeof expire_meta);
     meshsync_status status = msy_commit_own(at->replica, at->space, &at->request, &tip);
     msy_request_reset(&at->request);
@@ -89,6 +104,7 @@ static meshsync_status expire_op(struct expire *at, uint64_t lsn, uint32_t index
                                       .path = op->path,
                                       .payload = msy_bytes(msy_commit_nil, 1),
                                       .context = msy_bytes(context, len)};
+    expire_take_room(at, EXPIRE_DELETE_BYTES + 2 * op->path.len);
     status = msy_request_add(&at->request, &intent);
     return status == MESHSYNC_OK && at->request.intents_count >= EXPIRE_CHANGE_OPS
                ? expire_commit(at)
@@ -104,7 +120,7 @@ static meshsync_status expire_ops(struct expire *at, uint64_t lsn, uint32_t reco
         meshsync_bytes payload = at->change.ops[i].payload;
         const uint64_t due_ms =
             at->change.ops[i].kind == MSY_OP_VALUE ? msy_timed_open(&payload) : 0;
-        if (due_ms > at->now_ms) {
+        if (due_ms > at->now_ms || (due_ms != 0 && !expire_has_room(at))) {
             next_ms = due_ms < next_ms ? due_ms : next_ms;
         } else if (due_ms != 0) {
             status = expire_op(at, lsn, i);
@@ -209,7 +225,8 @@ static meshsync_status expire_row(struct expire *at, struct msy_due due)
 static meshsync_status expire_all(struct expire *at, struct msy_due due)
 {
     meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK && due.at_ms <= at->now_ms && at->ops < EXPIRE_TICK_OPS) {
+    while (status == MESHSYNC_OK && due.at_ms <= at->now_ms && at->ops < EXPIRE_TICK_OPS &&
+           expire_has_room(at)) {
         status = expire_row(at, due);
         if (status == MESHSYNC_OK) {
             status = msy_due_first(at->replica->txn, &due);
@@ -229,10 +246,14 @@ meshsync_status msy_expire_tick(struct msy_replica *replica)
     if (status != MESHSYNC_OK || due.at_ms > now_ms) {
         return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
-    struct expire *at = (struct expire *)msy_new(replica->alloc, sizeof *at);
+    const uint64_t spare_bytes = msy_store_spare(replica->txn);
+    struct expire *at = spare_bytes > EXPIRE_CHANGE_BYTES
+                            ? (struct expire *)msy_new(replica->alloc, sizeof *at)
+                            : NULL;
     if (at == NULL) {
         return MESHSYNC_OK; /* At another tick. */
     }
+    at->spare_bytes = spare_bytes;
     at->replica = replica;
     at->now_ms = now_ms;
     msy_request_init(&at->request, replica->alloc);

@@ -12,6 +12,8 @@
 
 /* What one step looks at, at the most, whatever its brake says. */
 enum { FORGET_OPS_MAX = 65536, FORGET_RECORDS_MAX = 65536 };
+/* Of the store's spare room for each op: where little is left, steps are short enough to fit. */
+enum { FORGET_OP_BYTES = 512 };
 
 struct msy_forget {
     struct msy_alloc *alloc;
@@ -415,6 +417,8 @@ static meshsync_status forget_go_on(struct forget_step *at, uint64_t end,
                                     struct msy_replica_brake *brake)
 {
     struct msy_record record;
+    const uint64_t fit = msy_store_spare(at->replica->txn) / FORGET_OP_BYTES;
+    const uint64_t ops_max = fit < FORGET_OPS_MAX ? fit : FORGET_OPS_MAX;
     uint32_t records = 0;
     bool enough = false;
     while (at->floor.lsn < end && !enough) {
@@ -439,7 +443,7 @@ static meshsync_status forget_go_on(struct forget_step *at, uint64_t end,
         }
         at->floor.lsn += 1;
         records += 1;
-        enough = brake->enough(brake) || at->ops >= FORGET_OPS_MAX || records >= FORGET_RECORDS_MAX;
+        enough = brake->enough(brake) || at->ops >= ops_max || records >= FORGET_RECORDS_MAX;
     }
     return MESHSYNC_OK;
 }

@@ -232,11 +232,11 @@ struct msy_replica {
     struct msy_vouched vouched[MSY_VOUCHED_MAX];
     uint32_t vouched_count;
     struct msy_suspect suspect;
-    bool peers_agree;      /* Their clocks confirm ours. */
-    bool puts_right;       /* They lack what our clock was ahead for: the next tick goes on anew. */
-    uint64_t ahead_at_ms;  /* Not before. */
-    uint64_t ticked_ms;    /* The time of the last TICK, */
-    uint32_t unsure_ticks; /* and for how many more it is not believed (replica/expire.c). */
+    bool peers_agree;     /* Their clocks confirm ours. */
+    bool puts_right;      /* They lack what our clock was ahead for: the next tick goes on anew. */
+    uint64_t ahead_at_ms; /* Not before. */
+    struct msy_ticking *ticking; /* That of the options, or the next member. */
+    struct msy_ticking own_ticking;
     struct msy_replica_stats stats;
     struct msy_vector scratch_vector;
     struct msy_leaf scratch_leaf;

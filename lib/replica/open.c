@@ -319,6 +319,7 @@ meshsync_status msy_replica_open(const struct msy_replica_options *options, uint
     replica->log = options->log;
     replica->clock_ahead_ms_max = options->clock_ahead_ms_max;
     replica->verified = options->verified;
+    replica->ticking = options->ticking != NULL ? options->ticking : &replica->own_ticking;
     replica->hasher = msy_hasher_default;
     replica->hasher.helper = options->helper;
     replica->repair_pass_max = MSY_REPAIR_PASS_MAX;

@@ -20,6 +20,12 @@
 
 struct msy_replica; /* Opaque. */
 
+/* How far a node believes its clock when values end (replica/expire.c). Begins with zeros. */
+struct msy_ticking {
+    uint64_t last_ms;      /* The time of the last TICK, */
+    uint32_t unsure_ticks; /* and for how many more it is not believed. */
+};
+
 struct msy_replica_options {
     struct msy_alloc *alloc;
     struct msy_store *store;             /* Outlives the replica. */
@@ -30,6 +36,7 @@ struct msy_replica_options {
     uint64_t check_entries_max;      /* A store with more is not checked at opening; 0: none is. */
     struct msy_verified *verified;   /* May be NULL; lent: shared by the nodes of a simulation. */
     const struct msy_helper *helper; /* May be NULL; lent. */
+    struct msy_ticking *ticking;     /* May be NULL; lent, so that it outlasts a failed step. */
 };
 
 enum msy_replica_event_type {

@@ -74,7 +74,7 @@ uint64_t msy_lmdb_disk_room(struct msy_lmdb_store *store, uint64_t used, uint64_
     return end > used + kept ? end - used - kept : 0;
 }
 
-uint64_t msy_lmdb_disk_left(const struct msy_lmdb_store *store, uint64_t used)
+uint64_t msy_lmdb_disk_left(const struct msy_lmdb_store *store, uint64_t used, bool removes)
 {
     struct room room;
     if (!room_look(store, &room)) {
@@ -82,7 +82,8 @@ uint64_t msy_lmdb_disk_left(const struct msy_lmdb_store *store, uint64_t used)
     }
     uint64_t end = store->aside_end > room.end ? store->aside_end : room.end;
     uint64_t left = room.free_bytes + end;
-    return left > used + room.kept_bytes ? left - used - room.kept_bytes : 0;
+    uint64_t kept = removes ? room.kept_bytes / 2 : room.kept_bytes;
+    return left > used + kept ? left - used - kept : 0;
 }
 
 int msy_lmdb_disk_why(struct msy_lmdb_store *store, int result)

@@ -4,8 +4,12 @@
 
 enum { STATS_ROOT_PAGES = 2 };
 /* How much more of the free disk than of the room below the store's limit may go into memory first.
- * A commit must never reach that limit. */
-enum { STATS_DISK_SHARE = 16 };
+ * A commit must never reach that limit. With more, the pages that scattered rows change did not fit
+ * on the disk any more. */
+enum { STATS_DISK_SHARE = 4 };
+/* On disk a row that is removed takes a copy of its page, and copies are free only two commits
+ * later: so many times what the removal adds to the store. */
+enum { STATS_COPY_SHARE = 64 };
 
 static uint64_t stats_pages(const struct msy_page_tree *tree)
 {
@@ -99,8 +103,20 @@ uint64_t msy_lmdb_room(struct msy_store_txn *base)
     if (msy_lmdb_used_bytes(txn, &used) != MESHSYNC_OK || used >= cap) {
         return 0;
     }
-    uint64_t left = msy_lmdb_disk_left(txn->store, used);
+    uint64_t left = msy_lmdb_disk_left(txn->store, used, false);
     return left < (cap - used) / STATS_DISK_SHARE ? left * STATS_DISK_SHARE : cap - used;
+}
+
+uint64_t msy_lmdb_spare(struct msy_store_txn *base)
+{
+    struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
+    uint64_t cap = txn->store->bytes_max - txn->store->bytes_max / 40;
+    uint64_t used = 0;
+    if (msy_lmdb_used_bytes(txn, &used) != MESHSYNC_OK || used >= cap) {
+        return 0;
+    }
+    uint64_t left = msy_lmdb_disk_left(txn->store, used, true) / STATS_COPY_SHARE;
+    return left < cap - used ? left : cap - used;
 }
 
 bool msy_lmdb_has_disk(struct msy_store_txn *base, uint64_t bytes)

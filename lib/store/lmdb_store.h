@@ -194,8 +194,9 @@ int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool
  * used is the current use. removes: includes the room kept for changes that remove data. */
 uint64_t msy_lmdb_disk_room(struct msy_lmdb_store *store, uint64_t used, uint64_t need,
                             bool removes);
-/* The same without reserving room, so other programs may still take it. */
-uint64_t msy_lmdb_disk_left(const struct msy_lmdb_store *store, uint64_t used);
+/* The same without reserving room, so other programs may still take it. removes: includes half of
+ * the room that is kept. */
+uint64_t msy_lmdb_disk_left(const struct msy_lmdb_store *store, uint64_t used, bool removes);
 /* Finds out why a commit failed before its root was written. LMDB reports EIO also when the disk is
  * full. */
 int msy_lmdb_disk_why(struct msy_lmdb_store *store, int result);
@@ -270,6 +271,8 @@ uint64_t msy_lmdb_mark(struct msy_store *store, uint64_t commit);
 bool msy_lmdb_widen(struct msy_store *store);
 /* Bytes that can be put until only removals are accepted. */
 uint64_t msy_lmdb_room(struct msy_store_txn *txn);
+/* For msy_store_spare(). */
+uint64_t msy_lmdb_spare(struct msy_store_txn *txn);
 /* True if the disk has room for this many more bytes, besides the room kept for removals. */
 bool msy_lmdb_has_disk(struct msy_store_txn *txn, uint64_t bytes);
 /* Statistics of exactly this snapshot. */

@@ -119,6 +119,12 @@ void msy_store_use_reserve(struct msy_store_txn *txn)
     txn->uses_reserve = true;
 }
 
+uint64_t msy_store_spare(struct msy_store_txn *txn)
+{
+    struct msy_store_txn *tree = msy_store_on_disk(txn);
+    return tree->ops->spare != NULL ? tree->ops->spare(tree) : UINT64_MAX;
+}
+
 void msy_store_expect_many(struct msy_store_txn *txn)
 {
     txn->large = true;
@@ -371,6 +377,11 @@ void msy_store_set_timed(struct msy_store_txn *txn)
 {
     txn->timed = MSY_HAS_SOME;
     atomic_store(&txn->store->timed, MSY_HAS_SOME);
+}
+
+bool msy_store_known_timed(struct msy_store *store)
+{
+    return atomic_load(&store->timed) == MSY_HAS_SOME;
 }
 
 bool msy_store_forgot(struct msy_store_txn *txn)

@@ -117,6 +117,9 @@ void msy_store_abort(struct msy_store_txn *txn);
 /* Lets later puts of a write transaction also use the last 5 % of the limit. For changes that
  * remove more than they add, so that a full store can be emptied. */
 void msy_store_use_reserve(struct msy_store_txn *txn);
+/* About how many bytes a write transaction that uses the reserve can add, so that half of the
+ * reserve is left. */
+uint64_t msy_store_spare(struct msy_store_txn *txn);
 /* Tells that a write transaction will change many rows that lie close together. They then go to
  * their place at once, which costs less for each, and leaves no work for the commits of others. */
 void msy_store_expect_many(struct msy_store_txn *txn);
@@ -249,6 +252,8 @@ void msy_store_set_holed(struct msy_store_txn *txn);
 /* The same for values with a due time (log/due.h). */
 bool msy_store_timed(struct msy_store_txn *txn);
 void msy_store_set_timed(struct msy_store_txn *txn);
+/* As far as the writing process has learned. */
+bool msy_store_known_timed(struct msy_store *store);
 
 /* The same for changes of which only the name is left (log/floor.h). */
 bool msy_store_forgot(struct msy_store_txn *txn);

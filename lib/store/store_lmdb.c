@@ -773,6 +773,7 @@ const struct msy_store_ops msy_lmdb_ops = {
     .share = msy_lmdb_share,
     .look = msy_lmdb_look,
     .is_sound = msy_lmdb_is_sound,
+    .spare = msy_lmdb_spare,
 };
 
 void msy_store_library(int *major, int *minor, int *patch)

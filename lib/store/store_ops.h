@@ -76,6 +76,7 @@ struct msy_store_ops {
     bool (*is_sound)(struct msy_store_txn *txn, const struct msy_store_part *part);
     /* Of the store that began txn. NULL: it cannot tell. */
     bool (*is_newest)(struct msy_store_txn *txn);
+    uint64_t (*spare)(struct msy_store_txn *txn); /* NULL: that of on_disk, or no limit. */
 };
 
 /* These are the first members of each implementation's own structs. Only store.c changes them. The

@@ -5,6 +5,7 @@ command and the log name the disk, reading and deleting go on, also after a kill
 nothing that was acknowledged is lost, and with room again the same process writes."""
 
 import os
+import random
 import shutil
 import subprocess
 import sys
@@ -123,6 +124,28 @@ def one(checks, place, kind):
     checks.equal(node.stop(), 0, f"{kind}: it ends in order")
 
 
+def by_itself(checks, place):
+    """A store fills its disk with keys that lie far apart, each of which changes another page."""
+    drawn = random.Random(1)
+    for size in range(20, 26):
+        disk = place.path(f"own-{size}")
+        os.mkdir(disk)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}m", "tmpfs", disk], check=True)
+        node = place.node(os.path.join(disk, "node"))
+        node.log = disk + ".log"
+        node.run("space", "create", "s")
+        node.run("collection", "s", "c", "--type", "register")
+        checks.that(node.start(), "it starts")
+        keys = [f"{drawn.getrandbits(60):x}" for _ in range(100000)]
+        rows = "".join(f'{{"key":"{key}","value":"{"x" * 100}"}}\n' for key in keys)
+        done = node.run("import", "s", "c", place.write("rows.jsonl", rows))
+        checks.that("is full" in done.err, f"{size} MiB are full", done)
+        for key in keys[:3]:
+            done = node.run("del", "s", "c", key)
+            checks.that(done.code == 0, f"{size} MiB: a delete", done)
+        checks.equal(node.stop(), 0, f"{size} MiB: it ends in order")
+
+
 def output(checks, place):
     """What a command prints goes to a file on a full disk."""
     node = place.node("prints")
@@ -136,6 +159,7 @@ def output(checks, place):
 def test(checks):
     with Place("full") as place:
         output(checks, place)
+        by_itself(checks, place)
         for kind in KINDS:
             one(checks, place, kind)
         subprocess.run(f"umount {place.folder}/*/ 2>/dev/null", shell=True, check=False)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shows that a node whose store takes no more asks its peers ever more seldom for what it cannot
- * keep, goes on serving reads and removals, and catches up when it is opened with more room. */
+ * keep, goes on serving reads and removals, and catches up when it is opened with more room.
+ * Values that end make room in it. */
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -23,6 +24,8 @@ static void count_failures(void *user, int32_t level, const char *component, con
         atomic_fetch_add(&failures, 1);
     }
 }
+
+enum { ENDED_WAIT_MS = 120000 };
 
 static void pause_ms(long ms)
 {
@@ -184,9 +187,57 @@ static void deletes_are_taken_beside_puts(void **state)
     api_remove(folder);
 }
 
+/* Puts so many new keys, all of which end at one moment. */
+static meshsync_status put_ending(meshsync_space *space, uint32_t count, uint64_t due_ms)
+{
+    static const uint8_t bytes[100];
+    static uint32_t next;
+    const meshsync_value value = meshsync_value_bytes(bytes, sizeof bytes);
+    meshsync_error error = {0};
+    meshsync_txn *txn = NULL;
+    API_OK(meshsync_txn_begin(space, &txn, &error));
+    API_OK(meshsync_txn_set_due(txn, due_ms, &error));
+    for (uint32_t i = 0; i < count; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "%08x", (unsigned)(next++ * 2654435761u));
+        const meshsync_bytes part = meshsync_bytes_of(key);
+        API_OK(meshsync_txn_put(txn, "r", &(meshsync_path){&part, 1}, &value, NULL, &error));
+    }
+    return meshsync_txn_commit(txn, NULL, NULL, &error);
+}
+
+/* The deletes of all these values together have no room, and the program keeps trying to write. */
+static void a_store_full_of_values_that_end_gets_room(void **state)
+{
+    char folder[API_PATH_BYTES_MAX];
+    meshsync_collection_info info = {.size = sizeof info, .entries = 1};
+    meshsync_error error = {0};
+    (void)state;
+    api_folder(folder);
+    meshsync_node *node = open_with(folder, 4 << 20);
+    meshsync_space *space = api_space(node);
+    const uint64_t due_ms = ((uint64_t)time(NULL) + 2) * 1000;
+    for (uint32_t count = 250; count > 0; count /= 5) {
+        while (put_ending(space, count, due_ms) == MESHSYNC_OK) {
+        }
+    }
+    for (int waited = 0; info.entries > 0 && waited < ENDED_WAIT_MS; waited += 200) {
+        API_OK(meshsync_space_compact(space, NULL, NULL, &error));
+        assert_int_equal(put_ending(space, 20000, due_ms), MESHSYNC_E_STORE_FULL);
+        pause_ms(200);
+        API_OK(meshsync_collection_find(space, "r", &info, &error));
+    }
+    assert_int_equal(info.entries, 0);
+    API_OK(meshsync_space_compact(space, NULL, NULL, &error));
+    assert_int_equal(put_ending(space, 3000, 0), MESHSYNC_OK);
+    assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
+    api_remove(folder);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_full_node_is_patient),
-                                       cmocka_unit_test(deletes_are_taken_beside_puts)};
+                                       cmocka_unit_test(deletes_are_taken_beside_puts),
+                                       cmocka_unit_test(a_store_full_of_values_that_end_gets_room)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
