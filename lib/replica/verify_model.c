@@ -24,8 +24,8 @@ static int replay_digest_order(const void *item, const void *collection)
     return number < sought ? -1 : number > sought;
 }
 
-static meshsync_status replay_digest_of(struct msy_model *at, uint32_t collection,
-                                        struct msy_model_digest **digest)
+meshsync_status msy_model_digest_of(struct msy_model *at, uint32_t collection,
+                                    struct msy_model_digest **digest)
 {
     uint32_t index = 0;
     if (msy_array_find(at->digests, at->digests_count, sizeof(struct msy_model_digest *),
@@ -58,7 +58,7 @@ meshsync_status msy_model_count_dot(struct msy_model *at, uint32_t collection,
     if (at->counted) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = replay_digest_of(at, collection, &digest);
+    meshsync_status status = msy_model_digest_of(at, collection, &digest);
     if (status == MESHSYNC_OK) {
         memcpy(key, op_hash, MSY_LEAF_HASH_BYTES);
         memcpy(key + MSY_LEAF_HASH_BYTES, actor->id, sizeof actor->id);

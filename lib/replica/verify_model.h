@@ -61,6 +61,9 @@ struct msy_model {
 /* In which pass is the leaf with this key, and is it in that at hand? */
 uint32_t msy_model_pass_of(const struct msy_model *at, meshsync_bytes key);
 bool msy_model_has(const struct msy_model *at, meshsync_bytes key);
+/* The sum of a collection; an empty one is made when it has none. */
+meshsync_status msy_model_digest_of(struct msy_model *at, uint32_t collection,
+                                    struct msy_model_digest **digest);
 /* Adds a dot to the sum of its collection. */
 meshsync_status msy_model_count_dot(struct msy_model *at, uint32_t collection,
                                     const struct msy_actor *actor, uint64_t seq, uint32_t index,

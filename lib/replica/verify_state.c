@@ -316,13 +316,30 @@ static meshsync_status replay_put_digest(struct msy_model *at,
     return msy_sums_write(at->txn, at->space, digest->collection, digest->entries, &digest->sum);
 }
 
+/* A collection in which nothing lives has a digest, too: the empty one. */
+static meshsync_status replay_all_digests(struct msy_model *at)
+{
+    uint8_t key[9];
+    struct msy_model_digest *digest = NULL;
+    struct msy_store_each row = {.txn = at->txn, .table = MSY_TABLE_NAMES};
+    row.prefix = msy_bytes(msy_key_collection_number(key, at->space, 0).data, sizeof key - 4);
+    while (msy_store_each(&row)) {
+        if (row.key.len == sizeof key) {
+            const uint32_t collection = msy_get_be32(row.key.data + row.prefix.len);
+            row.status = msy_model_digest_of(at, collection, &digest);
+        }
+    }
+    return row.status;
+}
+
 static meshsync_status replay_compare_digests(struct msy_model *at)
 {
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = replay_all_digests(at);
     for (uint32_t i = 0; i < at->digests_count && status == MESHSYNC_OK; i++) {
         uint64_t entries = 0;
         struct msy_model_digest *digest = at->digests[i];
         status = msy_sums_read(at->txn, at->space, digest->collection, &entries, &digest->stored);
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Read as empty. */
         bool same = status == MESHSYNC_OK && entries == digest->entries &&
                     memcmp(&digest->stored, &digest->sum, sizeof digest->sum) == 0;
         if (!same && at->mode == MSY_VERIFY_MEND) {
@@ -330,7 +347,6 @@ static meshsync_status replay_compare_digests(struct msy_model *at)
         } else {
             at->report->damaged_indexes += same ? 0 : 1;
         }
-        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     return status;
 }

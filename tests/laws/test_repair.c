@@ -18,6 +18,7 @@
 #include "replica/machine.h"
 #include "replica/verify.h"
 #include "state/control.h"
+#include "state/sums.h"
 #include "tries.h"
 
 enum { REPAIRS_DEFAULT = 300, SEED_BASE = 70000, TICKS_MAX = 100000 };
@@ -274,6 +275,50 @@ static void test_forgetting_during_a_repair(void **state)
     assert_true(forgotten > count / 2);
 }
 
+/* Adds to the number of live dots that a collection's digest states, and returns what it was. */
+static uint64_t miscount(const struct lab_replica *replica, uint32_t collection, uint64_t more)
+{
+    static struct msy_lthash sum;
+    struct msy_store_txn *txn = NULL;
+    uint64_t entries = 0;
+    assert_int_equal(msy_store_begin(replica->store, MSY_TXN_WRITE, &txn), MESHSYNC_OK);
+    const meshsync_status status = msy_sums_read(txn, replica->space, collection, &entries, &sum);
+    assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND);
+    assert_int_equal(msy_sums_write(txn, replica->space, collection, entries + more, &sum),
+                     MESHSYNC_OK);
+    assert_int_equal(msy_store_commit(txn), MESHSYNC_OK);
+    return entries;
+}
+
+static bool has_collection(const struct lab_replica *replica, uint32_t collection)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_bytes name;
+    assert_int_equal(msy_store_begin(replica->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    const meshsync_status status = msy_control_name(txn, replica->space, collection, &name);
+    msy_store_abort(txn);
+    return status == MESHSYNC_OK;
+}
+
+/* Also that of a collection in which nothing lives, so that the replay has no sum for it. */
+static void test_every_wrong_digest_is_found(void **state)
+{
+    uint32_t empty = 0;
+    (void)state;
+    for (uint64_t seed = SEED_BASE; seed < SEED_BASE + 20; seed++) {
+        schedule_play(seed);
+        struct lab_replica *replica = &schedule_lab.replicas[0];
+        for (uint32_t collection = 1; has_collection(replica, collection); collection++) {
+            empty += miscount(replica, collection, 1) == 0 ? 1 : 0;
+            assert_false(is_sound(replica));
+            (void)miscount(replica, collection, UINT64_MAX);
+            assert_true(is_sound(replica));
+        }
+        lab_end(&schedule_lab);
+    }
+    assert_true(empty > 0);
+}
+
 static int setup(void **state)
 {
     (void)state;
@@ -303,6 +348,7 @@ int main(void)
         cmocka_unit_test(test_a_wrong_state_becomes_right),
         cmocka_unit_test_teardown(test_with_changes_that_do_not_count, as_before),
         cmocka_unit_test_teardown(test_with_forgotten_changes, as_before),
-        cmocka_unit_test(test_forgetting_during_a_repair)};
+        cmocka_unit_test(test_forgetting_during_a_repair),
+        cmocka_unit_test(test_every_wrong_digest_is_found)};
     return cmocka_run_group_tests(tests, setup, teardown);
 }
