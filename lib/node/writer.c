@@ -504,7 +504,7 @@ meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work
 
 /* ---- The thread ---- */
 
-/* Tells the machine the time when no work has come for a while. */
+/* Tells the machine the time, once in MSY_WRITER_TICK_MS, also while work keeps coming. */
 static void writer_tick(struct msy_writer *writer)
 {
     struct msy_replica_event tick = {.type = MSY_REPLICA_TICK, .id = writer->id_first};

@@ -5,8 +5,8 @@
 #include "state/state.h"
 #include "wire/timed.h"
 
-meshsync_status msy_entry_ended(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
-                                uint64_t now_ms, bool *ended)
+static meshsync_status ended_entry(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
+                                   uint64_t now_ms, bool *ended)
 {
     meshsync_bytes payload;
     *ended = false;
@@ -25,7 +25,7 @@ meshsync_status msy_leaf_drop_ended(struct msy_store_txn *txn, struct msy_leaf *
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = leaf->entries_count; i > 0 && status == MESHSYNC_OK; i--) {
         bool ended = false;
-        status = msy_entry_ended(txn, &leaf->entries[i - 1], now_ms, &ended);
+        status = ended_entry(txn, &leaf->entries[i - 1], now_ms, &ended);
         if (ended) {
             msy_leaf_remove(leaf, i - 1);
         }

@@ -10,13 +10,10 @@
 #include "state/leaf.h"
 #include "store/store.h"
 
-/* Whether an entry is a value that is due at or before a Unix time. */
-meshsync_status msy_entry_ended(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
-                                uint64_t now_ms, bool *ended);
-/* Takes all of these out of a leaf in memory. */
+/* Takes the values that are due at or before a Unix time out of a leaf in memory. */
 meshsync_status msy_leaf_drop_ended(struct msy_store_txn *txn, struct msy_leaf *leaf,
                                     uint64_t now_ms);
-/* The leaf, or where some of its values have ended a copy without these, made in scratch. */
+/* Makes *leaf one without these values: in a store that has timed values, a copy in scratch. */
 meshsync_status msy_leaf_lasting(struct msy_store_txn *txn, const struct msy_leaf **leaf,
                                  uint64_t now_ms, struct msy_leaf *scratch);
 
