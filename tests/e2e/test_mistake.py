@@ -75,11 +75,10 @@ def messages(checks, node):
 def conflict(checks, first, second):
     """The values of a conflict name the devices that `access` lists."""
     ids = [node.json("id").one()["id"] for node in (first, second)]
-    for node, address in ((first, second.address()), (second, first.address())):
-        node.run("peer", "remove", address)
+    checks.equal(second.stop(), 0, "the second stops")  # Running nodes find each other again.
     for node in (first, second):
         node.run("mset", "lab", "flights", "f3", "gate", node.folder[-1:])
-    second.run("peer", "add", first.address())
+    checks.that(second.start(peers=(first.address(),)), "it starts again")
     checks.that(until(lambda: first.json("conflicts", "lab").lines(), 20), "there is a conflict")
     found = first.json("conflicts", "lab").lines()[0]["siblings"]
     checks.equal({one["device"] for one in found}, set(ids), "who wrote its values")
