@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "node/admin.h"
@@ -405,7 +406,9 @@ static void test_has_the_view_of_then(void **state)
 {
     struct sites *sites = *state;
     meshsync_error error = {0};
+    const struct timespec pause = {.tv_nsec = 5000000};
     api_put(sites->spaces[0], "a", "5");
+    (void)nanosleep(&pause, NULL);       /* Within one millisecond either could be the last. */
     api_put(sites->spaces[1], "a", "3"); /* Written last, and smaller. */
     carry(sites, 0);
     carry(sites, 1);
