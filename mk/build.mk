@@ -141,6 +141,10 @@ $(TEST_PROGRAMS_CXX): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
 	$(call say,LD)$(LINK_CXX) -o $@ $^ $(JANSSON_LIBS) $(DEP_LIBS)
 
 $(patsubst %.c,$(O)/%,$(TESTS_INTERPOSED)): $(call objects,$(TEST_INTERPOSE))
+ifeq ($(FLAVOUR),tsan)
+$(filter-out $(patsubst %.c,$(O)/%,$(TESTS_INTERPOSED)),$(TEST_PROGRAMS)) $(TEST_PROGRAMS_CXX): \
+    $(call objects,$(TEST_TSAN))
+endif
 
 $(FUZZERS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/fuzz/libsupport.a $(O)/libmeshnode.a \
     $(SIM_STATIC) $(STATIC)

@@ -24,6 +24,7 @@ SKIPPED, SKIPPED_CODE = "skipped", 77  # What a test ends with that the machine 
 FIGURES_LINES = 80
 COMPLAINT = re.compile(r"^\S.*: (?:error|fatal error|warning):|undefined reference"
                        r"|multiple definition|\*\*\*")
+SANITIZER = re.compile(r"(?:WARNING|ERROR): \w+Sanitizer")
 # What a parent make says to its children; the makes started here are nobody's children.
 MAKE_VARIABLES = ("MAKEFLAGS", "MFLAGS", "MAKELEVEL", "MAKEOVERRIDES", "GNUMAKEFLAGS")
 
@@ -96,6 +97,10 @@ def tail(path):
     if os.path.basename(path).startswith("build-"):
         # Of a build that went on after its first error, the complaints say more than the end.
         lines = [line for line in lines if COMPLAINT.search(line)] or lines
+    # A sanitizer says first what happened and where, and then much else.
+    for at, line in enumerate(lines):
+        if SANITIZER.search(line):
+            return lines[at:at + TAIL_LINES]
     return lines[-TAIL_LINES:]
 
 

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Linked into the tests under TSan, which must see where the life of a descriptor begins and ends.
+ * Else the next thread that gets the same number seems to race with the one that had it before.
+ * TSan sees neither openat() nor the syscall() by which libuv closes, so these go through open()
+ * and close() here.
+ */
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum { ARGUMENTS = 6 };
+
+static long (*real_syscall)(long number, ...);
+
+__attribute__((constructor)) static void find_real_syscall(void)
+{
+    void *found = dlsym(RTLD_NEXT, "syscall");
+    memcpy(&real_syscall, &found, sizeof found);
+}
+
+__attribute__((visibility("default"))) long syscall(long number, ...)
+{
+    long a[ARGUMENTS];
+    va_list list;
+    va_start(list, number);
+    for (int i = 0; i < ARGUMENTS; i++) {
+        a[i] = va_arg(list, long);
+    }
+    va_end(list);
+    if (number == SYS_close) {
+        return close((int)a[0]);
+    }
+    if (real_syscall == NULL) {
+        find_real_syscall(); /* The constructor of a library may come before ours. */
+    }
+    return real_syscall(number, a[0], a[1], a[2], a[3], a[4], a[5]);
+}
+
+/* Weak: some tests have one of their own, which fails on purpose. */
+__attribute__((weak)) int openat(int folder, const char *name, int flags, ...)
+{
+    char path[PATH_MAX + 32];
+    va_list list;
+    va_start(list, flags);
+    const mode_t mode = (flags & O_CREAT) != 0 ? va_arg(list, mode_t) : 0;
+    va_end(list);
+    if (folder == AT_FDCWD || name[0] == '/') {
+        return open(name, flags, mode);
+    }
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d/%s", folder, name);
+    return open(path, flags, mode);
+}
