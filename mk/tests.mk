@@ -69,6 +69,7 @@ TESTS := \
     tests/sim/test_starved.c \
     tests/sim/test_storm.c \
     tests/sim/test_undone.c \
+    tests/sim/test_upgrade.c \
     tests/unit/api/test_access.c \
     tests/unit/api/test_arrays.c \
     tests/unit/api/test_backup.c \
@@ -204,6 +205,7 @@ TEST_SUPPORT := \
     tests/laws/show.c \
     tests/laws/spent.c \
     tests/laws/spent_history.c \
+    tests/sim/club.c \
     tests/sim/crowd.c \
     tests/sim/forge.c \
     tests/sim/plain.c \

@@ -58,7 +58,8 @@ DRAWN = ("fault/test_alloc_api", "fault/test_alloc_replica", "fault/test_damage"
          "laws/test_forget", "laws/test_forks", "laws/test_past", "laws/test_removal",
          "laws/test_repair", "laws/test_routes", "laws/test_schedules", "laws/test_undo",
          "sim/test_expiry", "sim/test_forgotten", "sim/test_histories", "sim/test_malicious",
-         "sim/test_meetings", "unit/sync/test_compare_since", "unit/sync/test_forgetful")
+         "sim/test_meetings", "sim/test_upgrade", "unit/sync/test_compare_since",
+         "unit/sync/test_forgetful")
 SWARM_SECONDS = 90  # For each of two processes.
 ANALYSED_SHARE = 8   # One file of so many goes through the slow analyser in a campaign.
 

@@ -35,6 +35,7 @@ enum cli_option {
     CLI_OPT_NO_REMEMBER,
     CLI_OPT_NO_CREATE,
     CLI_OPT_ANYWAY,
+    CLI_OPT_WITH_OLD,
     CLI_OPT_RATE,
     CLI_OPT_PEER_RATE,
     CLI_OPT_BURST,

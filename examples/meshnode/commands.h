@@ -25,6 +25,8 @@ int cmd_access(struct cli_context *ctx, int argc, char **argv);
 int cmd_access_explain(struct cli_context *ctx, int argc, char **argv);
 
 /* commands_decide.c */
+int cmd_access_name(struct cli_context *ctx, int argc, char **argv);
+int cmd_space_upgrade(struct cli_context *ctx, int argc, char **argv);
 int cmd_access_grant(struct cli_context *ctx, int argc, char **argv);
 int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv);
 int cmd_access_replace(struct cli_context *ctx, int argc, char **argv);

@@ -56,6 +56,7 @@ static json_t *access_json(const struct cli_context *ctx, const meshsync_access 
     json_t *line = json_object();
     bool good =
         json_put(line, "id", json_of_hex(access->device, sizeof access->device)) &&
+        (access->name[0] == '\0' || json_put(line, "name", json_string(access->name))) &&
         json_put(line, "self", json_boolean(access_is_self(ctx, access))) &&
         (allowed == NULL || json_put(line, "allowed", json_boolean(*allowed))) &&
         json_put(line, "rights", json_of_rights(access->rights)) &&
@@ -104,7 +105,18 @@ static void access_print(struct cli_context *ctx, const meshsync_access *access)
         io_text(&ctx->io, " by ");
         print_hex(ctx, access->decided_ms != 0 ? access->author : access->inviter, 8);
     }
+    if (access->name[0] != '\0') {
+        io_printf(&ctx->io, "  (%s)", access->name);
+    }
     io_text(&ctx->io, access_is_self(ctx, access) ? "  this node\n" : "\n");
+}
+
+void access_print_device(struct cli_context *ctx, const meshsync_access *access)
+{
+    print_hex(ctx, access->device, 8);
+    if (access->name[0] != '\0') {
+        io_printf(&ctx->io, " (%s)", access->name);
+    }
 }
 
 int cmd_access(struct cli_context *ctx, int argc, char **argv)
@@ -129,6 +141,40 @@ int cmd_access(struct cli_context *ctx, int argc, char **argv)
         }
     }
     return code;
+}
+
+/* ---- access name ---- */
+
+int cmd_access_name(struct cli_context *ctx, int argc, char **argv)
+{
+    uint8_t own[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    (void)argc;
+    int code = find_space(ctx, argv[0], &space);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_status status = meshsync_access_set_name(space, argv[1], &error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_node_id(ctx->node, own);
+    }
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (!ctx->json) {
+        print_hex(ctx, own, 8);
+        io_printf(&ctx->io, " %s%s in '%s' now\n", argv[1][0] != '\0' ? "is " : "has no name",
+                  argv[1], argv[0]);
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_object();
+    if (!json_put(line, "id", json_of_hex(own, sizeof own)) ||
+        !json_put(line, "name", json_string(argv[1]))) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
 /* ---- access explain ---- */

@@ -21,7 +21,8 @@ static json_t *space_json(const meshsync_space_info *info)
                 json_put(line, "heads", json_of_u64(info->heads)) &&
                 json_put(line, "members", json_of_u64(info->members)) &&
                 json_put(line, "joined", json_boolean(info->joined != 0)) &&
-                json_put(line, "left", json_boolean(info->left != 0));
+                json_put(line, "left", json_boolean(info->left != 0)) &&
+                json_put(line, "space_version", json_of_u64(info->space_version));
     if (!good) {
         json_decref(line);
         return NULL;
@@ -142,8 +143,9 @@ static void space_print(struct cli_context *ctx, const meshsync_space_info *info
     print_hex(ctx, info->founder, sizeof info->founder);
     io_printf(&ctx->io,
               "\nchanges  %" PRIu64 "\nentries  %" PRIu64 "\nmembers  %" PRIu64
-              "\ntips     %" PRIu64 "\nheads    %" PRIu64 "\n",
-              info->changes, info->entries, info->members, info->tips, info->heads);
+              "\ntips     %" PRIu64 "\nheads    %" PRIu64 "\nversion  %" PRIu64 "\n",
+              info->changes, info->entries, info->members, info->tips, info->heads,
+              info->space_version);
 }
 
 int cmd_space_info(struct cli_context *ctx, int argc, char **argv)

@@ -20,6 +20,8 @@ int find_collection(struct cli_context *ctx, meshsync_space *space, const char *
  * space. */
 int access_who(struct cli_context *ctx, meshsync_space *space, const char *who,
                uint8_t device[MESHSYNC_NODE_ID_BYTES]);
+/* The beginning of its id, and its name if it has one. */
+void access_print_device(struct cli_context *ctx, const meshsync_access *access);
 /* Names of the rights in a sum of them; NULL: no memory. */
 json_t *json_of_rights(uint64_t rights);
 /* commands_decide.c: reader, writer or member; 0: no such name. */

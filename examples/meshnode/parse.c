@@ -45,6 +45,7 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_ANYWAY] = {"anyway", NULL,
                         "also where a node was lost, a disk is missing, or on a remote file system",
                         0},
+    [CLI_OPT_WITH_OLD] = {"anyway", NULL, "also when members are too old for it", 0},
     [CLI_OPT_RATE] = {"rate", "BYTES", "send at most so many bytes of changes per second", 0},
     [CLI_OPT_PEER_RATE] = {"peer-rate", "BYTES", "the same, to one peer", 0},
     [CLI_OPT_BURST] = {"burst", "BYTES", "after rest, so many at once (default: one second's)", 0},

@@ -69,6 +69,11 @@ static const char create_details[] =
     "devices. Its recovery key is printed once: write it down. Nodes whose meshnode has no\n"
     "'access grant' cannot take part.\n";
 
+static const char upgrade_details[] =
+    "The founder does this, and becomes the administrator. Data, members and their rights stay.\n"
+    "There is no way back, no recovery key, and no more compacting. Nodes whose meshnode has no\n"
+    "'space upgrade' get no more data until they are updated. docs/access.md says more.\n";
+
 static const char compact_details[] =
     "Disk space is used again for new data. What lives stays, and so does what tags show. Earlier\n"
     "versions cannot be read any more at this node, but for those of the last SPAN. What peers\n"
@@ -138,6 +143,9 @@ static const struct cli_command commands[] = {
     {"space compact", "NAME", "Forget changes of which nothing lives any more, for disk space",
      compact_details, CLI_BIT(CLI_OPT_KEEP_SPAN) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES | CLI_STAYS,
      1, 1, cmd_space_compact},
+    {"space upgrade", "NAME", "Raise a space to version 2, in which devices can be removed",
+     upgrade_details, CLI_BIT(CLI_OPT_WITH_OLD) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES, 1, 1,
+     cmd_space_upgrade},
     {"space invite", "NAME", "Print a ticket: a secret that lets its holder join", invite_details,
      CLI_BIT(CLI_OPT_EXPIRES) | CLI_BIT(CLI_OPT_ROLE) | CLI_BIT(CLI_OPT_USES) |
          CLI_BIT(CLI_OPT_MINE) | CLI_BIT(CLI_OPT_INVITES) | CLI_BIT(CLI_OPT_WITHDRAW),
@@ -155,6 +163,8 @@ static const struct cli_command commands[] = {
     {"access recover", "SPACE [OLD]",
      "Become the founder by the recovery key, in the place of a lost device", recover_details, 0,
      CLI_WRITES | CLI_STDIN, 1, 2, cmd_access_recover},
+    {"access name", "SPACE NAME", "Give this device a name that all members see", NULL, 0,
+     CLI_WRITES, 2, 2, cmd_access_name},
     {"access log", "SPACE", "Who granted and removed, when and whom", NULL, 0, 0, 1, 1,
      cmd_access_log},
     {"access", "SPACE", "The devices of a space, what each may do, and who let it in", NULL, 0, 0,
@@ -320,7 +330,7 @@ const struct cli_command *cli_find_to_run(int argc, char **argv, int *used)
         command != NULL &&
         (command->handler == cmd_access_grant || command->handler == cmd_access_revoke ||
          command->handler == cmd_access_replace || command->handler == cmd_access_recover ||
-         command->handler == cmd_access_log);
+         command->handler == cmd_access_log || command->handler == cmd_access_name);
     if (decides && !table_has_arguments(argc - *used, argv + *used)) {
         return cli_find(1, argv, used);
     }

@@ -4,7 +4,8 @@
  * @brief Who may do what in a space, and why; and deciding about it: spaces with administrators,
  * rights of devices, removal, and tickets with an end.
  *
- * In a space of version 1 all members have all rights, and nobody can be removed. In a space of
+ * In a space of version 1 all members have all rights, and nobody can be removed;
+ * meshsync_space_upgrade() changes that. In a space of
  * version 2 administrators decide. They have levels: the recovery key 0, the founder 1, others 2 to
  * MESHSYNC_LEVEL_MAX. They decide about everybody below their own level, never about equals.
  *
@@ -65,6 +66,9 @@ typedef struct meshsync_access {
     uint64_t decided_ms;                     /**< When, by the author's clock; 0: nobody had to. */
     uint64_t level;                          /**< Of an administrator; 0: it is none,
                                                   or the recovery key. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];  /**< That the device gave itself, zero-terminated; "":
+                                                  none. */
+    uint8_t reserved[7];                     /**< 0. */
 } meshsync_access;
 
 /**
@@ -106,6 +110,23 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_access_explain(meshsync_space *space, const meshsync_access_question *question,
                         meshsync_access *access, meshsync_error *error);
 
+/**
+ * Give this device a name in a space. Lists, history and refusals show it at all nodes. Each device
+ * names itself, so a name proves nothing, and no function takes one in place of an id.
+ *
+ * @param[in] name  At most MESHSYNC_NAME_BYTES_MAX bytes of UTF-8 without control characters; "":
+ *                  none.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The name is not of this form.
+ * @retval MESHSYNC_E_REFUSED  This device was removed.
+ * @threads Any. Blocks on the disk.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_set_name(meshsync_space *space,
+                                                                         const char *name,
+                                                                         meshsync_error *error);
+
 /* ---- Spaces with administrators ---- */
 
 /** Lowest level of an administrator. */
@@ -142,6 +163,31 @@ typedef struct meshsync_space_plan {
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_space_create_with(meshsync_node *node, const char *name, const meshsync_space_plan *plan,
                            char *key, meshsync_space **space, meshsync_error *error);
+
+/** When a space is upgraded. */
+typedef enum meshsync_upgrade {
+    MESHSYNC_UPGRADE_IF_READY = 0, /**< Not while a member in a session with this node is too old;
+                                        see meshsync_peer_info.space_version. */
+    MESHSYNC_UPGRADE_ANYWAY = 1    /**< In any case. */
+} meshsync_upgrade;
+
+/**
+ * Raise a space of version 1 to version 2, at every node and for good. The founder does that, and
+ * is its administrator from then on. All data, members, rights and tickets stay. The space gets no
+ * recovery key, and is not compacted any more. A node whose library is too old gets no more data
+ * until it is updated; what it writes still comes in.
+ *
+ * Let the members sync once before the first device is removed; docs/access.md says why.
+ *
+ * @retval MESHSYNC_OK         Also when the space has version 2 already.
+ * @retval MESHSYNC_E_REFUSED  This device is not the founder.
+ * @retval MESHSYNC_E_STATE    A member is too old, and @p error names it; or the space was left.
+ * @threads Any. Blocks on the disk.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_upgrade(meshsync_space *space,
+                                                                       meshsync_upgrade when,
+                                                                       meshsync_error *error);
 
 /* ---- Decisions about devices ---- */
 

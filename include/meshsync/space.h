@@ -34,6 +34,7 @@ typedef struct meshsync_space_info {
     uint64_t clashes;                        /**< Collections with a clash; see meshsync_clash. */
     uint64_t readable_ms;                    /**< Unix milliseconds from which on earlier versions
                                                   can be read here; 0: all can. See compact.h. */
+    uint64_t space_version;                  /**< 1, or 2: with administrators. See access.h. */
 } meshsync_space_info;
 
 /**

@@ -150,6 +150,8 @@ typedef struct meshsync_peer_info {
     uint64_t in_bytes_per_s;  /**< Measured speed of the link from the peer, when it sent much; 0:
                                    unknown. */
     uint64_t out_bytes_per_s; /**< The same for the direction to the peer. */
+    uint64_t space_version;   /**< Highest version of spaces that both nodes can share; 0: there is
+                                   no session. */
 } meshsync_peer_info;
 
 /**

@@ -9,7 +9,6 @@
 #include "state/state.h"
 
 enum {
-    ACCESS_ID_BYTES = 8, /* Of an id in words: enough to tell the devices of a space apart. */
     ACCESS_ALL = MESHSYNC_ACTION_READ | MESHSYNC_ACTION_WRITE | MESHSYNC_ACTION_DELETE |
                  MESHSYNC_ACTION_TAG | MESHSYNC_ACTION_INVITE
 };
@@ -44,7 +43,8 @@ static const char *access_verbs(uint64_t rights, char *words, size_t size)
     return len > 0 ? words : "do nothing";
 }
 
-static void access_why(const meshsync_access *access, char *words, size_t size)
+static void access_why(struct msy_store_txn *txn, uint32_t space, const meshsync_access *access,
+                       char *words, size_t size)
 {
     static const uint8_t nobody[MESHSYNC_NODE_ID_BYTES];
     static const char *const reasons[] = {
@@ -65,10 +65,10 @@ static void access_why(const meshsync_access *access, char *words, size_t size)
         [MESHSYNC_ACCESS_REMOVED] = "removed it",
         [MESHSYNC_ACCESS_LET_IN] = "let it in",
     };
-    char who[2 * ACCESS_ID_BYTES + 1];
+    char who[MSY_DEVICE_WORDS_BYTES];
     if (access->reason == MESHSYNC_ACCESS_INVITED &&
         memcmp(access->inviter, nobody, sizeof nobody) != 0) {
-        meshsync_hex_format(access->inviter, ACCESS_ID_BYTES, who);
+        (void)msy_device_words(txn, space, access->inviter, who);
         (void)snprintf(words, size, "it joined with a ticket of %s%s", who,
                        access->rights == ACCESS_ALL ? ", which gives all rights" : "");
         return;
@@ -76,24 +76,24 @@ static void access_why(const meshsync_access *access, char *words, size_t size)
     (void)snprintf(words, size, "%s", reasons[access->reason]);
     if (access->decided_ms != 0 && access->reason >= MESHSYNC_ACCESS_DECIDED &&
         access->reason <= MESHSYNC_ACCESS_LET_IN) {
-        meshsync_hex_format(access->author, ACCESS_ID_BYTES, who);
+        (void)msy_device_words(txn, space, access->author, who);
         (void)snprintf(words, size, "%s %s", who, decided[access->reason]);
     }
 }
 
 /* collection NULL: everywhere; action 0: all. */
-static void access_say(const meshsync_space *space, const char *collection, uint64_t action,
-                       meshsync_access *access)
+static void access_say(struct msy_store_txn *txn, const meshsync_space *space,
+                       const char *collection, uint64_t action, meshsync_access *access)
 {
-    char device[2 * ACCESS_ID_BYTES + 1];
-    char why[128];
+    char device[MSY_DEVICE_WORDS_BYTES];
+    char why[MSY_DEVICE_WORDS_BYTES + 64];
     char verbs[64];
     char where[MESHSYNC_NAME_BYTES_MAX + 16] = "in";
     const char *may = access->allowed != 0 || action == 0 ? "may" : "may not";
     const char *verb =
         action != 0 ? access_verb(action) : access_verbs(access->rights, verbs, sizeof verbs);
-    meshsync_hex_format(access->device, ACCESS_ID_BYTES, device);
-    access_why(access, why, sizeof why);
+    (void)msy_device_words(txn, space->number, access->device, device);
+    access_why(txn, space->number, access, why, sizeof why);
     if (collection != NULL && action != MESHSYNC_ACTION_TAG && action != MESHSYNC_ACTION_INVITE) {
         (void)snprintf(where, sizeof where, "in \"%s\" of", collection);
     }
@@ -119,7 +119,8 @@ static meshsync_status access_read(meshsync_node *node, struct msy_store_txn *tx
                                 .reason = (int32_t)answer.why,
                                 .level = answer.level < MSY_FOLD_LEVELS ? answer.level : 0};
     memcpy(access->device, device, sizeof access->device);
-    if (answer.why == MSY_ACCESS_FOUNDER) {
+    status = msy_device_name(txn, space, device, access->name);
+    if (status == MESHSYNC_OK && answer.why == MSY_ACCESS_FOUNDER) {
         status = msy_access_genesis(txn, space, &answer.member_lsn);
     }
     if (status == MESHSYNC_OK && answer.member_lsn != 0) {
@@ -172,13 +173,15 @@ meshsync_status meshsync_access_next(meshsync_space *space, meshsync_access *acc
         memcpy(device, full.device, sizeof device);
         status = access_read(space->node, txn, space->number, device, &full);
     }
+    if (status == MESHSYNC_OK) {
+        full.allowed = full.rights != 0;
+        access_say(txn, space, NULL, 0, &full);
+    }
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the devices of \"%s\": %s", space->name,
                         status == MESHSYNC_E_END ? "there are no more" : meshsync_strerror(status));
     }
-    full.allowed = full.rights != 0;
-    access_say(space, NULL, 0, &full);
     return msy_check_write_sized(access, &full, sizeof full, "access", error);
 }
 
@@ -235,12 +238,14 @@ meshsync_status meshsync_access_explain(meshsync_space *space,
         return status;
     }
     status = access_read(space->node, txn, space->number, asked.device, &full);
+    if (status == MESHSYNC_OK) {
+        full.allowed = (full.rights & asked.action) != 0;
+        access_say(txn, space, asked.collection, asked.action, &full);
+    }
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the rights in \"%s\": %s", space->name,
                         meshsync_strerror(status));
     }
-    full.allowed = (full.rights & asked.action) != 0;
-    access_say(space, asked.collection, asked.action, &full);
     return msy_check_write_sized(access, &full, sizeof full, "access", error);
 }

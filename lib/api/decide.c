@@ -64,6 +64,54 @@ meshsync_status meshsync_space_create_with(meshsync_node *node, const char *name
     return decide_leave(node, status, &words, error);
 }
 
+meshsync_status meshsync_space_upgrade(meshsync_space *space, meshsync_upgrade when,
+                                       meshsync_error *error)
+{
+    meshsync_error words;
+    meshsync_space *own = NULL;
+    meshsync_status status = msy_check_space(space, &own, error); /* The handle comes first. */
+    if (status == MESHSYNC_OK && when != MESHSYNC_UPGRADE_IF_READY &&
+        when != MESHSYNC_UPGRADE_ANYWAY) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "when: %d is neither IF_READY nor ANYWAY",
+                          (int)when);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_enter(&space, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_upgrade_space(space, when == MESHSYNC_UPGRADE_ANYWAY, msy_check_words(&words));
+    return decide_leave(space->node, status, &words, error);
+}
+
+/* ---- Names of devices ---- */
+
+meshsync_status meshsync_access_set_name(meshsync_space *space, const char *name,
+                                         meshsync_error *error)
+{
+    meshsync_error words;
+    meshsync_space *own = NULL;
+    meshsync_status status = msy_check_space(space, &own, error); /* The handle comes first. */
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(name, "name", error);
+    }
+    if (status == MESHSYNC_OK && !msy_device_name_good(msy_key_name(name))) {
+        status =
+            msy_fail(error, MESHSYNC_E_INVALID,
+                     "a device's name has at most %d bytes of UTF-8, and no control characters",
+                     MESHSYNC_NAME_BYTES_MAX);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_enter(&space, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_admin_name(space, name, msy_check_words(&words));
+    return decide_leave(space->node, status, &words, error);
+}
+
 /* ---- Decisions about devices ---- */
 
 static meshsync_status decide_check_rights(uint64_t rights, const char *what, meshsync_error *error)

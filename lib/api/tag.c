@@ -342,7 +342,7 @@ static meshsync_status list_tell(struct msy_store_txn *txn, uint32_t space,
     full->hlc = order.hlc;
     (void)msy_token_make(&tip, 1, &full->version); /* One tip always fits. */
     status = msy_access_author(txn, space, tag->lsn, full->device, &at_ms);
-    return status == MESHSYNC_OK ? msy_access_name(txn, space, full->device, full->device_name)
+    return status == MESHSYNC_OK ? msy_device_name(txn, space, full->device, full->device_name)
                                  : status;
 }
 

@@ -32,6 +32,15 @@ static meshsync_status port_removal(void *user, struct msy_store_txn *txn, uint3
     return status;
 }
 
+static meshsync_status port_may_delete(void *user, struct msy_store_txn *txn, uint32_t space,
+                                       const uint8_t device[32], bool *may)
+{
+    struct msy_access access;
+    meshsync_status status = msy_judges_may((struct msy_judges *)user, txn, space, device, &access);
+    *may = access.member && (access.actions & MSY_ACTION_DELETE) != 0;
+    return status;
+}
+
 static meshsync_status port_digest(void *user, struct msy_store_txn *txn, uint32_t space,
                                    uint8_t digest[32])
 {
@@ -83,6 +92,7 @@ struct msy_mesh_ports msy_couple_ports(struct msy_judges *judges)
     return (struct msy_mesh_ports){.is_member = port_is_member,
                                    .may_join = port_may_join,
                                    .removal = port_removal,
+                                   .may_delete = port_may_delete,
                                    .digest = port_digest,
                                    .collection = port_collection,
                                    .living_owed = port_living_owed,

@@ -32,6 +32,7 @@ static void show_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
     info->outbound = link->accepted ? 0 : 1;
     if (link->state == MSY_LINK_LIVE) {
         info->has_id = 1;
+        info->space_version = (link->features & MSY_FEATURE_SECOND) != 0 ? 2 : 1;
         memcpy(info->id, link->device, sizeof info->id);
     }
     for (uint32_t i = 0; i < link->channels_count; i++) {

@@ -155,7 +155,7 @@ static int spaces_compare_ids(const void *a, const void *b)
     return memcmp(a, b, MSY_BLIND_BYTES); /* Also for struct msy_expected: it begins with the id. */
 }
 
-/* May the peer hear of the space at all? */
+/* May the peer be told anything of the space? If not, what it writes is still heard. */
 static bool spaces_speak(const struct msy_mesh_link *link, const struct msy_mesh_space *space)
 {
     return space->version != 2 || (link->features & MSY_FEATURE_SECOND) != 0;
@@ -174,14 +174,10 @@ static meshsync_status spaces_expect(struct msy_mesh *mesh, struct msy_mesh_link
         link->expected = grown;
         link->expected_cap = count;
     }
-    link->expected_count = 0;
+    link->expected_count = count;
     for (uint32_t i = 0; i < count; i++) {
-        struct msy_expected *expected = &link->expected[link->expected_count];
-        if (spaces_speak(link, mesh->spaces[i])) {
-            spaces_blind(link, mesh->spaces[i], link->accepted, expected->id);
-            expected->space = mesh->spaces[i]->number;
-            link->expected_count += 1;
-        }
+        spaces_blind(link, mesh->spaces[i], link->accepted, link->expected[i].id);
+        link->expected[i].space = mesh->spaces[i]->number;
     }
     if (link->expected_count > 0) {
         qsort(link->expected, link->expected_count, sizeof *link->expected, spaces_compare_ids);
@@ -216,7 +212,7 @@ void msy_spaces_offer(struct msy_mesh *mesh, struct msy_mesh_link *link)
         uint8_t *id = ids + (size_t)i * MSY_BLIND_BYTES;
         uint8_t index[4];
         msy_put_be32(index, i);
-        if (i < count && spaces_speak(link, mesh->spaces[i])) {
+        if (i < count) {
             spaces_blind(link, mesh->spaces[i], !link->accepted, id);
             continue;
         }
@@ -239,8 +235,8 @@ static meshsync_status spaces_lets_in(struct msy_mesh *mesh, struct msy_store_tx
 {
     const struct msy_mesh_ports *ports = &mesh->ports;
     /* A peer that proves to a newcomer that it knows the discovery secret may tell it the space. */
-    *may = space->joining && spaces_speak(link, space);
-    if (*may || !spaces_speak(link, space)) {
+    *may = space->joining;
+    if (*may) {
         return MESHSYNC_OK;
     }
     meshsync_status status = ports->is_member(ports->user, txn, space->number, link->device, may);
@@ -341,6 +337,15 @@ static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn 
     if (status == MESHSYNC_OK) {
         spaces_hear(mesh, link, channel, may, removal != 0);
     }
+    if (may && !spaces_speak(link, space)) {
+        may = false;
+        if (was || !channel->has_ours) {
+            msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
+                          "link %u: the peer gets no data of space %u, which has version 2: update "
+                          "meshsync there",
+                          link->number, space->number);
+        }
+    }
     if (status != MESHSYNC_OK || link->state != MSY_LINK_LIVE ||
         (may == was && channel->has_ours && !again)) {
         return status;
@@ -358,7 +363,7 @@ static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn 
         channel->fence = msy_session_fence(mesh, link);
     }
     status = spaces_put_open(mesh, link, channel, space, may);
-    if (status == MESHSYNC_OK && removal != 0) {
+    if (status == MESHSYNC_OK && removal != 0 && spaces_speak(link, space)) {
         status = msy_introduce_removal(mesh, txn, link, channel, removal);
     }
     if (status != MESHSYNC_OK || may == was) {

@@ -200,6 +200,24 @@ static meshsync_status admin_record(meshsync_space *space, const meshsync_bytes 
     return msy_admin_write(space, &intent, NULL, error);
 }
 
+meshsync_status msy_admin_name(meshsync_space *space, const char *name, meshsync_error *error)
+{
+    const meshsync_bytes parts[] = {msy_key_name("name"),
+                                    msy_bytes(space->node->id, sizeof space->node->id)};
+    struct msy_buf array;
+    msy_buf_init(&array, &space->node->alloc, CONTROL_RECORD_BYTES_MAX);
+    const size_t start = msy_buf_begin(&array);
+    (void)msy_mp_put_array(&array, 2);
+    (void)msy_mp_put_uint(&array, 1);
+    (void)msy_mp_put_str(&array, msy_key_name(name));
+    meshsync_status status = msy_buf_end(&array, start);
+    status = status == MESHSYNC_OK
+                 ? admin_record(space, parts, 2, MESHSYNC_IF_ANY, msy_buf_bytes(&array), error)
+                 : msy_fail(error, status, "the name: %s", meshsync_strerror(status));
+    msy_buf_fini(&array);
+    return status;
+}
+
 static meshsync_status admin_row(meshsync_space *space, struct msy_store_txn *txn,
                                  struct msy_space_row_descriptor *row, meshsync_error *error)
 {
@@ -439,6 +457,7 @@ static meshsync_status admin_info_read(meshsync_space *space, struct msy_store_t
     memcpy(info->name, row.name, sizeof info->name);
     info->joined = row.joining ? 0 : 1;
     info->left = row.left ? 1 : 0;
+    info->space_version = row.version;
     msy_wipe(&row, sizeof row);
     status = msy_space_digest(txn, space->number, &digest);
     if (status != MESHSYNC_OK) {

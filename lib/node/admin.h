@@ -30,6 +30,8 @@ meshsync_status msy_admin_collection(meshsync_space *space,
 /* Changes only the priority of an existing collection. E_NOT_FOUND. */
 meshsync_status msy_admin_priority(meshsync_space *space, const char *name, int32_t priority,
                                    meshsync_error *error);
+/* Gives this device a name in the space; "": none. */
+meshsync_status msy_admin_name(meshsync_space *space, const char *name, meshsync_error *error);
 /* Commits one intent on a control record, whose payload is the array inside its value. token: of
  * the change; may be NULL. E_CONFLICT: its condition does not hold. */
 meshsync_status msy_admin_write(meshsync_space *space, const struct msy_intent *record,

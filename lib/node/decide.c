@@ -13,9 +13,8 @@
 
 enum {
     DECIDE_RECORD_BYTES_MAX = 1 << 22, /* One that names as many changes as it may. */
-    DECIDE_ID_BYTES = 8,               /* Of an id in words. */
     DECIDE_LEVEL_FOUNDER = 1,
-    DECIDE_WORDS_BYTES = 2 * MESHSYNC_NAME_BYTES_MAX
+    DECIDE_WORDS_BYTES = MSY_DEVICE_WORDS_BYTES
 };
 
 /* A device that records speak of. */
@@ -52,22 +51,17 @@ struct decide_wish {
 
 /* ---- Words ---- */
 
-/* The name that a device gave itself, or the beginning of its id. */
 static const char *decide_name(const struct decide *decide, const uint8_t device[32],
                                char name[DECIDE_WORDS_BYTES])
 {
-    if (msy_access_name(decide->txn, decide->space->number, device, name) != MESHSYNC_OK ||
-        name[0] == '\0') {
-        meshsync_hex_format(device, DECIDE_ID_BYTES, name);
-    }
-    return name;
+    return msy_device_words(decide->txn, decide->space->number, device, name);
 }
 
 static meshsync_status decide_refuse_version(struct decide *decide)
 {
     return msy_fail(decide->error, MESHSYNC_E_REFUSED,
                     "\"%s\" is a space of version 1, where all members have all rights and nobody "
-                    "can be removed: make a new one of version 2, and invite those who shall stay",
+                    "can be removed: its founder can change that by 'space upgrade'",
                     decide->space->name);
 }
 
@@ -81,7 +75,7 @@ static const char *decide_day(uint64_t at_ms, char day[16])
     return day;
 }
 
-/* Who made this node what it is: ": anna-laptop decided so on 2026-05-03". */
+/* Who made this node what it is: ": 8f0c1d2e3a4b5c6d decided so on 2026-05-03". */
 static void decide_why(struct decide *decide, const uint8_t device[32], char *words, size_t size)
 {
     struct msy_access access;

@@ -59,7 +59,7 @@ static meshsync_status invites_check(const meshsync_space *space, const struct i
                    ? MESHSYNC_OK
                    : msy_fail(error, MESHSYNC_E_REFUSED,
                               "\"%s\" is a space of version 1: a ticket lets in any number of "
-                              "devices there, with all rights",
+                              "devices there, with all rights; see 'space upgrade'",
                               space->name);
     }
     if (!facts->now.member || (!wish->own && (facts->now.actions & MSY_ACTION_INVITE) == 0)) {

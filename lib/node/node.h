@@ -21,6 +21,7 @@
 #include "node/round.h"     /* Syncing over metered links. */
 #include "node/snapshot.h"  /* Reading one state. */
 #include "node/txn.h"       /* Transactions before their commit. */
+#include "node/upgrade.h"   /* From version 1 of a space to version 2. */
 #include "node/wait.h"      /* Waiting for versions and peers. */
 #include "node/watch.h"     /* Events for callbacks. */
 

@@ -43,6 +43,10 @@ struct msy_mesh_ports {
      * then none ever does. */
     meshsync_status (*removal)(void *user, struct msy_store_txn *txn, uint32_t space,
                                const uint8_t device[32], uint64_t *lsn);
+    /* May a device delete? Only such a one is believed about forgotten changes. May be NULL: then
+     * all may. */
+    meshsync_status (*may_delete)(void *user, struct msy_store_txn *txn, uint32_t space,
+                                  const uint8_t device[32], bool *may);
     /* The space's digest, for comparing at equal vectors. */
     meshsync_status (*digest)(void *user, struct msy_store_txn *txn, uint32_t space,
                               uint8_t digest[32]);

@@ -163,7 +163,7 @@ struct msy_mesh_link {
 
 struct msy_mesh_space {
     uint32_t number;
-    uint32_t version; /* 2: peers without MSY_FEATURE_SECOND hear nothing of it. */
+    uint32_t version; /* 2: peers without MSY_FEATURE_SECOND are told nothing of it. */
     bool joining;
     bool seen; /* While the list is read. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];

@@ -63,6 +63,25 @@ void msy_space_take_out(struct msy_mesh *mesh, const struct msy_mesh_space *spac
             (mesh->spaces_count - at) * sizeof *mesh->spaces);
 }
 
+bool msy_space_believes(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                        const struct msy_mesh_space *space, const uint8_t device[32])
+{
+    const struct msy_mesh_ports *ports = &mesh->ports;
+    struct msy_store_txn *own = NULL;
+    bool may = false;
+    if (space->version != 2 || space->joining || ports->may_delete == NULL) {
+        return true;
+    }
+    meshsync_status status =
+        txn == NULL ? msy_store_begin(mesh->store, MSY_TXN_READ, &own) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status =
+            ports->may_delete(ports->user, txn != NULL ? txn : own, space->number, device, &may);
+    }
+    msy_store_abort(own);
+    return status == MESHSYNC_OK && may;
+}
+
 meshsync_status msy_space_vector(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_mesh_space *space)
 {

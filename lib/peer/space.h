@@ -8,6 +8,10 @@
 struct msy_store_txn;
 
 struct msy_mesh_space *msy_space_find(struct msy_mesh *mesh, uint32_t number);
+/* Is a device believed about forgotten changes? Names and roll calls are not signed and can make
+ * values vanish, so only one that may delete is. txn: NULL for one of its own. */
+bool msy_space_believes(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                        const struct msy_mesh_space *space, const uint8_t device[32]);
 /* For a number that is not there yet; NULL: no memory. */
 struct msy_mesh_space *msy_space_new(struct msy_mesh *mesh, uint32_t number);
 /* The list no longer has it; the caller does, and frees it. */

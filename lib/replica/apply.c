@@ -216,6 +216,12 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     struct msy_place place;
     struct msy_tip tip = {.actor = change->header.actor, .seq = change->header.seq};
     memcpy(tip.hash, hash, sizeof tip.hash);
+    if (change->header.version > space->row.version) { /* Only an upgrade comes so far. */
+        meshsync_status raised = msy_judging_upgrade(replica, space);
+        if (raised != MESHSYNC_OK) {
+            return raised;
+        }
+    }
     if (space->control_dirty) { /* Membership and schemas are read from the table. */
         space->control_changed = true;
         space->controls += 1;

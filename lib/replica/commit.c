@@ -124,7 +124,8 @@ static meshsync_status commit_apply_request(struct msy_commit *at,
         if (status == MESHSYNC_OK) {
             status = msy_commit_intent(at, &intent);
         }
-        if (intent.collection.len == 0 && at->space->row.version == 2) {
+        if (intent.collection.len == 0 &&
+            (at->space->row.version == 2 || msy_control_is(intent.path, "upgrade"))) {
             bool second = msy_control_second(intent.path, intent.payload);
             at->replica->header.version = second ? 2 : at->replica->header.version;
             msy_judging_touch(at->space, intent.path);

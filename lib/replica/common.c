@@ -98,6 +98,13 @@ meshsync_status msy_replica_add_space(struct msy_replica *replica,
     return MESHSYNC_OK;
 }
 
+void msy_replica_space_changed(struct msy_replica *replica, const struct msy_space_state *space)
+{
+    bool other = replica->spaces_changed && replica->space_changed != space->number;
+    replica->space_changed = other ? 0 : space->number;
+    replica->spaces_changed = true;
+}
+
 meshsync_status msy_replica_put_row(struct msy_replica *replica,
                                     const struct msy_space_state *space)
 {

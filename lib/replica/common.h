@@ -9,6 +9,8 @@ struct msy_space_state *msy_replica_space(struct msy_replica *replica, uint32_t 
 meshsync_status msy_replica_add_space(struct msy_replica *replica,
                                       const struct msy_space_row_descriptor *row, uint32_t number,
                                       struct msy_space_state **space);
+/* The mesh machine is to read the row of this space again. */
+void msy_replica_space_changed(struct msy_replica *replica, const struct msy_space_state *space);
 meshsync_status msy_replica_put_row(struct msy_replica *replica,
                                     const struct msy_space_state *space);
 /* Now, as stamps of others are judged: a clock that is behind its peers' does not hold them up. */

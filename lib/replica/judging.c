@@ -2,6 +2,7 @@
 #include "replica/judging.h"
 
 #include "base/array.h"
+#include "replica/common.h"
 
 /* Is it one of the records that judges are made of? */
 static bool judging_makes(meshsync_bytes path)
@@ -10,10 +11,13 @@ static bool judging_makes(meshsync_bytes path)
            msy_control_is(path, "invite") || msy_control_is(path, "member");
 }
 
-uint32_t msy_judging_powers(struct msy_fold_answer answer)
+uint32_t msy_judging_powers(const struct msy_judge *judge, struct msy_fold_answer answer)
 {
-    const uint32_t administers = answer.level < MSY_FOLD_LEVELS ? MSY_POWER_ADMINISTER : 0;
-    return answer.member ? answer.actions | administers : 0;
+    /* In version 1 every member could change policies, and an upgrade takes nobody's rights. */
+    const bool keeps =
+        judge != NULL && msy_judge_upgraded(judge) && answer.actions == MSY_ACTIONS_ALL;
+    const uint32_t policy = answer.level < MSY_FOLD_LEVELS || keeps ? MSY_POWER_POLICY : 0;
+    return answer.member ? answer.actions | policy : 0;
 }
 
 uint32_t msy_judging_needs(meshsync_bytes collection, meshsync_bytes path, bool removes)
@@ -24,8 +28,11 @@ uint32_t msy_judging_needs(meshsync_bytes collection, meshsync_bytes path, bool 
     if (collection.len == 0 && msy_control_is(path, "tag")) {
         return MSY_ACTION_TAG;
     }
+    if (collection.len == 0 && msy_control_is(path, "name")) {
+        return MSY_ACTION_READ;
+    }
     if (collection.len == 0 && msy_control_is(path, "policy")) {
-        return MSY_POWER_ADMINISTER;
+        return MSY_POWER_POLICY;
     }
     return removes ? MSY_ACTION_DELETE : MSY_ACTION_WRITE;
 }
@@ -47,11 +54,25 @@ static bool judging_frees(struct msy_fold_answer answer)
     return answer.member && (answer.actions & edits) == edits;
 }
 
+struct msy_judge *msy_judging_latest(const struct msy_space_state *space)
+{
+    return space->judge_next != NULL ? space->judge_next : space->judge;
+}
+
 void msy_judging_touch(struct msy_space_state *space, meshsync_bytes path)
 {
     if (space->row.version == 2 && !space->judge_stale) {
         space->judge_stale = judging_makes(path);
     }
+}
+
+meshsync_status msy_judging_upgrade(struct msy_replica *replica, struct msy_space_state *space)
+{
+    space->row.version = 2;
+    space->judge_stale = true;
+    replica->upgraded = true;
+    msy_replica_space_changed(replica, space);
+    return msy_replica_put_row(replica, space);
 }
 
 void msy_judging_forked(struct msy_space_state *space)

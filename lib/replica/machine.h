@@ -249,6 +249,7 @@ struct msy_replica {
     struct msy_guest guests[MSY_GUESTS_MAX];
     uint32_t guests_count;
     uint64_t decided_lsn; /* Last change with control records in a space of version 2. */
+    bool upgraded;        /* A space got version 2 in this batch. */
     bool spaces_changed;
     uint32_t space_changed; /* The only one; 0: several. */
     struct msy_sweep sweep;

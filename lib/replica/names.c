@@ -119,13 +119,24 @@ static meshsync_status names_raise(struct msy_replica *replica, uint32_t space)
     return status == MESHSYNC_OK ? msy_floor_write(replica->txn, space, &floor) : status;
 }
 
+/* Only what was written in version 1 can have been forgotten. */
+static meshsync_status names_allowed(struct msy_replica *replica,
+                                     const struct msy_space_state *space)
+{
+    struct msy_access_terms terms = {.version = 1};
+    meshsync_status status = space->row.version == 1
+                                 ? MESHSYNC_OK
+                                 : msy_access_terms(replica->txn, space->number, &terms);
+    return status == MESHSYNC_OK && terms.version == 2 ? MESHSYNC_E_PROTOCOL : status;
+}
+
 meshsync_status msy_names_receive(struct msy_replica *replica, struct msy_space_state *space,
                                   const struct msy_replica_event *event)
 {
     struct names_counts counts = {0};
     struct msy_cursor cursor;
     msy_cursor_init(&cursor, event->bytes);
-    meshsync_status status = space->row.version == 1 ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
+    meshsync_status status = names_allowed(replica, space);
     while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0) {
         struct msy_tip tip;
         meshsync_bytes hashes = {NULL, 0};

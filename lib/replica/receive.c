@@ -56,8 +56,7 @@ static meshsync_status receive_look(struct msy_replica *replica, struct msy_spac
     memset(item, 0, sizeof *item);
     item->bytes = bytes;
     if (msy_change_parse_header(bytes, header, &header_bytes, &signature, &body) != MESHSYNC_OK ||
-        memcmp(header->space, space->row.id, sizeof header->space) != 0 ||
-        header->version > space->row.version) {
+        memcmp(header->space, space->row.id, sizeof header->space) != 0) {
         return MESHSYNC_E_PROTOCOL;
     }
     item->tip.actor = header->actor;
@@ -387,6 +386,16 @@ static meshsync_status receive_admits_itself(struct msy_replica *replica,
     return MESHSYNC_OK;
 }
 
+/* Of all changes of version 2 a space of version 1 takes only this one. Others wait for it. */
+static bool receive_upgrades(const struct msy_change *change, const struct msy_space_state *space,
+                             const uint8_t device[32])
+{
+    const struct msy_op *op = &change->ops[0];
+    return memcmp(device, space->row.founder, sizeof space->row.founder) == 0 &&
+           op->kind == MSY_OP_VALUE && change->collections[op->collection].len == 0 &&
+           msy_control_is(op->path, "upgrade");
+}
+
 static meshsync_status receive_is_member(struct msy_replica *replica,
                                          const struct msy_space_state *space, bool *member)
 {
@@ -395,6 +404,10 @@ static meshsync_status receive_is_member(struct msy_replica *replica,
         receive_device(replica, space->number, &replica->change.header, device);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    if (replica->change.header.version > space->row.version) {
+        *member = receive_upgrades(&replica->change, space, device);
+        return MESHSYNC_OK;
     }
     status = msy_replica_is_member(replica, space, device, member);
     if (status == MESHSYNC_OK && !*member) {
@@ -521,7 +534,7 @@ static meshsync_status receive_gate_cause(struct msy_replica *replica,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (item->proven && space->row.version == 2) {
+    if (item->proven) {
         status = receive_tell_removal(replica, space);
         if (status != MESHSYNC_OK) {
             return status;

@@ -8,7 +8,7 @@
 #include "replica/standing.h"
 #include "state/state.h"
 
-enum { RIGHTS_ID_BYTES = 8, RIGHTS_WORDS_BYTES = 160, RIGHTS_DAY_MS = 86400000 };
+enum { RIGHTS_WORDS_BYTES = 160, RIGHTS_DAY_MS = 86400000 };
 
 meshsync_status msy_rights_begin(struct msy_commit *at)
 {
@@ -48,7 +48,7 @@ static void rights_by(const struct msy_commit *at, uint64_t lsn, char words[RIGH
 {
     struct msy_store_txn *txn = at->replica->txn;
     const uint32_t space = at->space->number;
-    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    char name[MSY_DEVICE_WORDS_BYTES];
     char day[40];
     uint8_t device[32];
     uint64_t at_ms = 0;
@@ -56,13 +56,9 @@ static void rights_by(const struct msy_commit *at, uint64_t lsn, char words[RIGH
     if (lsn == 0 || msy_access_author(txn, space, lsn, device, &at_ms) != MESHSYNC_OK) {
         return;
     }
-    if (msy_access_name(txn, space, device, name) != MESHSYNC_OK || name[0] == 0) {
-        for (uint32_t i = 0; i < RIGHTS_ID_BYTES; i++) {
-            (void)snprintf(name + (size_t)2 * i, 3, "%02x", device[i]);
-        }
-    }
     rights_day(at_ms, day, sizeof day);
-    (void)snprintf(words, RIGHTS_WORDS_BYTES, " by %s on %s", name, day);
+    (void)snprintf(words, RIGHTS_WORDS_BYTES, " by %s on %s",
+                   msy_device_words(txn, space, device, name), day);
 }
 
 static meshsync_status rights_out(const struct msy_commit *at, meshsync_error *error)
@@ -108,7 +104,7 @@ static bool rights_own_invite(const struct msy_intent *intent)
            invite.own;
 }
 
-/* Schemas, tags and policies. */
+/* Schemas, tags, policies and names. */
 static meshsync_status rights_check_record(const struct msy_commit *at,
                                            const struct msy_intent *intent, bool removes,
                                            meshsync_error *error)
@@ -116,16 +112,33 @@ static meshsync_status rights_check_record(const struct msy_commit *at,
     const struct msy_fold_answer own = {
         .member = at->rights.member, .actions = at->rights.actions, .level = at->rights.level};
     const uint32_t needs = msy_judging_needs(intent->collection, intent->path, removes);
-    if ((msy_judging_powers(own) & needs) == needs) {
+    if ((msy_judging_powers(msy_judging_latest(at->space), own) & needs) == needs) {
         return MESHSYNC_OK;
     }
-    if (needs == MSY_POWER_ADMINISTER && own.member) {
+    if (needs == MSY_ACTION_READ) {
+        return rights_out(at, error);
+    }
+    if (needs == MSY_POWER_POLICY && own.member) {
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "only an administrator of \"%s\" may change the policy of a collection",
                         at->space->row.name);
     }
     return rights_refuse(at, intent, needs == MSY_ACTION_TAG ? "change tags" : "change collections",
                          error);
+}
+
+static meshsync_status rights_check_upgrade(const struct msy_commit *at, meshsync_error *error)
+{
+    const struct msy_space_row_descriptor *row = &at->space->row;
+    char founder[MSY_DEVICE_WORDS_BYTES];
+    return memcmp(row->founder, msy_identity_public(at->replica->identity), 32) == 0
+               ? MESHSYNC_OK
+               : msy_fail(
+                     error, MESHSYNC_E_REFUSED,
+                     "only %s can upgrade \"%s\": it founded the space, and becomes its "
+                     "administrator",
+                     msy_device_words(at->replica->txn, at->space->number, row->founder, founder),
+                     row->name);
 }
 
 meshsync_status msy_rights_check(const struct msy_commit *at, const struct msy_intent *intent,
@@ -145,6 +158,9 @@ meshsync_status msy_rights_check(const struct msy_commit *at, const struct msy_i
                        ((actions & MSY_ACTION_INVITE) != 0 || rights_own_invite(intent))
                    ? MESHSYNC_OK
                    : rights_refuse(at, intent, "invite others", error);
+    }
+    if (control && msy_control_is(intent->path, "upgrade")) {
+        return rights_check_upgrade(at, error);
     }
     if (control && msy_control_is(intent->path, "access")) {
         return at->rights.member ? MESHSYNC_OK : rights_out(at, error);

@@ -23,13 +23,6 @@ static meshsync_status spaces_refuse(struct msy_replica *replica, uint64_t id,
     return msy_replica_answer(replica, MSY_REPLICA_DONE, id, 0, NULL, &error);
 }
 
-static void spaces_changed(struct msy_replica *replica, const struct msy_space_state *space)
-{
-    bool other = replica->spaces_changed && replica->space_changed != space->number;
-    replica->space_changed = other ? 0 : space->number;
-    replica->spaces_changed = true;
-}
-
 static bool spaces_name_good(meshsync_bytes name)
 {
     return name.len >= 1 && name.len <= MESHSYNC_NAME_BYTES_MAX && msy_utf8_valid(name) &&
@@ -91,7 +84,7 @@ static meshsync_status spaces_new(struct msy_replica *replica,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    spaces_changed(replica, *space);
+    msy_replica_space_changed(replica, *space);
     return msy_replica_put_row(replica, *space);
 }
 
@@ -257,7 +250,7 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS, "this space is here already");
     }
     space->row.left = false;
-    spaces_changed(replica, space);
+    msy_replica_space_changed(replica, space);
     if (space->row.joining) {
         memcpy(space->row.invite_seed, event->ticket->invite_seed, sizeof space->row.invite_seed);
     }
@@ -316,19 +309,27 @@ meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_re
                : status;
 }
 
-/* A ticket may be wrong about the version: the record by which the space was founded is not. */
+/* A ticket may be wrong about the version: the founder's records are not. complete: the ticket's
+ * invitation is here, and so is an upgrade that came before it. */
 static meshsync_status spaces_learn_version(struct msy_replica *replica,
-                                            struct msy_space_state *space)
+                                            struct msy_space_state *space, bool complete)
 {
     struct msy_access_terms found;
+    bool upgraded = false;
     meshsync_status status = msy_access_terms(replica->txn, space->number, &found);
-    if (status == MESHSYNC_OK && found.version != 0 && found.version != space->row.version) {
-        space->row.version = found.version;
-        space->controls += 1;
-        spaces_changed(replica, space);
-        status = msy_replica_put_row(replica, space);
+    if (status == MESHSYNC_OK) {
+        status = msy_access_upgraded(replica->txn, space->number, space->row.founder, &upgraded);
     }
-    return status;
+    const uint32_t version = upgraded ? 2 : found.version;
+    if (status != MESHSYNC_OK || version == 0 || version == space->row.version ||
+        (version < space->row.version && !complete)) {
+        return status;
+    }
+    space->row.version = version;
+    space->controls += 1;
+    msy_replica_space_changed(replica, space);
+    status = version == 1 ? msy_standing_drop(replica, space) : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? msy_replica_put_row(replica, space) : status;
 }
 
 meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_state *space)
@@ -337,7 +338,7 @@ meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_
     if (!space->row.joining) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = spaces_learn_version(replica, space);
+    meshsync_status status = spaces_learn_version(replica, space, false);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -350,12 +351,15 @@ meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_
     } else {
         status = msy_replica_is_member(replica, space, device, &member);
     }
+    if (status == MESHSYNC_OK && member) {
+        status = spaces_learn_version(replica, space, true);
+    }
     if (status != MESHSYNC_OK || !member) {
         return status;
     }
     space->row.joining = false;
     msy_wipe(space->row.invite_seed, sizeof space->row.invite_seed);
-    spaces_changed(replica, space);
+    msy_replica_space_changed(replica, space);
     return msy_replica_put_row(replica, space);
 }
 
@@ -378,7 +382,7 @@ meshsync_status msy_spaces_leave(struct msy_replica *replica, const struct msy_r
     if (space == NULL || space->erased) {
         return spaces_refuse(replica, event->id, MESHSYNC_E_NOT_FOUND, "there is no such space");
     }
-    spaces_changed(replica, space);
+    msy_replica_space_changed(replica, space);
     space->row.left = true;
     msy_wipe(space->row.invite_seed, sizeof space->row.invite_seed);
     meshsync_status status =

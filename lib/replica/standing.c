@@ -9,6 +9,8 @@
 #include "replica/exclude.h"
 #include "replica/judging.h"
 
+enum { STANDING_EDITS = MSY_ACTION_WRITE | MSY_ACTION_DELETE };
+
 /* One space at the end of a batch. */
 struct standing_look {
     struct msy_replica *replica;
@@ -20,6 +22,7 @@ struct standing_look {
     struct msy_exclusion *marks; /* Owned. */
     uint32_t marks_count, marks_cap;
     bool unsure; /* A change could not be read. */
+    bool lost;   /* One that is forgotten here should not count. */
 };
 
 /* ---- What a change needs ---- */
@@ -51,12 +54,16 @@ static meshsync_status standing_judge(struct standing_look *look, uint64_t lsn,
 {
     struct msy_replica *replica = look->replica;
     struct msy_record record;
-    const uint32_t powers = msy_judging_powers(answer);
+    const uint32_t powers = msy_judging_powers(look->after, answer);
     bool counts = powers == MSY_POWERS_ALL;
     bool counted = true;
     meshsync_status status = msy_history_counts(replica->txn, look->space->number, lsn, &counted);
     if (status == MESHSYNC_OK && !counts) {
         status = msy_history_record(replica->txn, lsn, &record);
+        if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
+            look->lost = look->lost || (powers & STANDING_EDITS) != STANDING_EDITS;
+            return MESHSYNC_OK;
+        }
         if (status == MESHSYNC_OK) {
             status = msy_change_parse(&replica->change, record.change, NULL);
         }
@@ -112,10 +119,14 @@ static meshsync_status standing_stretch(struct standing_look *look, const uint8_
                                         uint64_t last)
 {
     const struct msy_fold_answer now = msy_judge_at(look->after, device, chain, last);
+    const uint32_t powers = msy_judging_powers(look->after, now);
     meshsync_status status = MESHSYNC_OK;
+    if (powers == MSY_POWERS_ALL && !msy_store_holed(look->replica->txn)) {
+        return MESHSYNC_OK; /* All count, and do already: so an upgrade reads no change. */
+    }
     if (look->before != NULL && !look->space->judge_forked) { /* Else chains had other names. */
         const struct msy_fold_answer then = msy_judge_at(look->before, device, chain, last);
-        if (then.member == now.member && msy_judging_powers(then) == msy_judging_powers(now)) {
+        if (then.member == now.member && msy_judging_powers(look->before, then) == powers) {
             return MESHSYNC_OK;
         }
     }
@@ -274,6 +285,31 @@ static meshsync_status standing_tell_overuse(struct standing_look *look)
     return MESHSYNC_OK;
 }
 
+/* This node had compacted the space before it heard of the upgrade, or got names from one that had,
+ * and the administrator had not seen all of that. What such a change had replaced may be gone. */
+static meshsync_status standing_tell_lost(struct standing_look *look)
+{
+    struct msy_floor floor = {.past = 0};
+    meshsync_status status = look->marks_count > 0
+                                 ? msy_floor_read(look->replica->txn, look->space->number, &floor)
+                                 : MESHSYNC_OK;
+    if (status != MESHSYNC_OK ||
+        !(look->lost || (look->marks_count > 0 && look->marks[0].lsn < floor.past))) {
+        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Others tell of that. */
+    }
+    struct msy_replica_effect *effect = msy_replica_effect(look->replica, MSY_REPLICA_ALARM);
+    if (effect == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    effect->space = look->space->number;
+    look->replica->stats.alarms += 1;
+    (void)msy_fail(&effect->error, MESHSYNC_E_FORGOTTEN,
+                   "a decision in \"%s\" takes out changes whose history is compacted here: if "
+                   "digests differ now, erase the space here and join again",
+                   look->space->row.name);
+    return MESHSYNC_OK;
+}
+
 /* ---- The end of a batch ---- */
 
 static int standing_order_marks(const void *a, const void *b)
@@ -321,7 +357,7 @@ static meshsync_status standing_renew(struct msy_replica *replica, struct msy_sp
     meshsync_status status = msy_writeset_flush_leaves(&replica->set);
     if (status == MESHSYNC_OK) {
         status = msy_judge_new(replica->alloc, replica->txn, space->number, replica->verified,
-                               space->judge_next != NULL ? space->judge_next : space->judge, &made);
+                               msy_judging_latest(space), &made);
     }
     if (status == MESHSYNC_OK) {
         msy_judge_free(space->judge_next);
@@ -355,6 +391,9 @@ static meshsync_status standing_settle(struct msy_replica *replica, struct msy_s
     }
     if (status == MESHSYNC_OK) {
         status = standing_exclude(&look);
+    }
+    if (status == MESHSYNC_OK) {
+        status = standing_tell_lost(&look);
     }
     if (status == MESHSYNC_OK) {
         status = standing_tell(&look);
@@ -436,7 +475,7 @@ meshsync_status msy_standing_now(struct msy_replica *replica, struct msy_space_s
                                  const uint8_t device[32], struct msy_access *access)
 {
     meshsync_status status = standing_renew(replica, space);
-    struct msy_judge *judge = space->judge_next != NULL ? space->judge_next : space->judge;
+    struct msy_judge *judge = msy_judging_latest(space);
     if (status == MESHSYNC_OK) {
         const struct msy_fold_answer now = msy_judge_now(judge, device);
         *access =
@@ -460,4 +499,15 @@ void msy_standing_fini(struct msy_replica *replica, struct msy_space_state *spac
     space->noted = NULL;
     space->noted_count = 0;
     space->noted_cap = 0;
+}
+
+meshsync_status msy_standing_drop(struct msy_replica *replica, struct msy_space_state *space)
+{
+    uint8_t key[5];
+    msy_standing_fini(replica, space);
+    space->judge_stale = false;
+    space->judge_unsure = false;
+    meshsync_status status = msy_store_del(replica->txn, MSY_TABLE_SPACES,
+                                           msy_key_space(key, space->number, MSY_SPACE_ROW_ACCESS));
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }

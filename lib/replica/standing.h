@@ -18,5 +18,7 @@ meshsync_status msy_standing_now(struct msy_replica *replica, struct msy_space_s
 /* Behind a batch, before its leaves are written for the last time. */
 meshsync_status msy_standing_end(struct msy_replica *replica);
 void msy_standing_fini(struct msy_replica *replica, struct msy_space_state *space);
+/* The space has turned out to be of version 1: nobody judges there. */
+meshsync_status msy_standing_drop(struct msy_replica *replica, struct msy_space_state *space);
 
 #endif

@@ -394,29 +394,43 @@ static meshsync_status replica_say_new(struct msy_replica *replica, uint64_t bef
     return MESHSYNC_OK;
 }
 
+/* Spaces were made, joined, left or upgraded. */
+static meshsync_status replica_say_spaces(struct msy_replica *replica)
+{
+    if (!replica->spaces_changed) {
+        return MESHSYNC_OK;
+    }
+    struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_SPACES);
+    if (effect == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    effect->lsn_first = replica->space_changed;
+    return MESHSYNC_OK;
+}
+
 static meshsync_status replica_say_committed(struct msy_replica *replica, uint64_t lsn_before)
 {
     const uint64_t decided = replica->decided_lsn > lsn_before ? replica->decided_lsn : lsn_before;
+    /* Peers that cannot read an upgrade are shut out before it is sent on. */
+    meshsync_status status = replica->upgraded ? replica_say_spaces(replica) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && replica->upgraded) {
+        status = replica_say_members(replica, 2);
+    }
     /* A removed device is told of the decision. Before what came behind that is sent on, its
      * sessions end. */
-    meshsync_status status = replica_say_new(replica, lsn_before, decided);
+    if (status == MESHSYNC_OK) {
+        status = replica_say_new(replica, lsn_before, decided);
+    }
     if (status == MESHSYNC_OK) {
         status = replica_say_members(replica, 2);
     }
     if (status == MESHSYNC_OK) {
         status = replica_say_new(replica, decided, replica->lsn_last);
     }
-    if (status != MESHSYNC_OK) {
-        return status;
+    if (status == MESHSYNC_OK && !replica->upgraded) {
+        status = replica_say_spaces(replica);
     }
-    if (replica->spaces_changed) {
-        struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_SPACES);
-        if (effect == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        effect->lsn_first = replica->space_changed;
-    }
-    return replica_say_members(replica, 1);
+    return status == MESHSYNC_OK ? replica_say_members(replica, 1) : status;
 }
 
 /* The batch in its transaction, up to what is to be said when it is durable. *wrote: there is
@@ -469,6 +483,7 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
     replica->effects = effects;
     replica->now_ms = now_ms;
     replica->spaces_changed = false;
+    replica->upgraded = false;
     replica->mended = false;
     replica->swept = false;
     replica->forgot = false;

@@ -399,34 +399,6 @@ meshsync_status msy_access_may_join(struct msy_store_txn *txn, uint32_t space,
     return status;
 }
 
-/* [1, role, invitation, proof, name]. The order is that of the log, so the newest comes last. */
-static meshsync_status access_see_name(void *user, const struct access_value *value, bool *stop)
-{
-    char *name = (char *)user;
-    struct msy_cursor cursor;
-    meshsync_bytes skipped;
-    meshsync_bytes text = {NULL, 0};
-    uint32_t count = 0;
-    *stop = false; /* A later one may follow. */
-    msy_cursor_init(&cursor, value->array);
-    bool good = msy_mp_array(&cursor, &count) && count >= 5;
-    for (uint32_t i = 0; i < 4 && good; i++) {
-        good = msy_mp_raw(&cursor, &skipped);
-    }
-    if (good && msy_mp_str(&cursor, &text) && text.len > 0 && text.len <= MESHSYNC_NAME_BYTES_MAX) {
-        memcpy(name, text.data, text.len);
-        name[text.len] = '\0';
-    }
-    return MESHSYNC_OK;
-}
-
-meshsync_status msy_access_name(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
-                                char name[MESHSYNC_NAME_BYTES_MAX + 1])
-{
-    name[0] = '\0';
-    return access_each(txn, space, "member", device, access_see_name, name);
-}
-
 /* ---- Lists ---- */
 
 /* The next device with a record of this word, but the founder. */
@@ -579,6 +551,32 @@ meshsync_status msy_access_terms(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_OK
                ? access_all(txn, space, "genesis", NULL, access_see_terms, &founding)
                : status;
+}
+
+struct access_upgrade {
+    struct msy_store_txn *txn;
+    uint32_t space;
+    const uint8_t *founder;
+    bool *upgraded;
+};
+
+static meshsync_status access_see_upgrade(void *user, const struct access_value *value, bool *stop)
+{
+    const struct access_upgrade *at = (const struct access_upgrade *)user;
+    uint8_t author[32];
+    uint64_t at_ms = 0;
+    meshsync_status status = msy_access_author(at->txn, at->space, value->lsn, author, &at_ms);
+    *at->upgraded = status == MESHSYNC_OK && memcmp(author, at->founder, sizeof author) == 0;
+    *stop = *at->upgraded;
+    return status;
+}
+
+meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
+                                    const uint8_t founder[32], bool *upgraded)
+{
+    struct access_upgrade at = {txn, space, founder, upgraded};
+    *upgraded = false;
+    return access_all(txn, space, "upgrade", NULL, access_see_upgrade, &at);
 }
 
 meshsync_status msy_access_author(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,

@@ -73,9 +73,6 @@ meshsync_status msy_access_may_join(struct msy_store_txn *txn, uint32_t space,
 /* The space as its table has it; it may hold a secret. */
 meshsync_status msy_access_row(struct msy_store_txn *txn, uint32_t space,
                                struct msy_space_row_descriptor *row);
-/* The name that a member record gives a device, zero-terminated; "": none does. */
-meshsync_status msy_access_name(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
-                                char name[MESHSYNC_NAME_BYTES_MAX + 1]);
 /* Replaces a device by the next one: the founder after zeros, then all others with a member record,
  * valid or not, in ascending order. In version 2 also those with a decision, and the recovery key.
  * E_END. */
@@ -89,6 +86,9 @@ struct msy_access_terms {
 };
 meshsync_status msy_access_terms(struct msy_store_txn *txn, uint32_t space,
                                  struct msy_access_terms *found);
+/* Did the founder raise a space without terms to version 2, whatever became of that record? */
+meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
+                                    const uint8_t founder[32], bool *upgraded);
 /* Gets the device that wrote the change at an LSN, and when by its own clock. */
 meshsync_status msy_access_author(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                   uint8_t device[32], uint64_t *at_ms);

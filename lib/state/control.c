@@ -117,7 +117,8 @@ bool msy_control_second(meshsync_bytes path, meshsync_bytes payload)
     if (!msy_path_next(&path, scratch, &word)) {
         return false;
     }
-    if (msy_bytes_equal(word, msy_key_name("access"))) {
+    if (msy_bytes_equal(word, msy_key_name("access")) ||
+        msy_bytes_equal(word, msy_key_name("upgrade"))) {
         return true;
     }
     if (!msy_bytes_equal(word, msy_key_name("invite")) || !msy_control_array(payload, &array)) {

@@ -31,8 +31,8 @@ bool msy_control_is(meshsync_bytes path, const char *word);
 /* Does a record of the control collection count whoever wrote it? What decides about rights is
  * judged by the rules of rights alone, and some records only say which changes are taken in. */
 bool msy_control_always(meshsync_bytes collection, meshsync_bytes path);
-/* Is it a record that version 1 would misread: "access", or an invitation of version 2? payload: a
- * value, as in an op. */
+/* Is it a record that version 1 would misread: "access", "upgrade", or an invitation of version
+ * 2? payload: a value, as in an op. */
 bool msy_control_second(meshsync_bytes path, meshsync_bytes payload);
 /* Reads the header of a record of the log. E_STORE_CORRUPT if it does not match its hash. */
 meshsync_status msy_control_header(const struct msy_record *record,

@@ -7,6 +7,7 @@
 #include "log/log.h"
 #include "state/access.h"
 #include "state/control.h"
+#include "state/device_name.h"
 #include "state/tag.h"
 
 enum { KEEP_HLC_COUNTER_BITS = 16 };
@@ -195,7 +196,7 @@ static meshsync_status keep_peer(struct keep_look *look, meshsync_bytes key, mes
     }
     keep_hold(look->keep, MESHSYNC_HELD_BY_PEER, lacks.lsn, lacks.ms);
     memcpy(look->keep->device, device, sizeof look->keep->device);
-    return msy_access_name(look->txn, look->space, device, look->keep->name);
+    return msy_device_name(look->txn, look->space, device, look->keep->name);
 }
 
 static meshsync_status keep_peers(struct keep_look *look)

@@ -20,6 +20,7 @@
 #include "state/control.h"
 #include "state/cut.h"
 #include "state/decision.h"
+#include "state/device_name.h"
 #include "state/ended.h"
 #include "state/judge.h"
 #include "state/judges.h"

@@ -7,6 +7,7 @@
 #include "log/log.h"
 #include "state/access.h"
 #include "state/control.h"
+#include "state/device_name.h"
 #include "state/state.h"
 #include "wire/value.h"
 
@@ -231,7 +232,7 @@ static meshsync_status trace_read(struct msy_trace *trace, struct msy_store_txn 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_access_name(txn, trace->space, epoch->device, trace->device_name);
+    status = msy_device_name(txn, trace->space, epoch->device, trace->device_name);
     return status == MESHSYNC_OK ? msy_lineage_read(&trace->room, header->meta, &trace->lineage)
                                  : status;
 }

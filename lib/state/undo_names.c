@@ -15,10 +15,20 @@ struct names_run {
     struct msy_undo_dot low, high;
 };
 
+/* Ops that an undo took back before the space was upgraded, in the way of state/undo_counter.c: a
+ * reset names runs of increments, and an increment names resets. */
+struct names_done {
+    uint32_t kind; /* Of these ops. */
+    struct msy_ref low, high;
+    uint32_t low_index, high_index;
+};
+
 struct names {
     struct msy_undo_path *at;
     struct names_run *runs; /* Owned: those that go on, one for each actor. */
     uint32_t runs_count, runs_cap;
+    struct names_done *done; /* Owned. */
+    uint32_t done_count, done_cap;
 };
 
 static struct names_run *names_find(struct names *names, const struct msy_actor *actor)
@@ -63,6 +73,42 @@ static meshsync_status names_put(struct names *names, const struct msy_back_chan
     return msy_store_forked(names->at->txn) ? names_end(names, run) : MESHSYNC_OK;
 }
 
+static meshsync_status names_note_done(struct names *names, const struct msy_back_change *change,
+                                       struct msy_back_said *said)
+{
+    const bool pairs = said->kind == MSY_OP_RESET;
+    for (uint32_t i = pairs ? 1 : 0; i < said->kills_count; i += pairs ? 2 : 1) {
+        if (!msy_array_grow(names->at->alloc, &names->done, &names->done_cap, names->done_count + 1,
+                            sizeof *names->done)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        struct names_done *done = &names->done[names->done_count++];
+        done->kind = pairs ? MSY_OP_ADD : MSY_OP_RESET;
+        msy_back_kill(change, said, &done->low, &done->low_index);
+        done->high = done->low;
+        done->high_index = done->low_index;
+        if (pairs) {
+            msy_back_kill(change, said, &done->high, &done->high_index);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+static bool names_is_done(const struct names *names, const struct msy_back_change *change,
+                          uint32_t index, uint32_t kind)
+{
+    for (uint32_t i = 0; i < names->done_count; i++) {
+        const struct names_done *done = &names->done[i];
+        const uint64_t seq = change->seq;
+        if (done->kind == kind && msy_actor_equal(&done->low.actor, &change->actor) &&
+            (seq > done->low.seq || (seq == done->low.seq && index >= done->low_index)) &&
+            (seq < done->high.seq || (seq == done->high.seq && index <= done->high_index))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static meshsync_status names_op(struct names *names, const struct msy_back_change *change,
                                 const struct msy_back_op *op)
 {
@@ -73,13 +119,18 @@ static meshsync_status names_op(struct names *names, const struct msy_back_chang
     if (said.kind != MSY_OP_ADD && said.kind != MSY_OP_RESET) {
         return MESHSYNC_OK;
     }
-    if (!msy_undo_has(at->undo, change->lsn)) {
-        struct names_run *run = names_find(names, &change->actor);
-        return run != NULL ? names_end(names, run) : MESHSYNC_OK;
-    }
     /* An undo that stays may have named it already. */
     meshsync_status status = msy_without_named(&at->without, change, op->index, &named);
-    if (status != MESHSYNC_OK || named || !change->counts) {
+    const bool stands = status == MESHSYNC_OK && !named && change->counts;
+    if (!msy_undo_has(at->undo, change->lsn) ||
+        names_is_done(names, change, op->index, said.kind)) {
+        struct names_run *run = names_find(names, &change->actor);
+        if (stands && !msy_without_is_undo(said.kind, said.kills_count, said.payload)) {
+            status = names_note_done(names, change, &said);
+        }
+        return status == MESHSYNC_OK && run != NULL ? names_end(names, run) : status;
+    }
+    if (!stands) {
         return status;
     }
     at->effect.restored = at->effect.restored || said.kind == MSY_OP_RESET;
@@ -120,6 +171,7 @@ meshsync_status msy_undo_names(struct msy_undo_path *at)
     if (status == MESHSYNC_OK && at->dots.count > 0) {
         status = msy_undo_write(at, MSY_OP_RESET, msy_bytes(&nothing, 1));
     }
+    msy_free(at->alloc, names.done, names.done_cap * sizeof *names.done);
     msy_free(at->alloc, names.runs, names.runs_cap * sizeof *names.runs);
     return status;
 }

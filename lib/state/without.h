@@ -101,6 +101,7 @@ struct msy_without {
     struct msy_without_run *runs;
     uint32_t runs_count, runs_cap;
     enum { MSY_WITHOUT_UNKNOWN = 0, MSY_WITHOUT_NONE, MSY_WITHOUT_SOME } early;
+    bool wary;        /* Set by the caller: there may be such kills, though none is noted. */
     bool always;      /* All changes count at this path. */
     bool all;         /* Any dot of the past may have to come back. */
     bool killed;      /* Some dots were killed by what did not count before. */

@@ -259,6 +259,11 @@ meshsync_status msy_intake_on_names(struct msy_mesh *mesh, struct msy_mesh_link 
     if (!channel->fetching || channel->fetch->fetch_credit <= 0) {
         return MESHSYNC_E_PROTOCOL;
     }
+    if (!msy_space_believes(mesh, NULL, space, link->device)) {
+        /* It need not know that yet, so this is no breach. */
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_REFUSED, "it sent names, and may not delete");
+        return MESHSYNC_OK;
+    }
     if (space->fetch->flying_count == 0) {
         msy_vector_reset(&space->fetch->flying);
     }

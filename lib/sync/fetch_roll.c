@@ -114,7 +114,8 @@ static struct msy_channel *roll_choose(struct msy_mesh *mesh, struct msy_mesh_sp
     struct msy_channel *channel = NULL;
     struct msy_channel *best = NULL;
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
-        if ((link->features & MSY_FEATURE_NAMES) == 0 || !channel->fetch->through) {
+        if ((link->features & MSY_FEATURE_NAMES) == 0 || !channel->fetch->through ||
+            !msy_space_believes(mesh, NULL, space, link->device)) {
             continue;
         }
         if (!channel->has_ours || channel->fetch->rolling || !roll_affords(mesh, link)) {

@@ -148,7 +148,7 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
         memcmp(header->space, space->id, sizeof space->id) != 0) {
         return MESHSYNC_E_PROTOCOL;
     }
-    if (space->version == 2 && header->version == 2) { /* It says why we are let in no more. */
+    if (header->version == 2) { /* It says why we are let in no more. */
         uint8_t hash[MSY_CHANGE_HASH_BYTES];
         bool heard = channel->serve->heard_removal || channel->grants;
         channel->serve->heard_removal = true;

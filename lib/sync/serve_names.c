@@ -4,8 +4,8 @@
  * changes of which nothing lives (log/floor.h). A peer that lacks them gets their names in their
  * place, in the order of the stream: names that follow each other share a message, by actor.
  *
- * Peers of earlier versions get no names. There the segment of the stream ends, and the peer asks
- * others.
+ * Peers of earlier versions get no names, and a device that may not delete sends none. There the
+ * segment of the stream ends, and the peer asks others.
  */
 #include "sync/serve_names.h"
 
@@ -111,9 +111,12 @@ static void names_cut(struct msy_mesh *mesh, const struct msy_mesh_link *link,
     if (!serve->cut) {
         msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
                       "link %u: the peer cannot catch up in space %u from here: it lacks changes "
-                      "that were forgotten here, and its version needs them whole; another node "
-                      "may still have them, else it needs a newer version",
-                      link->number, channel->space);
+                      "that were forgotten here, and %s",
+                      link->number, channel->space,
+                      (link->features & MSY_FEATURE_NAMES) == 0
+                          ? "its version needs them whole; another node may still have them, else "
+                            "it needs a newer version"
+                          : "it takes their names only from a device that may delete");
     }
     serve->cut = true;
     msy_vector_drop(&serve->served, &serve->stream.segments[0].actor);
@@ -122,16 +125,11 @@ static void names_cut(struct msy_mesh *mesh, const struct msy_mesh_link *link,
 
 /* Takes the name at which the stream stands, and steps on. */
 static meshsync_status names_take(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                  const struct msy_mesh_link *link, struct msy_channel *channel,
-                                  const struct msy_record *record)
+                                  struct msy_channel *channel, const struct msy_record *record)
 {
     struct msy_serve *serve = mesh->serve;
     struct msy_tip name;
     msy_record_name(record, &name);
-    if ((link->features & MSY_FEATURE_NAMES) == 0) {
-        names_cut(mesh, link, channel);
-        return MESHSYNC_OK;
-    }
     if (!msy_array_grow(mesh->alloc, &serve->names, &serve->names_cap, serve->names_count + 1,
                         sizeof *serve->names)) {
         return MESHSYNC_E_NO_MEMORY;
@@ -150,6 +148,9 @@ meshsync_status msy_serve_names(struct msy_mesh *mesh, struct msy_store_txn *txn
     struct msy_serve *serve = mesh->serve;
     struct msy_stream *stream = &channel->serve->stream;
     const enum msy_rank rank = msy_stream_rank(stream);
+    const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    const bool takes = (link->features & MSY_FEATURE_NAMES) != 0 && space != NULL &&
+                       msy_space_believes(mesh, txn, space, mesh->device);
     struct msy_record record;
     uint64_t lsn = 0;
     uint32_t looked = 0;
@@ -162,7 +163,11 @@ meshsync_status msy_serve_names(struct msy_mesh *mesh, struct msy_store_txn *txn
         if (status != MESHSYNC_OK || !msy_record_forgotten(&record)) {
             break;
         }
-        status = names_take(mesh, txn, link, channel, &record);
+        if (takes) {
+            status = names_take(mesh, txn, channel, &record);
+        } else {
+            names_cut(mesh, link, channel);
+        }
     }
     *bytes = (uint64_t)looked * NAMES_READ_BYTES;
     if (status != MESHSYNC_OK || serve->names_count == 0) {

@@ -166,7 +166,8 @@ def test(checks):
         recovery(mesh, founder, key, anna, carl)
         forms = {name for name in mesh.shapes.shapes if name.startswith("access-")}
         forms |= {"space-invites", "space-withdraw"}
-        checks.equal(forms - mesh.shapes.used, {"access-explain"}, "forms of docs/cli.md not seen")
+        checks.equal(forms - mesh.shapes.used, {"access-explain", "access-name"},
+                     "forms of docs/cli.md not seen")
 
 
 if __name__ == "__main__":

@@ -5,7 +5,8 @@ had, takes new writes in a new epoch, and is left as it was by a reader. One of 
 store-5.json says: a space of version 2 with a removed device, whose later writes count nowhere, an
 undo, a removed map and a tag. One that forgot changes reads as store-forgot.json says: two devices
 wrote over their values before and after a tag, and the node was compacted; it goes on like that.
-One with due times reads as store-timed.json says."""
+One with due times reads as store-timed.json says, and one that was compacted, upgraded, and lost
+a member then, as store-upgraded.json says."""
 
 import json
 import os
@@ -17,6 +18,7 @@ KEPT = os.path.join(ROOT, "tests", "vectors", "store-0.1.tar.gz")
 SECOND = os.path.join(ROOT, "tests", "vectors", "store-5")
 FORGOT = os.path.join(ROOT, "tests", "vectors", "store-forgot")
 TIMED = os.path.join(ROOT, "tests", "vectors", "store-timed")
+UPGRADED = os.path.join(ROOT, "tests", "vectors", "store-upgraded")
 CLOCK = "5cf173b15ae71d9edcd9b7cfe5cf4a9b3bb2706ce15f06cb6646d7c925556630"
 DIGEST = "bc82fcc0ba4a76b3f7fb523c17a52a0a711fc4b74ec149278c3778c1be9103a1"
 DEVICE = "b82769ded1a758b2fc4109bd242be1a2d63d84fd3a620764e39b6170faff9143"
@@ -97,7 +99,17 @@ def timed(checks):
         checks.that("due_ms" in node.json("mget", "lab", "m", "k", "g").one(), "its policy holds")
 
 
+def upgraded(checks):
+    """A store of format 5 whose space began with version 1, and whose devices have names."""
+    with Place("kept-upgraded") as place:
+        node = opened(place, UPGRADED + ".tar.gz")
+        answers(checks, node, UPGRADED + ".json")
+        checks.equal(node.run("put", "lab", "r", "k", "new").code, 0, "a new write")
+        checks.equal(node.run("verify", "lab").code, 0, "verify after the write")
+
+
 def test(checks):
+    upgraded(checks)
     timed(checks)
     second(checks)
     forgot(checks)

@@ -68,7 +68,7 @@ def messages(checks, node):
     checks.that(answer.code == 0 and "usage: meshnode history" in answer.out, "help after -d",
                 answer)
     answer = node.run("access", "--help")
-    checks.that("another command: explain, grant, revoke, replace, recover, log." in
+    checks.that("another command: explain, grant, revoke, replace, recover, name, log." in
                 answer.out, "help names what goes on", answer)
 
 

@@ -12,6 +12,7 @@ meshsync_status case_space_look(struct api_world *world);
 meshsync_status case_space_at(struct api_world *world);
 meshsync_status case_access(struct api_world *world);
 meshsync_status case_decide(struct api_world *world);
+meshsync_status case_upgrade(struct api_world *world);
 meshsync_status case_invite(struct api_world *world);
 meshsync_status case_collection(struct api_world *world);
 meshsync_status case_digest(struct api_world *world);

@@ -135,6 +135,22 @@ meshsync_status case_decide(struct api_world *world)
                                  : status;
 }
 
+meshsync_status case_upgrade(struct api_world *world)
+{
+    char name[32];
+    meshsync_space *space = NULL;
+    (void)snprintf(name, sizeof name, "u%llu", (unsigned long long)++world->number);
+    meshsync_status status = meshsync_space_create(world->nodes[0], name, &space, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_access_set_name(space, "laptop", &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_space_upgrade(space, MESHSYNC_UPGRADE_IF_READY, &world->error);
+    }
+    return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, &world->error)
+                                 : status;
+}
+
 meshsync_status case_invite(struct api_world *world)
 {
     char text[MESHSYNC_TICKET_TEXT_BYTES_MAX];

@@ -348,7 +348,7 @@ void lab_step(struct lab *lab, struct lab_replica *replica, const struct msy_rep
         if (effect->type == MSY_REPLICA_COMMITTED) {
             lab_absorb(lab, replica, effect->lsn_first, effect->lsn_last);
         }
-        if (effect->type == MSY_REPLICA_ALARM && !lab->forks && lab->version != 2) {
+        if (effect->type == MSY_REPLICA_ALARM && !lab->forks && lab->version == 0) {
             lab_fail(lab, "alarm: %s", effect->error.message);
         }
         lab->reached.missing += effect->type == MSY_REPLICA_MISSING;

@@ -121,7 +121,7 @@ struct lab {
     bool memory_stays;
     struct msy_prng fail_prng;
     bool loud;
-    int32_t version;     /* Of the space; 0: 1. Set before lab_open. */
+    int32_t version;     /* Of the space; 0: 1, which stays so. Set before lab_open. */
     bool forks;          /* Some devices fork, which replicas tell. */
     const char *program; /* How a failing seed is repeated. */
 };

@@ -7,6 +7,7 @@
  * what it names. So all end with one digest and one answer for each device, and nothing that
  * somebody had deleted or replaced is back because a device was removed. The rules are asked here
  * from a list of records that is read from the changes alone. Left out one by one, they are missed.
+ * The same worlds run once more in a space of version 1, which its founder upgrades on the way.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -47,6 +48,7 @@ static enum flavour flavour;
 static enum rule without;
 static bool asleep[LAB_REPLICAS_MAX];
 static struct model_set unseen[RULES_CHANGES_MAX]; /* What did not count where a change was made. */
+static bool names_dead[RULES_CHANGES_MAX];         /* The change was not made in version 1. */
 static struct lab_replica backup; /* Its store, accepted changes and identity; store NULL: none. */
 static struct {
     uint64_t decisions, refused, holes, clones, forks, restored, lies;
@@ -124,6 +126,16 @@ static uint32_t device_at(uint32_t replica)
     return rules_device(&lab, msy_identity_public(lab.replicas[replica].identity));
 }
 
+static uint32_t version_at(uint32_t at)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_space_row_descriptor row;
+    assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_access_row(txn, lab.replicas[at].space, &row), MESHSYNC_OK);
+    msy_store_abort(txn);
+    return row.version;
+}
+
 /* What the device of a replica may do there now. */
 static struct msy_fold_answer may_at(uint32_t replica)
 {
@@ -191,7 +203,8 @@ static void act_decide(void)
     const uint32_t replica = draw(lab.count);
     const uint32_t device = draw(DEVICES);
     const uint32_t level = may_at(replica).level;
-    if (device == device_at(replica) || (flavour != DECISIONS && level >= MSY_FOLD_LEVELS)) {
+    if (version_at(replica) == 1 || device == device_at(replica) ||
+        (flavour != DECISIONS && level >= MSY_FOLD_LEVELS)) {
         return;
     }
     if (flavour != DECISIONS) {
@@ -243,6 +256,7 @@ static void commit(uint32_t replica, struct lab_request *request)
     lab_commit(&lab, replica, request, 1);
     for (uint32_t i = before; i < lab.model.count; i++) {
         unseen[i] = lab.replicas[replica].holes;
+        names_dead[i] = version_at(replica) == 2;
     }
 }
 
@@ -475,15 +489,34 @@ static void step(void)
 
 /* --- worlds ----------------------------------------------------------------------------------- */
 
+/* The others hear of it when they hear of anything else, and write on until then. */
+static void upgrade(void)
+{
+    static const uint8_t record[] = {0x92, 1, 2};
+    struct msy_buf array;
+    for (uint32_t i = draw(40); i > 0; i--) {
+        step();
+    }
+    msy_buf_init(&array, &lab.alloc, 64);
+    assert_int_equal(msy_buf_append(&array, record, sizeof record), MESHSYNC_OK);
+    lab_control_put(&lab, &lab.replicas[0], "upgrade", msy_bytes(NULL, 0), &array);
+    assert_int_equal(version_at(0), 2);
+    msy_buf_fini(&array);
+}
+
 static void begin(uint64_t seed)
 {
     flavour = (enum flavour)(seed % FLAVOURS);
     lab_begin(&lab, seed, 3 + (uint32_t)(seed / FLAVOURS % 3));
     memset(asleep, 0, sizeof asleep);
     memset(unseen, 0, sizeof unseen);
+    memset(names_dead, true, sizeof names_dead);
     lab.forks = flavour == COPIES;
+    if (lab.version == 1) {
+        upgrade();
+    }
     decide(0, 1, MSY_ACTIONS_ALL, 2, false);
-    for (uint32_t i = 1; i < lab.count; i++) {
+    for (uint32_t i = 1; i < lab.count && lab.version == 2; i++) {
         act_tell(i, true);
     }
 }
@@ -521,7 +554,8 @@ static void check_nothing_is_back(const struct model_set *holes)
         const meshsync_bytes name = msy_key_name(lab_table[live->collection].name);
         for (uint32_t k = live->change + 1; k < lab.model.count && live->kind != MSY_OP_ADD; k++) {
             const struct msy_change *change = &lab.model.changes[k].parsed;
-            for (uint32_t o = 0; o < change->ops_count && !model_set_has(holes, k); o++) {
+            for (uint32_t o = 0; o < change->ops_count && names_dead[k] && !model_set_has(holes, k);
+                 o++) {
                 const struct msy_op *op = &change->ops[o];
                 if (op->kind != MSY_OP_RESET && msy_bytes_equal(op->path, live->path) &&
                     msy_bytes_equal(change->collections[op->collection], name) &&
@@ -551,6 +585,7 @@ static void check(void)
     for (uint32_t i = 0; i < lab.count; i++) {
         lab_check(&lab, i);
         check_answers(i);
+        assert_int_equal(version_at(i), 2);
     }
     lab_check_deep(&lab, draw(lab.count));
     lab_check_verify(&lab, draw(lab.count));
@@ -922,6 +957,15 @@ static void test_administrators_remove_each_other(void **state)
     }
 }
 
+static int setup_upgraded(void **state)
+{
+    (void)state;
+    memset(&reached, 0, sizeof reached);
+    lab.version = 1;
+    lab_open(&lab, "build/tests/laws/test_removal");
+    return 0;
+}
+
 static int setup(void **state)
 {
     (void)state;
@@ -950,5 +994,7 @@ int main(void)
         cmocka_unit_test(test_administrators_remove_each_other),
         cmocka_unit_test(test_worlds),
         cmocka_unit_test(test_each_rule_is_missed)};
-    return cmocka_run_group_tests(tests, setup, teardown);
+    const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_worlds)};
+    return cmocka_run_group_tests(tests, setup, teardown) +
+           cmocka_run_group_tests(upgraded, setup_upgraded, teardown);
 }

@@ -4,7 +4,8 @@
  * forget what is dead, each when it likes, while others are away for long or lose power. One runs
  * an earlier program that knows no names of forgotten changes, and is updated in the end. One comes
  * when most is forgotten, and the state of one is damaged. Then all show what lives by the model of
- * all changes that there ever were, with equal digests.
+ * all changes that there ever were, with equal digests. In every other course the founder upgrades
+ * the space on the way, after which nobody forgets any more.
  *
  * MESHSYNC_FORGOTTEN says how many courses, MESHSYNC_SEED the first.
  */
@@ -14,6 +15,8 @@
 #include <string.h>
 
 #include <cmocka.h>
+
+#include <meshsync/access.h>
 
 #include "log/schema.h"
 #include "sim/world.h"
@@ -34,6 +37,7 @@ enum {
 
 static struct world world;
 static uint64_t damaged, old_ones;
+static bool upgraded;
 
 static uint32_t draw(uint32_t bound)
 {
@@ -110,7 +114,9 @@ static void step(uint32_t absent)
             (void)world_act(&world, node);
         }
     } else if (what < 85) {
-        world_must(&world, world_forget(&world, node), "forgetting");
+        const meshsync_status status = world_forget(&world, node);
+        world_must(&world, upgraded && status == MESHSYNC_E_UNSUPPORTED ? MESHSYNC_OK : status,
+                   "forgetting");
     } else if (what < 88 && node != absent) {
         stop(node);
         restart(node);
@@ -136,6 +142,19 @@ static uint32_t newcomer(void)
     return made;
 }
 
+static void upgrade(void)
+{
+    meshsync_error error = {0};
+    meshsync_node *node = NULL;
+    meshsync_space *space = NULL;
+    restart(0);
+    world_must(&world, meshsync_sim_node(world.sim, 0, &node, &error), error.message);
+    world_must(&world, meshsync_space_at(node, 0, &space), "the space");
+    world_must(&world, meshsync_space_upgrade(space, MESHSYNC_UPGRADE_IF_READY, &error),
+               error.message);
+    upgraded = true;
+}
+
 static void play(uint64_t seed)
 {
     const struct world_setup setup = {.seed = seed,
@@ -147,6 +166,8 @@ static void play(uint64_t seed)
     const uint32_t old = draw(3) == 0 ? draw(world.sim->nodes_count) : UINT32_MAX;
     const uint32_t gone_at = draw(STEPS / 2);
     const uint32_t back_at = gone_at + draw(STEPS / 2);
+    const uint32_t upgrade_at = seed % 2 == 0 ? STEPS / 2 + draw(STEPS / 2) : STEPS;
+    upgraded = false;
     if (old != UINT32_MAX) {
         install(old, MSY_FEATURE_NAMES);
         old_ones += 1;
@@ -156,6 +177,9 @@ static void play(uint64_t seed)
             stop(absent);
         } else if (i == back_at) {
             restart(absent);
+        }
+        if (i == upgrade_at) {
+            upgrade();
         }
         step(i > gone_at && i < back_at ? absent : UINT32_MAX);
     }

@@ -25,16 +25,16 @@ static PyObject *access_time(uint64_t unix_ms)
 }
 
 /* (device, rights, reason, joined ms, inviter, invited ms, allowed, words, author, decided ms,
- * level) */
+ * level, name) */
 static PyObject *access_tuple(const meshsync_access *access)
 {
-    return Py_BuildValue("(NKiNNNNsNNK)", core_hex(access->device, sizeof access->device),
-                         (unsigned long long)access->rights, (int)access->reason,
-                         access_time(access->joined_ms),
-                         core_hex(access->inviter, sizeof access->inviter),
-                         access_time(access->invited_ms), PyBool_FromLong(access->allowed),
-                         access->words, core_hex(access->author, sizeof access->author),
-                         access_time(access->decided_ms), (unsigned long long)access->level);
+    return Py_BuildValue(
+        "(NKiNNNNsNNKs)", core_hex(access->device, sizeof access->device),
+        (unsigned long long)access->rights, (int)access->reason, access_time(access->joined_ms),
+        core_hex(access->inviter, sizeof access->inviter), access_time(access->invited_ms),
+        PyBool_FromLong(access->allowed), access->words,
+        core_hex(access->author, sizeof access->author), access_time(access->decided_ms),
+        (unsigned long long)access->level, access->name);
 }
 
 /* (device, author, decided ms, place, rights, level) */
@@ -225,6 +225,40 @@ static PyObject *access_create(PyObject *module, PyObject *args)
     return text;
 }
 
+/* access_upgrade(space, also when members are too old) */
+static PyObject *access_upgrade(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    int anyway = 0;
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!p", core.space, &space, &anyway) ||
+        core_check(space->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(space->node);
+    const meshsync_status status = meshsync_space_upgrade(
+        space->handle, anyway ? MESHSYNC_UPGRADE_ANYWAY : MESHSYNC_UPGRADE_IF_READY, &error);
+    core_regain(space->node, state);
+    return access_done(status, &error);
+}
+
+/* access_name(space, name of this device) */
+static PyObject *access_name(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *name = NULL;
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!s", core.space, &space, &name) || core_check(space->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release(space->node);
+    const meshsync_status status = meshsync_access_set_name(space->handle, name, &error);
+    core_regain(space->node, state);
+    return access_done(status, &error);
+}
+
 /* access_grant(space, device, rights, level) */
 static PyObject *access_grant(PyObject *module, PyObject *args)
 {
@@ -353,6 +387,8 @@ static PyMethodDef access_functions[] = {
     {"access_decisions", access_decisions, METH_VARARGS, NULL},
     {"access_invitations", access_invitations, METH_VARARGS, NULL},
     {"access_create", access_create, METH_VARARGS, NULL},
+    {"access_upgrade", access_upgrade, METH_VARARGS, NULL},
+    {"access_name", access_name, METH_VARARGS, NULL},
     {"access_grant", access_grant, METH_VARARGS, NULL},
     {"access_revoke", access_revoke, METH_VARARGS, NULL},
     {"access_replace", access_replace, METH_VARARGS, NULL},

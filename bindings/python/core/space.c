@@ -77,11 +77,12 @@ static PyObject *space_info(struct core_space *self, PyObject *args)
         return core_raise(status, &error);
     }
     return Py_BuildValue(
-        "{s:s,s:N,s:N,s:K,s:K,s:K,s:K,s:N,s:N}", "name", info.name, "id",
+        "{s:s,s:N,s:N,s:K,s:K,s:K,s:K,s:N,s:N,s:K}", "name", info.name, "id",
         core_hex(info.id, sizeof info.id), "founder", core_hex(info.founder, sizeof info.founder),
         "changes", (unsigned long long)info.changes, "entries", (unsigned long long)info.entries,
         "members", (unsigned long long)info.members, "clashes", (unsigned long long)info.clashes,
-        "joined", PyBool_FromLong(info.joined), "left", PyBool_FromLong(info.left));
+        "joined", PyBool_FromLong(info.joined), "left", PyBool_FromLong(info.left), "space_version",
+        (unsigned long long)info.space_version);
 }
 
 static PyObject *space_digest(struct core_space *self, PyObject *args)

@@ -43,6 +43,7 @@ class Access:
     decided_by: str | None = None  # The administrator, where one decided so.
     decided: datetime | None = None
     level: int | None = None  # Of an administrator.
+    name: str = ""  # That the device gave itself.
 
     def __bool__(self) -> bool:
         return self.allowed
@@ -103,11 +104,11 @@ def _time(unix_ms: int | None) -> datetime | None:
 
 def _access(found: tuple[Any, ...]) -> Access:
     (device, rights, reason, joined_ms, inviter, invited_ms, allowed, words, author, decided_ms,
-     level) = found
+     level, name) = found
     return Access(device, _rights(rights),
                   _REASONS[reason] if reason < len(_REASONS) else "unknown", _time(joined_ms),
                   inviter if invited_ms else None, _time(invited_ms), allowed, words,
-                  author if decided_ms else None, _time(decided_ms), level or None)
+                  author if decided_ms else None, _time(decided_ms), level or None, name)
 
 
 def devices(space: _core.Space) -> list[Access]:
@@ -160,8 +161,20 @@ def ticket(space: _core.Space, expires_ms: int, uses: int | None, role: str | No
 
 
 class Members(_core.Space):
-    """What administrators of a space decide. Only node.create_administered() makes such spaces: in
-    others all members may do everything, and these calls raise Refused."""
+    """What administrators of a space decide. node.create_administered() and upgrade() make such
+    spaces: in others all members may do everything, and decisions raise Refused."""
+
+    def upgrade(self, *, anyway: bool = False) -> None:
+        """Makes the founder, who calls this, the administrator of a space that has none. Data,
+        members and their rights stay. There is no way back, no recovery key, and no more
+        compacting. Members whose meshsync is too old get no more data until they are updated: while
+        one is connected the call is refused, unless `anyway=True`."""
+        _core.access_upgrade(self, anyway)
+
+    def name_device(self, name: str) -> None:
+        """Gives this device a name in any space, which access(), history and refusals show at all
+        nodes. "" takes it away."""
+        _core.access_name(self, name)
 
     def grant(self, device: str | Access, role: str, *, level: int | None = None) -> None:
         """Decides what a device may do from now on: as "reader", "writer" (all but invite),

@@ -39,6 +39,26 @@ def until(true, seconds=20):
     return true()
 
 
+def test_an_upgraded_space_has_an_administrator(mesh):
+    home = mesh("founder").space("home")
+    home.table("notes")["first"] = 1
+    home.name_device("office")
+    ben = mesh("ben").join(home.invite(), wait=20)
+    home.wait(ben.table("notes").put("second", 2), timeout=20)
+    with pytest.raises(ms.Refused, match="version 1"):
+        home.grant(ben.node.id, "reader")
+    with pytest.raises(ms.Refused, match=r"only \w+ \(office\) can upgrade"):
+        ben.upgrade()
+    with pytest.raises(ms.Invalid, match="control characters"):
+        ben.name_device("two\nlines")
+    home.upgrade()
+    home.grant(ben.node.id, "reader")
+    assert until(lambda: not ben.explain(ben.node.id, "write"))
+    assert ben.info()["space_version"] == 2
+    assert [one.name for one in ben.access()] == ["office", ""]
+    assert dict(ben.table("notes")) == {"first": 1, "second": 2}
+
+
 def test_a_removed_device_counts_no_more(mesh, fleet):
     """Carl has not heard of the removal when he gets what Ben writes after it."""
     ben, carl = (mesh(name).join(fleet.invite(), wait=20) for name in ("ben", "carl"))

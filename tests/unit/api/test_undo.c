@@ -209,6 +209,45 @@ static void test_a_deleted_counter_comes_back(void **state)
     assert_int_equal(count_at(one->space, "sold"), -1);
 }
 
+/* The versions of a space take numbers back in different ways. Nothing is done twice for that. */
+static void test_counters_across_an_upgrade(void **state)
+{
+    struct one *one = *state;
+    static const int64_t numbers[] = {5, 1000, 1};
+    char versions[3][2 * MESHSYNC_TOKEN_BYTES_MAX];
+    char deleted[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    char undone[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_error error = {0};
+    meshsync_verify_report verified = {.size = sizeof verified};
+    meshsync_txn *txn = NULL;
+    for (int i = 0; i < 3; i++) {
+        begin(one->space, &txn);
+        add_in(txn, "visits", numbers[i]);
+        commit(txn, versions[i]);
+    }
+    begin(one->space, &txn);
+    add_in(txn, "sold", 40);
+    commit(txn, deleted);
+    begin(one->space, &txn);
+    delete_in(txn, "c", "sold", NULL);
+    commit(txn, deleted);
+    (void)undo_commit(one->space, deleted);
+    const meshsync_undo_report report = undo_commit(one->space, versions[1]);
+    meshsync_token_format(&report.version, undone);
+    API_OK(meshsync_space_upgrade(one->space, MESHSYNC_UPGRADE_IF_READY, &error));
+    assert_int_equal(undo_commit(one->space, versions[1]).commits, 0);
+    assert_int_equal(undo_commit(one->space, deleted).commits, 0);
+    assert_int_equal(count_at(one->space, "visits"), 6);
+    assert_int_equal(count_at(one->space, "sold"), 40);
+    (void)undo_commit(one->space, versions[0]);
+    assert_int_equal(count_at(one->space, "visits"), 1);
+    (void)undo_commit(one->space, undone);
+    assert_int_equal(count_at(one->space, "visits"), 1001);
+    (void)undo_commit(one->space, versions[1]);
+    assert_int_equal(count_at(one->space, "visits"), 1);
+    API_OK(meshsync_space_verify(one->space, &verified, &error));
+}
+
 /* Undoing an undo gives back what was there. */
 static void test_an_undo_can_be_undone(void **state)
 {
@@ -390,6 +429,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_later_delete_stays, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_s11_a_bad_number_goes, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_a_deleted_counter_comes_back, one_open, one_close),
+        cmocka_unit_test_setup_teardown(test_counters_across_an_upgrade, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_an_undo_can_be_undone, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_back_to_a_version, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_sets_and_maps, one_open, one_close),

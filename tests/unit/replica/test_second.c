@@ -157,33 +157,6 @@ static void test_versions_of_changes(void **state)
     kit_close(&kit);
 }
 
-/* A space of version 1 refuses changes of version 2, as 0.1 does. */
-static void test_version_1_refuses(void **state)
-{
-    struct kit kit;
-    struct msy_store_txn *txn = NULL;
-    struct msy_record found;
-    struct msy_buf bytes;
-    (void)state;
-    kit_open(&kit, 1, NULL);
-    assert_int_equal(kit_create(&kit, msy_key_name("s")).status, MESHSYNC_OK);
-    msy_buf_init(&bytes, &kit.alloc, 4096);
-    assert_int_equal(msy_store_begin(kit.store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_history_record(txn, 1, &found), MESHSYNC_OK);
-    assert_int_equal(msy_buf_append_be32(&bytes, (uint32_t)found.change.len), MESHSYNC_OK);
-    assert_int_equal(msy_buf_append(&bytes, found.change.data, found.change.len), MESHSYNC_OK);
-    msy_store_abort(txn);
-    struct msy_replica_event event = {
-        .type = MSY_REPLICA_CHANGES, .space = kit.space, .bytes = msy_buf_bytes(&bytes)};
-    assert_int_equal(kit_step(&kit, &event).duplicate, 1);
-    bytes.data[5] = 2;
-    struct msy_replica_effect answer = kit_step(&kit, &event);
-    assert_int_equal(answer.status, MESHSYNC_E_PROTOCOL);
-    assert_int_equal(answer.rejected, 1);
-    msy_buf_fini(&bytes);
-    kit_close(&kit);
-}
-
 static uint32_t format_of(struct kit *kit)
 {
     struct msy_store_txn *txn = NULL;
@@ -212,8 +185,9 @@ static void test_only_such_stores_need_more(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_all_know_the_version),       cmocka_unit_test(test_version_1_stays),
-        cmocka_unit_test(test_versions_of_changes),        cmocka_unit_test(test_version_1_refuses),
+        cmocka_unit_test(test_all_know_the_version),
+        cmocka_unit_test(test_version_1_stays),
+        cmocka_unit_test(test_versions_of_changes),
         cmocka_unit_test(test_only_such_stores_need_more),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

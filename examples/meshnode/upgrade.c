@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* space upgrade: names the members that may not be able to follow, then raises the version. */
+#include <string.h>
+
+#include "commands.h"
+#include "helpers.h"
+
+/* The highest version of spaces that a device shares with this node; 0: there is no session. */
+static uint64_t upgrade_knows(meshsync_node *node, const uint8_t *device)
+{
+    meshsync_peer_info peer = {.size = sizeof peer};
+    for (uint32_t i = 0; meshsync_peer_at(node, i, &peer) == MESHSYNC_OK; i++) {
+        if (peer.space_version != 0 && memcmp(peer.id, device, sizeof peer.id) == 0) {
+            return peer.space_version;
+        }
+    }
+    return 0;
+}
+
+/* Prints the other members that are too old or not connected, and adds their ids to the lists. */
+static int upgrade_members(struct cli_context *ctx, meshsync_space *space, json_t *old,
+                           json_t *away)
+{
+    uint8_t own[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_access access = {.size = sizeof access};
+    meshsync_status status = meshsync_node_id(ctx->node, own);
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_access_next(space, &access, &error)) == MESHSYNC_OK) {
+        const uint64_t knows = upgrade_knows(ctx->node, access.device);
+        if (access.allowed == 0 || knows >= 2 || memcmp(access.device, own, sizeof own) == 0) {
+            continue;
+        }
+        if (json_array_append_new(knows == 1 ? old : away,
+                                  json_of_hex(access.device, sizeof access.device)) != 0) {
+            return no_memory(ctx);
+        }
+        if (!ctx->json) {
+            access_print_device(ctx, &access);
+            io_text(&ctx->io, knows == 1 ? " is too old: it gets no more data until it is updated\n"
+                                         : " is not connected here: it may be too old\n");
+        }
+    }
+    return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
+static int upgrade_run(struct cli_context *ctx, const char *name, json_t *line)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_space *space = NULL;
+    const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
+    const meshsync_upgrade when = cli_given(&ctx->args, CLI_OPT_WITH_OLD)
+                                      ? MESHSYNC_UPGRADE_ANYWAY
+                                      : MESHSYNC_UPGRADE_IF_READY;
+    int code = find_space(ctx, name, &space);
+    if (code == CLI_EXIT_DONE) {
+        code = upgrade_members(ctx, space, json_object_get(line, "too_old"),
+                               json_object_get(line, "away"));
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_status status = meshsync_space_get_info(space, &info, &error);
+    const bool raises = !dry && info.space_version == 1;
+    if (status == MESHSYNC_OK && raises) {
+        status = meshsync_space_upgrade(space, when, &error);
+    }
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    const uint64_t version = raises ? 2 : info.space_version;
+    if (!ctx->json) {
+        io_printf(&ctx->io, "'%s' has version %u%s\n", name, (unsigned)version,
+                  raises ? " now, and this device is its administrator. Let the members sync once "
+                           "before you remove one"
+                         : "");
+    }
+    return json_put(line, "space_version", json_of_u64(version)) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+int cmd_space_upgrade(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    json_t *line = json_pack("{s:[],s:[]}", "too_old", "away");
+    const int code = line != NULL ? upgrade_run(ctx, argv[0], line) : no_memory(ctx);
+    if (code != CLI_EXIT_DONE || !ctx->json) {
+        json_decref(line);
+        return code;
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/upgrade.h"
+
+#include "base/path.h"
+#include "node/admin.h"
+#include "node/spaces.h"
+
+/* What is known before the record is written. */
+struct upgrade_facts {
+    bool done, left, founder;
+    uint32_t old_count;               /* Members in sessions whose program knows no version 2, */
+    char old[MSY_DEVICE_WORDS_BYTES]; /* and one of them. */
+};
+
+static meshsync_status upgrade_find_old(meshsync_space *space, struct msy_store_txn *txn,
+                                        struct upgrade_facts *facts)
+{
+    meshsync_peer_info peer = {.size = sizeof peer};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK &&
+                         msy_network_peer_at(space->node->network, i, &peer) == MESHSYNC_OK;
+         i++) {
+        struct msy_access access = {.member = false};
+        if (peer.space_version == 1) {
+            status = msy_spaces_may(space->node, txn, space->number, peer.id, &access);
+        }
+        if (access.member) {
+            facts->old_count += 1;
+            msy_device_words(txn, space->number, peer.id, facts->old);
+        }
+    }
+    return status;
+}
+
+static meshsync_status upgrade_look(meshsync_space *space, struct upgrade_facts *facts,
+                                    meshsync_error *error)
+{
+    struct msy_space_row_descriptor row;
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_access_row(txn, space->number, &row);
+    if (status == MESHSYNC_OK) {
+        facts->done = row.version == 2;
+        facts->left = row.left;
+        facts->founder = memcmp(row.founder, space->node->id, sizeof row.founder) == 0;
+        status = upgrade_find_old(space, txn, facts);
+    }
+    msy_wipe(&row, sizeof row);
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(error, status, "space \"%s\": %s", space->name,
+                                            meshsync_strerror(status));
+}
+
+meshsync_status msy_upgrade_space(meshsync_space *space, bool anyway, meshsync_error *error)
+{
+    static const uint8_t array[] = {0x92, 1, 2}; /* [1, version] */
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    struct upgrade_facts facts = {.old_count = 0};
+    meshsync_status status = upgrade_look(space, &facts, error);
+    if (status != MESHSYNC_OK || facts.done) {
+        return status;
+    }
+    if (facts.left) {
+        return msy_fail(error, MESHSYNC_E_STATE, "space \"%s\" was left", space->name);
+    }
+    if (facts.founder && facts.old_count > 0 && !anyway) { /* The writer refuses all others. */
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "%s%s would hear no more of \"%s\": update meshsync there first, or "
+                        "upgrade anyway",
+                        facts.old, facts.old_count > 1 ? " and others" : "", space->name);
+    }
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("upgrade")); /* It has room. */
+    const struct msy_intent intent = {.type = MSY_INTENT_PUT,
+                                      .condition = MESHSYNC_IF_ANY,
+                                      .path = {path, len},
+                                      .payload = {array, sizeof array}};
+    return msy_admin_write(space, &intent, NULL, error);
+}

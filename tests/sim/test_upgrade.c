@@ -1,0 +1,402 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A space of version 1 is upgraded while its members write, sleep, run an earlier program or have
+ * compacted. Nothing is lost by that, and devices can be removed from then on. Meshes in which all
+ * that is drawn: MESHSYNC_SEEDS of them run from MESHSYNC_SEED.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include <meshsync/meshsync.h>
+
+#include "sim/club.h"
+#include "sim/forge.h"
+#include "tries.h"
+#include "wire/message.h"
+
+static meshsync_error error;
+static uint32_t told_lost;    /* Nodes that said that a decision met compacted history, as bits. */
+static uint32_t told_removed; /* And that they were removed. */
+static uint32_t told_else;
+
+static void hear_alarm(void *user, uint32_t node, const char *words)
+{
+    (void)user;
+    uint32_t *told = strstr(words, "history is compacted") != NULL ? &told_lost
+                     : strstr(words, "this device") != NULL        ? &told_removed
+                                                                   : &told_else;
+    *told |= 1u << node;
+}
+
+static void begin(void)
+{
+    const struct msy_sim_hooks hooks = {.alarm = hear_alarm};
+    told_lost = 0;
+    told_removed = 0;
+    told_else = 0;
+    club_begin(1);
+    msy_sim_hook(club, &hooks);
+    club_run(MINUTE_MS);
+}
+
+static meshsync_space *space_at(uint32_t at)
+{
+    meshsync_node *node = NULL;
+    meshsync_space *space = NULL;
+    assert_int_equal(meshsync_sim_node(club, at, &node, &error), MESHSYNC_OK);
+    assert_int_equal(meshsync_space_at(node, 0, &space), MESHSYNC_OK);
+    return space;
+}
+
+static meshsync_status upgrade(uint32_t node)
+{
+    return meshsync_space_upgrade(space_at(node), MESHSYNC_UPGRADE_ANYWAY, &error);
+}
+
+static meshsync_status put_out(uint32_t node)
+{
+    return meshsync_access_revoke(space_at(F), club_key_of(node), MESHSYNC_REVOKE_DEVICE, &error);
+}
+
+static void install(uint32_t node, uint64_t lacks)
+{
+    const meshsync_sim_protocol protocol = {.size = sizeof protocol, .lacks = lacks};
+    assert_int_equal(meshsync_sim_crash(club, node, MESHSYNC_SIM_KILL), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_protocol_set(club, node, &protocol), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_restart(club, node, &error), MESHSYNC_OK);
+}
+
+/* ---- Stories ---- */
+
+static void test_devices_can_be_removed_afterwards(void **state)
+{
+    (void)state;
+    begin();
+    club_put(D, "before");
+    club_run(MINUTE_MS);
+    assert_int_equal(put_out(D), MESHSYNC_E_REFUSED);
+    assert_non_null(strstr(error.message, "space upgrade"));
+    assert_int_equal(upgrade(A), MESHSYNC_E_REFUSED);
+    assert_non_null(strstr(error.message, "it founded the space"));
+    club_link_groups(BIT_C | BIT_D, BIT_ALL, false);
+    assert_int_equal(upgrade(F), MESHSYNC_OK);
+    club_put(C, "crossing");
+    club_put(D, "unseen");
+    club_run(MINUTE_MS);
+    assert_int_equal(club_version_at(A), 2);
+    assert_int_equal(club_version_at(C), 1);
+    assert_int_equal(upgrade(A), MESHSYNC_OK); /* There is nothing to do. */
+    assert_int_equal(put_out(D), MESHSYNC_OK);
+    club_run(MINUTE_MS);
+    club_link_groups(BIT_ALL, BIT_ALL, true);
+    club_run(5 * MINUTE_MS);
+    club_all_show(BIT_ALL & ~BIT_D, "before", true);
+    club_all_show(BIT_ALL & ~BIT_D, "crossing", true);
+    club_all_show(BIT_ALL & ~BIT_D, "unseen", false);
+    club_all_same(BIT_ALL & ~BIT_D);
+    assert_int_equal(told_removed, BIT_D); /* Though it never heard of the upgrade. */
+    assert_int_equal(told_lost | told_else, 0);
+    meshsync_sim_free(club);
+}
+
+static meshsync_status set_guard(uint32_t node, uint64_t keys)
+{
+    const meshsync_policy policy = {.size = sizeof policy, .guard_keys = keys};
+    return meshsync_collection_set_policy(space_at(node), "reg", &policy, &error);
+}
+
+static void all_guard(uint64_t keys)
+{
+    club_run(5 * MINUTE_MS);
+    for (uint32_t i = 0; i < NODES; i++) {
+        meshsync_policy policy = {.size = sizeof policy};
+        assert_int_equal(meshsync_collection_get_policy(space_at(i), "reg", &policy, &error),
+                         MESHSYNC_OK);
+        assert_int_equal(policy.guard_keys, keys);
+    }
+}
+
+/* In a space that began with version 2 only administrators set policies. */
+static void test_members_keep_the_right_to_policies(void **state)
+{
+    (void)state;
+    begin();
+    assert_int_equal(set_guard(A, 10), MESHSYNC_OK);
+    all_guard(10);
+    assert_int_equal(upgrade(F), MESHSYNC_OK);
+    all_guard(10);
+    assert_int_equal(set_guard(B, 20), MESHSYNC_OK);
+    all_guard(20);
+    club_link_groups(BIT_B, BIT_ALL, false);
+    club_decide(F, B, MESHSYNC_ROLE_WRITER, OTHERS);
+    assert_int_equal(set_guard(B, 30), MESHSYNC_OK);
+    club_link_groups(BIT_B, BIT_ALL, true);
+    all_guard(20);
+    assert_int_equal(set_guard(B, 40), MESHSYNC_E_REFUSED);
+    club_all_same(BIT_ALL);
+    meshsync_sim_free(club);
+}
+
+/* D runs an earlier program. It is told nothing from the upgrade on, in the session that it has or
+ * in a later one, and what it writes comes in. */
+static void test_an_old_member_is_heard(void **state)
+{
+    (void)state;
+    begin();
+    install(D, MSY_FEATURE_SECOND);
+    club_run(MINUTE_MS);
+    assert_int_equal(upgrade(F), MESHSYNC_OK);
+    club_put(A, "new");
+    club_run(MINUTE_MS);
+    club_put(A, "newer");
+    club_put(D, "old");
+    club_run(MINUTE_MS);
+    club_all_show(BIT_ALL, "old", true);
+    install(D, MSY_FEATURE_SECOND);
+    club_put(D, "older");
+    club_run(5 * MINUTE_MS);
+    club_all_show(BIT_ALL, "older", true);
+    assert_int_equal(club_version_at(D), 1);
+    assert_false(club_has(D, "newer"));
+    install(D, 0);
+    club_run(5 * MINUTE_MS);
+    club_all_show(BIT_ALL, "newer", true);
+    club_all_same(BIT_ALL);
+    assert_int_equal(told_lost | told_removed | told_else, 0);
+    meshsync_sim_free(club);
+}
+
+/* It showed a ticket in this session, and is no stranger for being shut out. */
+static void test_an_old_newcomer_is_heard(void **state)
+{
+    uint32_t made = 0;
+    (void)state;
+    begin();
+    assert_int_equal(meshsync_sim_node_add(club, &made, &error), MESHSYNC_OK);
+    install(made, MSY_FEATURE_SECOND);
+    assert_int_equal(meshsync_sim_space_join(club, made, &error), MESHSYNC_OK);
+    for (uint32_t i = 0; i < made; i++) {
+        assert_int_equal(meshsync_sim_dial(club, (meshsync_sim_pair){made, i}), MESHSYNC_OK);
+    }
+    club_run(MINUTE_MS);
+    assert_int_equal(upgrade(F), MESHSYNC_OK);
+    club_run(MINUTE_MS);
+    club_put(made, "old");
+    club_run(MINUTE_MS);
+    club_all_show(BIT_ALL, "old", true);
+    meshsync_sim_free(club);
+}
+
+/* A member signs an upgrade. It waits, and means nothing when the founder's has come. */
+static void test_only_the_founder_upgrades(void **state)
+{
+    static const uint8_t record[] = {0xc7, 3, 2, 0x92, 1, 2};
+    struct forge forge;
+    struct forged change;
+    const struct forged *given = &change;
+    (void)state;
+    begin();
+    forge_init(&forge, club, D);
+    forge_op(&forge, "", MSY_OP_VALUE, "upgrade", NULL, msy_bytes(record, sizeof record));
+    forge.header.version = 2;
+    forge_finish(&forge, &change);
+    assert_int_equal(forge_deliver(club, A, &given, 1).pending, 1);
+    club_run(MINUTE_MS);
+    assert_int_equal(club_version_at(A), 1);
+    assert_int_equal(upgrade(F), MESHSYNC_OK);
+    club_run(MINUTE_MS);
+    assert_int_equal(forge_deliver(club, B, &given, 1).duplicate, 1);
+    assert_int_equal(club_access_at(B, D).level, OTHERS);
+    club_all_same(BIT_ALL);
+    forge_fini(&forge);
+    meshsync_sim_free(club);
+}
+
+/* Old nodes would refuse it, and all that builds on it. */
+static void test_version_1_takes_no_other_change_of_version_2(void **state)
+{
+    struct forge forge;
+    struct forged change;
+    const struct forged *given = &change;
+    (void)state;
+    begin();
+    forge_init(&forge, club, F);
+    forge_put(&forge, "reg", "upgrade", "early");
+    forge.header.version = 2;
+    forge_finish(&forge, &change);
+    assert_int_equal(forge_deliver(club, A, &given, 1).accepted, 0);
+    club_run(MINUTE_MS);
+    club_all_show(BIT_ALL, "upgrade", false);
+    assert_int_equal(club_version_at(A), 1);
+    forge_fini(&forge);
+    meshsync_sim_free(club);
+}
+
+/* ---- Spaces that were compacted ---- */
+
+/* Each of these replaces the one before. */
+static void write_over(uint32_t node, const char *key)
+{
+    for (uint32_t i = 0; i < 5; i++) {
+        club_put(node, key);
+        club_run(1000);
+    }
+}
+
+static void forget(uint32_t group)
+{
+    for (uint32_t i = 0; i < NODES; i++) {
+        if ((group >> i & 1) != 0) {
+            assert_int_equal(msy_sim_forget(club, i, UINT64_MAX, &error), MESHSYNC_OK);
+        }
+    }
+}
+
+static uint32_t newcomer(uint32_t through, uint32_t ticket_version)
+{
+    uint32_t made = 0;
+    assert_int_equal(meshsync_sim_node_add(club, &made, &error), MESHSYNC_OK);
+    for (uint32_t i = 0; i < made; i++) {
+        const meshsync_sim_pair there = {made, i};
+        const meshsync_sim_pair back = {i, made};
+        if (i != through) {
+            assert_int_equal(meshsync_sim_cut(club, there), MESHSYNC_OK);
+            assert_int_equal(meshsync_sim_cut(club, back), MESHSYNC_OK);
+        }
+    }
+    club->tickets[0].version = ticket_version;
+    assert_int_equal(meshsync_sim_space_join(club, made, &error), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_dial(club, (meshsync_sim_pair){made, through}), MESHSYNC_OK);
+    club_run(5 * MINUTE_MS);
+    return made;
+}
+
+/* All had compacted. A removal brings back what the device had replaced, and newcomers get names:
+ * from members that may delete, since a name can take a value away. */
+static void test_compacted_before(void **state)
+{
+    (void)state;
+    begin();
+    write_over(A, "kept");
+    club_run(MINUTE_MS);
+    forget(BIT_ALL);
+    assert_int_equal(upgrade(F), MESHSYNC_OK);
+    club_decide(F, C, MESHSYNC_ROLE_READER, OTHERS);
+    club_run(MINUTE_MS);
+    assert_int_equal(msy_sim_forget(club, A, UINT64_MAX, &error), MESHSYNC_E_UNSUPPORTED);
+    club_link_groups(BIT_F, BIT_ALL, false);
+    assert_int_equal(meshsync_delete(space_at(D), "reg", meshsync_bytes_of("kept"), NULL, &error),
+                     MESHSYNC_OK);
+    club_run(MINUTE_MS);
+    assert_false(club_has(B, "kept"));
+    assert_int_equal(put_out(D), MESHSYNC_OK);
+    club_link_groups(BIT_F, BIT_ALL, true);
+    club_run(5 * MINUTE_MS);
+    club_all_show(BIT_ALL & ~BIT_D, "kept", true);
+    club_same(F, newcomer(B, 1));
+    club_same(F, newcomer(B, 2));
+    const uint32_t late = newcomer(C, 1);
+    assert_false(club_has(late, "kept"));
+    assert_int_equal(meshsync_sim_heal(club, (meshsync_sim_pair){late, A}), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_heal(club, (meshsync_sim_pair){A, late}), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_dial(club, (meshsync_sim_pair){late, A}), MESHSYNC_OK);
+    club_run(5 * MINUTE_MS);
+    club_same(F, late);
+    assert_int_equal(told_lost | told_else, 0);
+    meshsync_sim_free(club);
+}
+
+/* B compacts what D wrote, while the founder upgrades and removes D. B cannot bring back what D had
+ * replaced, and says so. */
+static void test_compacted_meanwhile(void **state)
+{
+    (void)state;
+    begin();
+    write_over(A, "replaced");
+    club_put(A, "last");
+    club_run(MINUTE_MS);
+    club_link_groups(BIT_B | BIT_D, BIT_ALL & ~(BIT_B | BIT_D), false);
+    write_over(D, "replaced");
+    club_run(MINUTE_MS);
+    forget(BIT_B);
+    assert_int_equal(upgrade(F), MESHSYNC_OK);
+    assert_int_equal(put_out(D), MESHSYNC_OK);
+    club_link_groups(BIT_B, BIT_ALL, true);
+    club_run(5 * MINUTE_MS);
+    assert_true((told_lost & BIT_B) != 0);
+    club_put(B, "goes on");
+    club_run(5 * MINUTE_MS);
+    club_all_show(BIT_ALL & ~BIT_D, "goes on", true);
+    meshsync_sim_free(club);
+}
+
+/* ---- Drawn meshes ---- */
+
+enum { MESHES_DEFAULT = 20, MESHES_SEED = 700, MESH_STEPS = 120, MESH_QUIET_MINUTES = 15 };
+
+/* In every other mesh nodes compact until they hear of the upgrade. There all sync once before the
+ * first decision, as the manual says. */
+static void play(bool compacts)
+{
+    const uint64_t upgrade_at = meshsync_sim_draw(club, MESH_STEPS * 2 / 3);
+    for (uint32_t k = 0; k < MESH_STEPS; k++) {
+        const uint32_t node = (uint32_t)meshsync_sim_draw(club, NODES);
+        if (compacts && k % 4 == 0 && club_version_at(node) == 1) {
+            forget(1u << node);
+        }
+        if (k == upgrade_at) {
+            assert_int_equal(upgrade(F), MESHSYNC_OK);
+            if (compacts) {
+                club_link_groups(BIT_ALL, BIT_ALL, true);
+                club_run(MESH_QUIET_MINUTES * MINUTE_MS);
+            }
+            club_decide(F, A, ALL, 2);
+        }
+        club_act();
+    }
+    club_link_groups(BIT_ALL, BIT_ALL, true);
+    club_run(MESH_QUIET_MINUTES * MINUTE_MS);
+}
+
+static void test_drawn_meshes(void **state)
+{
+    uint64_t count = number_of("MESHSYNC_SEEDS", MESHES_DEFAULT);
+    const uint64_t base = number_of("MESHSYNC_SEED", MESHES_SEED);
+    uint32_t out = 0;
+    (void)state;
+    for (uint64_t i = 0; tries_go_on(i, &count); i++) {
+        uint32_t members = 0;
+        club_seed = base + i + 1;
+        begin();
+        play(club_seed % 2 == 0);
+        for (uint32_t k = 0; k < NODES; k++) {
+            members |= club_access_at(F, k).member ? 1u << k : 0u;
+            out += club_access_at(F, k).member ? 0 : 1;
+        }
+        club_all_same(members);
+        assert_int_equal(told_lost | told_else, 0);
+        meshsync_sim_free(club);
+    }
+    club_seed = 0;
+    print_message("%llu meshes, %u devices were out at the end\n", (unsigned long long)count, out);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_devices_can_be_removed_afterwards),
+        cmocka_unit_test(test_members_keep_the_right_to_policies),
+        cmocka_unit_test(test_an_old_member_is_heard),
+        cmocka_unit_test(test_an_old_newcomer_is_heard),
+        cmocka_unit_test(test_only_the_founder_upgrades),
+        cmocka_unit_test(test_version_1_takes_no_other_change_of_version_2),
+        cmocka_unit_test(test_compacted_before),
+        cmocka_unit_test(test_compacted_meanwhile),
+        cmocka_unit_test_teardown(test_drawn_meshes, club_tell_seed),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
