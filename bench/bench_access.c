@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What administering a space of version 2 costs, with as many members as --single says: a decision,
- * the list of those that a device invited, and a removal that takes as many changes out. */
+ * the list of those that a device invited, and a removal that takes as many changes out. --puts
+ * says how many decisions are on record before. */
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "own.h"
@@ -53,9 +55,20 @@ static double access_list(const uint8_t *inviter, uint64_t at_least)
     return (kit_now_s() - start_s) * 1000;
 }
 
-enum { ACCESS_DECISION, ACCESS_INVITED, ACCESS_REMOVAL, ACCESS_ROWS };
+enum { ACCESS_DECISION, ACCESS_INVITED, ACCESS_REMOVAL, ACCESS_FOLD, ACCESS_ROWS };
 static struct kit_figures bare[ACCESS_ROWS];
 static struct kit_figures measured[ACCESS_ROWS];
+
+/* Decides about a device that never joins. */
+static void access_grant(uint64_t number)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
+    const meshsync_grant grant = {
+        .size = sizeof grant, .device = id, .rights = MESHSYNC_ROLE_READER};
+    const uint64_t spread = (number + 1) * UINT64_C(0x9e3779b97f4a7c15);
+    memcpy(id, &spread, sizeof spread);
+    OK(meshsync_access_grant(founder.space, &grant, &error));
+}
 
 /* A witness has the changes of a device that the founder removes without having seen them. */
 static void access_round(struct own_store *witness, uint64_t round, uint64_t count)
@@ -80,6 +93,10 @@ static void access_round(struct own_store *witness, uint64_t round, uint64_t cou
     if (own_scan(witness) != 1) {
         kit_fail("a removal", "left values of the removed device");
     }
+    own_commit(founder.space, OWN_SORTED, 0, 1, NULL);
+    kit_add(&bare[ACCESS_FOLD], access_bring(witness, &founder));
+    access_grant(round);
+    kit_add(&measured[ACCESS_FOLD], access_bring(witness, &founder));
     OK(meshsync_node_id(founder.node, id));
     kit_add(&bare[ACCESS_INVITED], access_list(NULL, count));
     kit_add(&measured[ACCESS_INVITED], access_list(id, count));
@@ -90,7 +107,8 @@ int main(int argc, char **argv)
     static const char *const rows[ACCESS_ROWS][2] = {
         {"a decision", "a put"},
         {"listing whom a device invited", "listing all devices"},
-        {"taking out unseen changes", "applying them"}};
+        {"taking out unseen changes", "applying them"},
+        {"a decision arrives", "a put arrives"}};
     const meshsync_space_plan plan = {.size = sizeof plan, .version = 2};
     struct kit_options options = {.puts = 1, .batch = 1, .single = 1000, .rounds = 5};
     struct own_store member;
@@ -106,6 +124,9 @@ int main(int argc, char **argv)
         own_close(&member);
     }
     access_join(&member, id);
+    for (uint64_t i = 0; i < options.puts; i++) {
+        access_grant(i);
+    }
     for (uint64_t i = 0; i < options.rounds; i++) {
         access_round(&member, i, options.single);
     }

@@ -3,7 +3,6 @@
 
 #include <unistd.h>
 
-#include "node/admin.h"
 #include "node/file.h"
 #include "secure/crypto.h"
 #include "wire/change.h"
@@ -410,7 +409,8 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
 static meshsync_status bundle_space(const struct bundle *bundle, meshsync_node *node,
                                     meshsync_space **space)
 {
-    meshsync_space_info info;
+    struct msy_space_row_descriptor row;
+    struct msy_store_txn *txn = NULL;
     for (uint32_t i = 0;; i++) {
         meshsync_status status = msy_spaces_at(node, i, space, bundle->error);
         if (status == MESHSYNC_E_END) {
@@ -424,10 +424,20 @@ static meshsync_status bundle_space(const struct bundle *bundle, meshsync_node *
             break;
         }
     }
-    meshsync_status status = msy_admin_info(*space, &info, bundle->error);
-    return status == MESHSYNC_OK && info.left != 0
-               ? msy_fail(bundle->error, MESHSYNC_E_STATE, "space \"%s\" was left", (*space)->name)
-               : status;
+    meshsync_status status = msy_node_begin_read(node, &txn, bundle->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_access_row(txn, (*space)->number, &row);
+    const bool left = status == MESHSYNC_OK && row.left;
+    msy_wipe(&row, sizeof row);
+    msy_node_end_read(txn);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(bundle->error, status, "space \"%s\": %s", (*space)->name,
+                        meshsync_strerror(status));
+    }
+    return left ? msy_fail(bundle->error, MESHSYNC_E_STATE, "space \"%s\" was left", (*space)->name)
+                : status;
 }
 
 /* Gives the collected changes in *work to the writer, and counts the results. */

@@ -25,6 +25,8 @@ struct gather_at {
     struct msy_actor last; /* The actor that was looked up last, */
     uint8_t device[32];    /* and its device. */
     bool known;
+    uint64_t since;     /* Changes up to this one are not read: an earlier gathering has them. */
+    uint32_t paths_old; /* Paths that such changes wrote. */
 };
 
 int msy_gather_order(const struct msy_gather_dot *a, const struct msy_gather_dot *b)
@@ -229,14 +231,20 @@ static meshsync_status gather_value(struct gather_at *at, const struct msy_back_
 
 /* ---- All of them ---- */
 
-/* Who made an invitation can end it earlier, by another record. */
-static void gather_end(struct msy_gather *gather, uint32_t first)
+/* Who made an invitation can end it earlier, by another record. Looks at the records from `first`
+ * on that have the key at hand. */
+static void gather_end(const struct gather_at *at, uint32_t first)
 {
+    struct msy_gather *gather = at->gather;
     for (uint32_t i = first; i < gather->records_count; i++) {
         struct msy_gather_record *record = &gather->records[i];
-        for (uint32_t k = first; k < gather->records_count; k++) {
+        const bool ours = record->type == MSY_FOLD_INVITATION &&
+                          memcmp(record->subject, at->key, sizeof at->key) == 0;
+        for (uint32_t k = first; k < gather->records_count && ours; k++) {
             const struct msy_gather_record *other = &gather->records[k];
-            if (other->time_ms != 0 && (record->time_ms == 0 || other->time_ms < record->time_ms) &&
+            if (other->type == MSY_FOLD_INVITATION && other->time_ms != 0 &&
+                (record->time_ms == 0 || other->time_ms < record->time_ms) &&
+                memcmp(other->subject, at->key, sizeof at->key) == 0 &&
                 memcmp(other->author, record->author, sizeof record->author) == 0) {
                 record->time_ms = other->time_ms;
             }
@@ -247,9 +255,12 @@ static void gather_end(struct msy_gather *gather, uint32_t first)
 /* Each change that wrote the path names the one before. */
 static meshsync_status gather_path(struct gather_at *at, uint64_t lsn)
 {
-    const uint32_t first = at->gather->records_count;
+    struct msy_gather *gather = at->gather;
+    const uint32_t first = gather->records_count;
     meshsync_status status = MESHSYNC_OK;
-    while (lsn != 0 && status == MESHSYNC_OK) {
+    gather->lsn = lsn > gather->lsn ? lsn : gather->lsn;
+    gather->paths_count += 1;
+    while (lsn > at->since && status == MESHSYNC_OK) {
         struct msy_back_change *change = NULL;
         const struct msy_back_op *ops = NULL;
         uint32_t count = 0;
@@ -266,8 +277,9 @@ static meshsync_status gather_path(struct gather_at *at, uint64_t lsn)
             status = gather_value(at, change, &ops[i], &said);
         }
     }
-    if (at->type == MSY_FOLD_INVITATION) {
-        gather_end(at->gather, first);
+    at->paths_old += lsn != 0 ? 1 : 0;
+    if (at->type == MSY_FOLD_INVITATION && gather->records_count > first) {
+        gather_end(at, lsn != 0 ? 0 : first);
     }
     return status;
 }
@@ -304,7 +316,7 @@ static meshsync_status gather_word(struct gather_at *at, uint32_t number, const 
     return row.status;
 }
 
-meshsync_status msy_gather_all(struct msy_gather *gather, const struct msy_gather_from *from)
+static meshsync_status gather_words(struct gather_at *at, uint32_t number)
 {
     static const struct {
         const char *word;
@@ -312,19 +324,70 @@ meshsync_status msy_gather_all(struct msy_gather *gather, const struct msy_gathe
     } words[] = {{"access", MSY_FOLD_DECISION},
                  {"invite", MSY_FOLD_INVITATION},
                  {"member", MSY_FOLD_MEMBER}};
+    meshsync_status status = MESHSYNC_OK;
+    msy_back_init(&at->back, at->gather->alloc, at->from->txn, at->from->space);
+    for (uint32_t i = 0; i < sizeof words / sizeof *words && status == MESHSYNC_OK; i++) {
+        at->type = words[i].type;
+        status = gather_word(at, number, words[i].word);
+    }
+    msy_back_fini(&at->back);
+    return status;
+}
+
+static meshsync_status gather_copy(struct msy_gather *to, const struct msy_gather *from)
+{
+    struct msy_alloc *alloc = to->alloc;
+    if (!msy_array_grow(alloc, &to->records, &to->records_cap, from->records_count + 1,
+                        sizeof *to->records) ||
+        !msy_array_grow(alloc, &to->tips, &to->tips_cap, from->tips_count + 1, sizeof *to->tips) ||
+        !msy_array_grow(alloc, &to->kills, &to->kills_cap, from->kills_count + 1,
+                        sizeof *to->kills)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (; to->records_count < from->records_count; to->records_count++) {
+        to->records[to->records_count] = from->records[to->records_count];
+    }
+    for (; to->tips_count < from->tips_count; to->tips_count++) {
+        to->tips[to->tips_count] = from->tips[to->tips_count];
+    }
+    for (; to->kills_count < from->kills_count; to->kills_count++) {
+        to->kills[to->kills_count] = from->kills[to->kills_count];
+    }
+    return MESHSYNC_OK;
+}
+
+/* Records are only ever added, so those of an earlier gathering hold. *fits: the store agrees. It
+ * does not when the transaction is older than that one's, or a lost leaf was mended since. */
+static meshsync_status gather_more(struct msy_gather *gather, const struct msy_gather_from *from,
+                                   uint32_t number, bool *fits)
+{
+    const struct msy_gather *earlier = from->earlier;
+    struct gather_at at = {.gather = gather, .from = from, .since = earlier->lsn};
+    meshsync_status status = gather_copy(gather, earlier);
+    if (status == MESHSYNC_OK) {
+        status = gather_words(&at, number);
+    }
+    *fits = gather->lsn >= earlier->lsn && at.paths_old == earlier->paths_count;
+    return status;
+}
+
+meshsync_status msy_gather_all(struct msy_gather *gather, const struct msy_gather_from *from)
+{
     struct gather_at at = {.gather = gather, .from = from};
     uint32_t number = 0;
+    bool done = false;
     meshsync_status status =
         msy_control_number(from->txn, from->space, msy_bytes(NULL, 0), &number);
     if (status != MESHSYNC_OK) { /* Nothing was written yet. */
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    msy_back_init(&at.back, gather->alloc, from->txn, from->space);
-    for (uint32_t i = 0; i < sizeof words / sizeof *words && status == MESHSYNC_OK; i++) {
-        at.type = words[i].type;
-        status = gather_word(&at, number, words[i].word);
+    if (from->earlier != NULL) {
+        status = gather_more(gather, from, number, &done);
     }
-    msy_back_fini(&at.back);
+    if (status == MESHSYNC_OK && !done) {
+        msy_gather_fini(gather);
+        status = gather_words(&at, number);
+    }
     if (gather->records_count > 1) {
         qsort(gather->records, gather->records_count, sizeof *gather->records, gather_sort);
     }

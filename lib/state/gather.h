@@ -44,6 +44,8 @@ struct msy_gather {
     uint32_t tips_count, tips_cap;
     struct msy_gather_dot *kills;
     uint32_t kills_count, kills_cap;
+    uint64_t lsn;         /* The last change that wrote one of the paths, */
+    uint32_t paths_count; /* and how many these are. */
 };
 
 struct msy_gather_from {
@@ -51,7 +53,8 @@ struct msy_gather_from {
     uint32_t space;
     const uint8_t *id; /* Of the space. */
     struct msy_verified *verified;
-    const struct msy_gather *earlier; /* Of the same space, whose proofs were checked; or NULL. */
+    const struct msy_gather *earlier; /* Of the same space in this store, or NULL. What it has is
+                                         not read again. */
 };
 
 int msy_gather_order(const struct msy_gather_dot *a, const struct msy_gather_dot *b);

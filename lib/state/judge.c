@@ -55,7 +55,9 @@ struct msy_judge {
 
 static int judge_order(const void *a, const void *b)
 {
-    return memcmp(a, b, 32);
+    const uint64_t left = msy_get_be64(a); /* Keys are random: these bytes mostly decide. */
+    const uint64_t right = msy_get_be64(b);
+    return left != right ? (left < right ? -1 : 1) : memcmp(a, b, 32);
 }
 
 static bool judge_add_key(struct msy_alloc *alloc, uint8_t (**keys)[32], uint32_t *count,
@@ -108,7 +110,9 @@ static meshsync_status judge_list_keys(struct msy_judge *judge, const uint8_t fo
     }
     for (uint32_t i = 0; i < judge->gather.records_count && good; i++) {
         const struct msy_gather_record *record = &judge->gather.records[i];
-        good = judge_add_key(judge->alloc, &judge->devices, &judge->devices_count,
+        /* The records of one actor stand together. */
+        good = (i > 0 && memcmp(record->author, record[-1].author, sizeof record->author) == 0) ||
+               judge_add_key(judge->alloc, &judge->devices, &judge->devices_count,
                              &judge->devices_cap, record->author);
         if (good && record->type == MSY_FOLD_DECISION) {
             good = judge_add_key(judge->alloc, &judge->devices, &judge->devices_count,

@@ -408,6 +408,31 @@ static void test_a_later_judge_checks_no_proof_again(void **state)
     end();
 }
 
+/* A judge reads only what came since an earlier one. Threads share theirs, so that one may be of a
+ * newer transaction. */
+static void test_a_judge_is_of_its_own_transaction(void **state)
+{
+    struct msy_store_txn *old = NULL;
+    struct msy_judge *judge = NULL;
+    (void)state;
+    begin();
+    struct kit *kit = &kits[F];
+    struct msy_store *copy = NULL;
+    decide(F, A, MSY_ACTION_READ, OTHERS, true);
+    assert_int_equal(msy_store_memory_clone(kit->store, &copy), MESHSYNC_OK);
+    decide(F, A, OUT, OTHERS, true);
+    struct msy_judge *newer = judge_of(F);
+    assert_false(msy_judge_now(newer, key(A)).member);
+    assert_int_equal(msy_store_begin(copy, MSY_TXN_READ, &old), MESHSYNC_OK);
+    assert_int_equal(msy_judge_new(&kit->alloc, old, kit->space, NULL, newer, &judge), MESHSYNC_OK);
+    assert_int_equal(msy_judge_now(judge, key(A)).actions, MSY_ACTION_READ);
+    msy_store_abort(old);
+    msy_store_close(copy);
+    msy_judge_free(judge);
+    msy_judge_free(newer);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -416,6 +441,7 @@ int main(void)
         cmocka_unit_test(test_refusals),
         cmocka_unit_test(test_levels),
         cmocka_unit_test(test_a_later_judge_checks_no_proof_again),
+        cmocka_unit_test(test_a_judge_is_of_its_own_transaction),
         cmocka_unit_test(test_a_removed_inviter),
         cmocka_unit_test(test_invitations_of_version_2),
     };
