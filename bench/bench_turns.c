@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Puts to keys that ten devices write in turn, beside puts to keys that one device has for itself,
- * in a space of version 2, where a put also names what others had killed.
+ * in a space of version 2. A put also names what others had killed.
  * Both are measured at a node without a network, once the others' puts are there. */
 #include "mesh.h"
 #include "own.h"

@@ -251,8 +251,8 @@ static bool dead_named(uint32_t flags)
     return (flags & (MSY_RECORD_LOCAL | MSY_RECORD_EXACT)) == MSY_RECORD_LOCAL;
 }
 
-/* The ops of the change at an LSN; lent until the next call. None when its record is damaged: a
- * write does not fail for that, and peers have the change. */
+/* The ops of the change at an LSN; lent until the next call. None when it is forgotten, or when
+ * its record is damaged: a write does not fail for that, and peers have the change. */
 static meshsync_status dead_read(struct msy_replica *replica, uint64_t lsn,
                                  struct dead_change *found)
 {
@@ -265,7 +265,7 @@ static meshsync_status dead_read(struct msy_replica *replica, uint64_t lsn,
     }
     *found = (struct dead_change){.lsn = lsn};
     meshsync_status status = msy_history_record_raw(replica->txn, lsn, &record);
-    if (status != MESHSYNC_OK) {
+    if (status != MESHSYNC_OK || msy_record_forgotten(&record)) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     const bool sound = record.all.len > DEAD_CHECKED_BYTES_MAX || msy_record_sound(&record, lsn);
@@ -485,8 +485,8 @@ meshsync_status msy_dead_name(struct msy_commit *at, const struct msy_ws_leaf *l
     const bool control = at->name.len == 0;
     uint64_t lsn = dead_start(at, leaf);
     bool none = false;
-    if (at->space->row.version != 2 || lsn == 0 || (control && !dead_decides(path))) {
-        return MESHSYNC_OK; /* In spaces of version 1 every change counts for ever. */
+    if (lsn == 0 || (control && !dead_decides(path))) {
+        return MESHSYNC_OK;
     }
     if (!dead_room(replica)) {
         return MESHSYNC_E_NO_MEMORY;

@@ -3,7 +3,7 @@
  * Dead values that an op names besides those that it finds alive. A device that is excluded later
  * may have killed a value before somebody else deleted or replaced what the device had put there.
  * Its kill then no longer counts, so the later op must have named the value, too. Naming a dead
- * value changes nothing at the time.
+ * value changes nothing at the time. Spaces of version 1 do it too, since they may be upgraded.
  *
  * An op of this store names all that it finds at its path, so only what came there since its last
  * one is looked for: the way back in the log ends there.

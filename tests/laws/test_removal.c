@@ -48,7 +48,6 @@ static enum flavour flavour;
 static enum rule without;
 static bool asleep[LAB_REPLICAS_MAX];
 static struct model_set unseen[RULES_CHANGES_MAX]; /* What did not count where a change was made. */
-static bool names_dead[RULES_CHANGES_MAX];         /* The change was not made in version 1. */
 static struct lab_replica backup; /* Its store, accepted changes and identity; store NULL: none. */
 static struct {
     uint64_t decisions, refused, holes, clones, forks, restored, lies;
@@ -256,7 +255,6 @@ static void commit(uint32_t replica, struct lab_request *request)
     lab_commit(&lab, replica, request, 1);
     for (uint32_t i = before; i < lab.model.count; i++) {
         unseen[i] = lab.replicas[replica].holes;
-        names_dead[i] = version_at(replica) == 2;
     }
 }
 
@@ -510,7 +508,6 @@ static void begin(uint64_t seed)
     lab_begin(&lab, seed, 3 + (uint32_t)(seed / FLAVOURS % 3));
     memset(asleep, 0, sizeof asleep);
     memset(unseen, 0, sizeof unseen);
-    memset(names_dead, true, sizeof names_dead);
     lab.forks = flavour == COPIES;
     if (lab.version == 1) {
         upgrade();
@@ -554,8 +551,7 @@ static void check_nothing_is_back(const struct model_set *holes)
         const meshsync_bytes name = msy_key_name(lab_table[live->collection].name);
         for (uint32_t k = live->change + 1; k < lab.model.count && live->kind != MSY_OP_ADD; k++) {
             const struct msy_change *change = &lab.model.changes[k].parsed;
-            for (uint32_t o = 0; o < change->ops_count && names_dead[k] && !model_set_has(holes, k);
-                 o++) {
+            for (uint32_t o = 0; o < change->ops_count && !model_set_has(holes, k); o++) {
                 const struct msy_op *op = &change->ops[o];
                 if (op->kind != MSY_OP_RESET && msy_bytes_equal(op->path, live->path) &&
                     msy_bytes_equal(change->collections[op->collection], name) &&

@@ -110,11 +110,13 @@ static uint64_t watch(const char *what, void (*trouble)(uint32_t second))
     meshsync_error error = {0};
     meshsync_sim_stats before = stats();
     for (uint32_t second = 0; second < SECONDS; second++) {
-        char key[16];
+        char key[24];
         uint32_t node = (uint32_t)meshsync_sim_draw(sim, NODES);
         const meshsync_value value = {.type = MESHSYNC_VALUE_INT, .integer = (int64_t)number++};
         trouble(second);
-        (void)snprintf(key, sizeof key, "%u", (unsigned)meshsync_sim_draw(sim, KEYS));
+        /* Keys of its own: at shared ones changes grow with the number of earlier writers. */
+        (void)snprintf(key, sizeof key, "%u/%u", (unsigned)node,
+                       (unsigned)meshsync_sim_draw(sim, KEYS));
         if (meshsync_sim_node_is_up(sim, node)) {
             assert_int_equal(meshsync_sim_put(sim, node, "reg", key, &value), MESHSYNC_OK);
         }

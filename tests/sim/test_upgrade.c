@@ -103,6 +103,26 @@ static void test_devices_can_be_removed_afterwards(void **state)
     meshsync_sim_free(club);
 }
 
+/* A thief writes over a value. B, who has not heard of the upgrade, deletes the key. */
+static void test_what_was_deleted_in_version_1_stays_deleted(void **state)
+{
+    (void)state;
+    begin();
+    club_put(A, "key");
+    club_run(MINUTE_MS);
+    club_link_groups(BIT_B | BIT_D, BIT_ALL & ~(BIT_B | BIT_D), false);
+    club_put(D, "key");
+    club_run(MINUTE_MS);
+    assert_int_equal(meshsync_delete(space_at(B), "reg", meshsync_bytes_of("key"), NULL, &error),
+                     MESHSYNC_OK);
+    assert_int_equal(upgrade(F), MESHSYNC_OK);
+    assert_int_equal(put_out(D), MESHSYNC_OK);
+    club_link_groups(BIT_ALL, BIT_ALL, true);
+    club_run(5 * MINUTE_MS);
+    club_all_show(BIT_ALL & ~BIT_D, "key", false);
+    meshsync_sim_free(club);
+}
+
 static meshsync_status set_guard(uint32_t node, uint64_t keys)
 {
     const meshsync_policy policy = {.size = sizeof policy, .guard_keys = keys};
@@ -389,6 +409,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_devices_can_be_removed_afterwards),
+        cmocka_unit_test(test_what_was_deleted_in_version_1_stays_deleted),
         cmocka_unit_test(test_members_keep_the_right_to_policies),
         cmocka_unit_test(test_an_old_member_is_heard),
         cmocka_unit_test(test_an_old_newcomer_is_heard),
