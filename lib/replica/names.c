@@ -119,14 +119,16 @@ static meshsync_status names_raise(struct msy_replica *replica, uint32_t space)
     return status == MESHSYNC_OK ? msy_floor_write(replica->txn, space, &floor) : status;
 }
 
-/* Only what was written in version 1 can have been forgotten. */
+/* Only a space that began with version 1 can have forgotten changes. E_PROTOCOL: it did not. *known
+ * is false at a newcomer that lacks the record which says so. */
 static meshsync_status names_allowed(struct msy_replica *replica,
-                                     const struct msy_space_state *space)
+                                     const struct msy_space_state *space, bool *known)
 {
     struct msy_access_terms terms = {.version = 1};
     meshsync_status status = space->row.version == 1
                                  ? MESHSYNC_OK
                                  : msy_access_terms(replica->txn, space->number, &terms);
+    *known = terms.version != 0;
     return status == MESHSYNC_OK && terms.version == 2 ? MESHSYNC_E_PROTOCOL : status;
 }
 
@@ -135,8 +137,9 @@ meshsync_status msy_names_receive(struct msy_replica *replica, struct msy_space_
 {
     struct names_counts counts = {0};
     struct msy_cursor cursor;
+    bool known = false;
     msy_cursor_init(&cursor, event->bytes);
-    meshsync_status status = names_allowed(replica, space);
+    meshsync_status status = names_allowed(replica, space, &known);
     while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0) {
         struct msy_tip tip;
         meshsync_bytes hashes = {NULL, 0};
@@ -154,6 +157,8 @@ meshsync_status msy_names_receive(struct msy_replica *replica, struct msy_space_
             status = MESHSYNC_E_PROTOCOL;
         } else if (count == 0) {
             status = names_tip(replica, space, &tip);
+        } else if (!known) {
+            counts.pending += count; /* No change of another device can be here yet. */
         } else {
             tip.seq -= 1;
             status = names_run(replica, space, &tip, hashes, &counts);
@@ -199,9 +204,10 @@ meshsync_status msy_names_dead(struct msy_replica *replica, struct msy_space_sta
     struct names_counts counts = {0};
     struct msy_cursor cursor;
     uint64_t first = UINT64_MAX;
-    meshsync_status status = MESHSYNC_OK;
+    bool known = false;
+    meshsync_status status = names_allowed(replica, space, &known);
     msy_cursor_init(&cursor, event->bytes);
-    while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0) {
+    while (status == MESHSYNC_OK && known && msy_cursor_left(&cursor) > 0) {
         uint64_t lsn = 0;
         uint32_t index = 0;
         uint16_t len = 0;

@@ -31,16 +31,11 @@ bool msy_device_name_good(meshsync_bytes name)
     return good;
 }
 
-/* [1, name] */
-static bool name_parse(meshsync_bytes payload, meshsync_bytes *name)
+bool msy_device_name_read(meshsync_bytes array, meshsync_bytes *name)
 {
     struct msy_cursor cursor;
-    meshsync_bytes array;
     uint32_t count = 0;
     uint64_t version = 0;
-    if (!msy_control_array(payload, &array)) {
-        return false;
-    }
     msy_cursor_init(&cursor, array);
     return msy_mp_array(&cursor, &count) && count >= 2 && msy_mp_uint(&cursor, &version) &&
            version == 1 && msy_mp_str(&cursor, name) && msy_device_name_good(*name);
@@ -56,6 +51,7 @@ static meshsync_status name_choose(struct msy_store_txn *txn, uint32_t space,
         const struct msy_leaf_entry *entry = &leaf->entries[i];
         struct msy_sibling_order order;
         meshsync_bytes payload;
+        meshsync_bytes array;
         meshsync_bytes text;
         uint8_t author[32];
         uint64_t at_ms = 0;
@@ -70,7 +66,8 @@ static meshsync_status name_choose(struct msy_store_txn *txn, uint32_t space,
             return status;
         }
         if (entry->kind == MSY_CONTROL_KIND_VALUE && memcmp(author, device, sizeof author) == 0 &&
-            name_parse(payload, &text) && msy_sibling_compare(&order, &best) > 0) {
+            msy_control_array(payload, &array) && msy_device_name_read(array, &text) &&
+            msy_sibling_compare(&order, &best) > 0) {
             (void)snprintf(name, MESHSYNC_NAME_BYTES_MAX + 1, "%.*s", (int)text.len,
                            (const char *)text.data);
             best = order;

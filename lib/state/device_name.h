@@ -10,6 +10,9 @@
 
 /* Is it short enough, UTF-8, and safe to print on a line of a terminal? Empty is good. */
 bool msy_device_name_good(meshsync_bytes name);
+/* Reads the array of a record, [1, name]; the name points into it. False: it is none, or not
+ * good. */
+bool msy_device_name_read(meshsync_bytes array, meshsync_bytes *name);
 /* Gets the name of a device, zero-terminated; "": it has none. */
 meshsync_status msy_device_name(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
                                 char name[MESHSYNC_NAME_BYTES_MAX + 1]);

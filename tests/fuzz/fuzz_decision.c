@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that no record "access" or "invite" makes its reader read where it must not, that lists
+/* Shows that no record "access", "invite" or "name" makes its reader read where it must not, that lists
  * have as many items as they say, and that elements of a later version behind a record change
  * nothing. The first byte of an input says which record the rest is. */
 #include <stdlib.h>
@@ -8,6 +8,7 @@
 #include "fuzz/kit.h"
 #include "state/access.h"
 #include "state/decision.h"
+#include "state/device_name.h"
 #include "wire/msgpack_check.h"
 
 static void parts(struct msy_decision_list list)
@@ -50,6 +51,13 @@ static bool take(meshsync_bytes bytes, bool invite)
 {
     struct msy_decision decision;
     struct msy_decision_invite invitation;
+    meshsync_bytes name;
+    if (msy_device_name_read(bytes, &name)) {
+        kit_must(name.len <= MESHSYNC_NAME_BYTES_MAX);
+        for (size_t i = 0; i < name.len; i++) {
+            kit_must(name.data[i] >= ' ');
+        }
+    }
     if (invite) {
         bool good = msy_decision_read_invite(bytes, &invitation);
         if (good) {

@@ -344,9 +344,30 @@ static void test_damaged_answers(void **state)
     }
 }
 
+/* Nobody forgets there, so nobody is believed: not even by a newcomer that cannot know yet. */
+static void test_a_space_that_began_with_version_2_takes_none(void **state)
+{
+    struct msy_ticket ticket;
+    (void)state;
+    kit_open(&ours, 1, NULL);
+    kit_open(&theirs, 2, NULL);
+    const struct msy_tip founded = kit_create_second(&ours, msy_key_name("s"), NULL).tip;
+    struct msy_tip made_up = {.actor = founded.actor, .seq = 2, .hash = {7}};
+    assert_int_equal(names(&ours, &founded, &made_up, 1).status, MESHSYNC_E_PROTOCOL);
+    assert_int_equal(say(&ours, MSY_REPLICA_DEAD, msy_bytes(NULL, 0)).status, MESHSYNC_E_PROTOCOL);
+    kit_ticket(&ours, &ticket);
+    struct msy_replica_event join = {.type = MSY_REPLICA_JOIN, .ticket = &ticket};
+    const struct msy_replica_effect joined = kit_step(&theirs, &join);
+    theirs.space = joined.space;
+    made_up.actor = joined.tip.actor;
+    assert_int_equal(names(&theirs, &joined.tip, &made_up, 1).accepted, 0);
+    assert_false(is_here(&theirs, &made_up));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(test_a_space_that_began_with_version_2_takes_none, close_pair),
         cmocka_unit_test_setup_teardown(test_a_name_stands_for_its_change, open_pair, close_pair),
         cmocka_unit_test_setup_teardown(test_names_rest_only_on_what_a_floor_has_passed, open_pair,
                                         close_pair),
