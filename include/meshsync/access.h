@@ -4,10 +4,10 @@
  * @brief Who may do what in a space, and why; and deciding about it: spaces with administrators,
  * rights of devices, removal, and tickets with an end.
  *
- * In a space of version 1 all members have all rights, and nobody can be removed;
- * meshsync_space_upgrade() changes that. In a space of
- * version 2 administrators decide. They have levels: the recovery key 0, the founder 1, others 2 to
- * MESHSYNC_LEVEL_MAX. They decide about everybody below their own level, never about equals.
+ * In a space of version 1 all members have all rights, and nobody can be removed before
+ * meshsync_space_upgrade(). In a space of version 2 administrators decide. They have levels: the
+ * recovery key 0, the founder 1, others 2 to MESHSYNC_LEVEL_MAX. They decide about everybody below
+ * their own level, never about equals.
  *
  * Threads: any function here may be called from any thread.
  */

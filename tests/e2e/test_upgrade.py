@@ -46,6 +46,22 @@ def upgrade(mesh, founder, ben):
     checks.equal(founder.run("get", "notes", "words", "meanwhile").out, "counts\n", "nothing lost")
 
 
+def withdraw(mesh, founder, ticket):
+    """Who was removed may have kept a ticket from before."""
+    for line in founder.json("space", "invite", "notes", "--list").lines():
+        if line["open"]:
+            mesh.ask("space-withdraw", founder, "space", "invite", "notes", "--withdraw",
+                     line["id"])
+
+    def refusals():
+        with open(founder.log, encoding="utf-8") as log:
+            return log.read().count("a newcomer is not let into")
+    earlier = refusals()
+    again = mesh.node("ben-again", ticket, (founder.address(),))
+    mesh.checks.that(until(lambda: refusals() > earlier, 20), "an ended ticket lets nobody in")
+    mesh.checks.equal(again.run("get", "notes", "words", "hello").code, 1, "and gives no data")
+
+
 def test(checks):
     with Place("upgrade") as place:
         mesh = Mesh(checks, Shapes(), place)
@@ -73,6 +89,7 @@ def test(checks):
         for node in (founder, carl, dora):
             values(checks, node)
             checks.equal(node.run("verify", "notes").code, 0, "verify")
+        withdraw(mesh, founder, before)
         checks.equal(founder.run("space", "compact", "notes").code, 5, "it is not compacted")
 
 

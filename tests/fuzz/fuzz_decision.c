@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that no record "access", "invite" or "name" makes its reader read where it must not, that lists
- * have as many items as they say, and that elements of a later version behind a record change
+/* Shows that no record "access", "invite" or "name" makes its reader read where it must not, that
+ * lists have as many items as they say, and that elements of a later version behind a record change
  * nothing. The first byte of an input says which record the rest is. */
 #include <stdlib.h>
 #include <string.h>
