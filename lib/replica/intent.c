@@ -422,8 +422,10 @@ static meshsync_status commit_delete(struct msy_commit *at, const struct msy_int
 
 /* ---- Writing ---- */
 
-/* A field put below a scalar makes a map of it: scalars at the paths above are erased. */
-static meshsync_status commit_erase_above(struct msy_commit *at, const struct msy_intent *intent)
+/* Tells the paths above a field that something is put below them. A field makes a map of a scalar,
+ * so scalars there are erased; but with a context nothing dies that it did not name. */
+static meshsync_status commit_pass_above(struct msy_commit *at, const struct msy_intent *intent,
+                                         bool erases)
 {
     static const uint32_t scalar = MSY_OP_VALUE;
     const struct commit_taken taken = {.dies = commit_dies_kind, .of = &scalar, .intent = intent};
@@ -441,7 +443,7 @@ static meshsync_status commit_erase_above(struct msy_commit *at, const struct ms
         status = msy_commit_leaf(at, above, &leaf);
         if (status == MESHSYNC_OK) {
             leaf->below = true;
-            status = commit_erase_which(at, leaf, above, &taken);
+            status = erases ? commit_erase_which(at, leaf, above, &taken) : MESHSYNC_OK;
         }
     }
 }
@@ -481,7 +483,7 @@ static meshsync_status commit_make_room(struct msy_commit *at, const struct msy_
 {
     const meshsync_bytes path = intent->path;
     bool below = false;
-    meshsync_status status = commit_erase_above(at, intent);
+    meshsync_status status = commit_pass_above(at, intent, true);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -518,9 +520,10 @@ static meshsync_status commit_replace(struct msy_commit *at, const struct commit
 static meshsync_status commit_put(struct msy_commit *at, const struct msy_intent *intent)
 {
     const struct commit_taken taken = {.dies = commit_dies_seen, .of = intent, .intent = intent};
-    /* With a context nothing dies that it did not name, above and below neither. */
-    if (at->collection->type == MESHSYNC_MAP && intent->condition != MESHSYNC_WITH_CONTEXT) {
-        meshsync_status status = commit_make_room(at, intent);
+    if (at->collection->type == MESHSYNC_MAP) {
+        meshsync_status status = intent->condition == MESHSYNC_WITH_CONTEXT
+                                     ? commit_pass_above(at, intent, false)
+                                     : commit_make_room(at, intent);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -536,7 +539,7 @@ static meshsync_status commit_add(struct msy_commit *at, const struct msy_intent
     int64_t delta = 0;
     meshsync_status status = MESHSYNC_OK;
     if (at->collection->type == MESHSYNC_MAP) {
-        status = commit_erase_above(at, intent);
+        status = commit_pass_above(at, intent, true);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -560,7 +563,7 @@ static meshsync_status commit_presence(struct msy_commit *at, const struct msy_i
 {
     const struct commit_taken taken = {.dies = commit_dies_kind, .of = &kind, .intent = intent};
     if (at->collection->type == MESHSYNC_MAP) {
-        meshsync_status status = commit_erase_above(at, intent);
+        meshsync_status status = commit_pass_above(at, intent, true);
         if (status != MESHSYNC_OK) {
             return status;
         }

@@ -406,12 +406,46 @@ static void test_limits(void **state)
     API_FAILS(MESHSYNC_E_INVALID, meshsync_txn_commit(txn, &options, NULL, &error));
 }
 
+/* A value takes the place of all fields below it, also of one that was just put with a context. */
+static void test_a_value_replaces_a_field_put_with_a_context(void **state)
+{
+    struct one *one = *state;
+    const meshsync_value value = meshsync_value_int(1);
+    meshsync_error error = {0};
+    meshsync_condition seen = {.kind = MESHSYNC_WITH_CONTEXT};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_txn *txn = NULL;
+    meshsync_entry entry;
+    meshsync_bytes others[2];
+    const meshsync_bytes parts[3] = {meshsync_bytes_of("ann"), meshsync_bytes_of("address"),
+                                     meshsync_bytes_of("city")};
+    const meshsync_path other = api_path(others, "ben", "age");
+    const meshsync_path whole = {parts, 2};
+    const meshsync_path field = {parts, 3};
+    API_OK(meshsync_snapshot_open(one->space, &snapshot, &error));
+    assert_int_equal(meshsync_get(snapshot, "m", &field, &entry, &error), MESHSYNC_E_NOT_FOUND);
+    seen.context = entry.context;
+    API_OK(meshsync_txn_begin(one->space, &txn, &error));
+    API_OK(meshsync_txn_put(txn, "m", &other, &value, NULL, &error)); /* Looks at the store. */
+    API_OK(meshsync_txn_put(txn, "m", &field, &value, &seen, &error));
+    API_OK(meshsync_txn_put(txn, "m", &whole, &value, NULL, &error));
+    meshsync_snapshot_close(snapshot);
+    API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
+    API_OK(meshsync_snapshot_open(one->space, &snapshot, &error));
+    API_OK(meshsync_get(snapshot, "m", &whole, &entry, &error));
+    const meshsync_status status = meshsync_get(snapshot, "m", &field, &entry, &error);
+    meshsync_snapshot_close(snapshot);
+    assert_int_equal(status, MESHSYNC_E_NOT_FOUND);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_reads_its_own_writes, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_aborted_is_nothing, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_conditions, one_open, one_close),
+        cmocka_unit_test_setup_teardown(test_a_value_replaces_a_field_put_with_a_context, one_open,
+                                        one_close),
         cmocka_unit_test_setup_teardown(test_levels, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_every_commit_is_answered_at_close, one_open,
                                         one_close),
