@@ -206,22 +206,27 @@ static int32_t feed_event_type(uint32_t kind)
 }
 
 /* The change of an event. An actor that forked has several with one number, perhaps even of one
- * stamp: then the first that is like it and was not shown yet. */
+ * stamp: then the first that was not shown yet, and is like all events since the last whole change.
+ * unlike: those that are not. */
 static int32_t feed_find(const struct lab *lab, const meshsync_event *event, uint64_t seq,
-                         const struct model_set *shown)
+                         const struct model_set *shown, struct model_set *unlike)
 {
+    int32_t found = -1;
     for (uint32_t i = 0; i < lab->model.count; i++) {
         const struct msy_change *change = &lab->model.changes[i].parsed;
-        if (change->header.seq == seq && change->header.hlc == event->hlc &&
-            memcmp(change->header.actor.id, event->actor, sizeof event->actor) == 0 &&
-            !model_set_has(shown, i) && event->ops_count == change->ops_count &&
-            event->op_index < change->ops_count &&
-            feed_event_type(change->ops[event->op_index].kind) == event->type &&
-            msy_bytes_equal(change->ops[event->op_index].path, event->key)) {
-            return (int32_t)i;
+        if (change->header.seq != seq || change->header.hlc != event->hlc ||
+            memcmp(change->header.actor.id, event->actor, sizeof event->actor) != 0) {
+            continue;
+        }
+        if (event->ops_count != change->ops_count || event->op_index >= change->ops_count ||
+            feed_event_type(change->ops[event->op_index].kind) != event->type ||
+            !msy_bytes_equal(change->ops[event->op_index].path, event->key)) {
+            model_set_put(unlike, i);
+        } else if (found < 0 && !model_set_has(shown, i) && !model_set_has(unlike, i)) {
+            found = (int32_t)i;
         }
     }
-    return -1;
+    return found;
 }
 
 /* Does a feed show anything of a change? */
@@ -235,14 +240,15 @@ static bool feed_shows(const struct model_change *change)
 }
 
 static void feed_check_event(struct lab *lab, const struct lab_replica *replica,
-                             const meshsync_event *event, struct model_set *shown)
+                             const meshsync_event *event, struct model_set *shown,
+                             struct model_set *unlike)
 {
     struct msy_tip tip;
     uint32_t tips = 0;
     if (msy_token_read(&event->version, &tip, &tips) != MESHSYNC_OK || tips != 1) {
         lab_fail(lab, "an event's version cannot be read");
     }
-    int32_t index = feed_find(lab, event, tip.seq, shown);
+    int32_t index = feed_find(lab, event, tip.seq, shown, unlike);
     if (index < 0 || !model_set_has(&replica->accepted, (uint32_t)index)) {
         lab_fail(lab, "an event of a change that is not here");
     }
@@ -268,6 +274,7 @@ static void feed_check_event(struct lab *lab, const struct lab_replica *replica,
     }
     if (event->op_index + 1 == event->ops_count) {
         model_set_put(shown, (uint32_t)index);
+        model_set_clear(unlike);
     }
 }
 
@@ -281,8 +288,10 @@ static void lab_check_feed(struct lab *lab, uint32_t at)
     uint64_t seen = 0;
     uint64_t leave_at = 0;
     struct model_set shown;
+    struct model_set unlike;
     struct msy_store_txn *txn = NULL;
     model_set_clear(&shown);
+    model_set_clear(&unlike);
     for (uint32_t i = 0; i < lab->model.count; i++) {
         const struct msy_change *change = &lab->model.changes[i].parsed;
         bool shown_too = model_set_has(&replica->accepted, i) && !model_set_has(&replica->holes, i);
@@ -304,7 +313,7 @@ static void lab_check_feed(struct lab *lab, uint32_t at)
                 lab->reached.outdated += 1;
                 continue;
             }
-            feed_check_event(lab, replica, &event, &shown);
+            feed_check_event(lab, replica, &event, &shown, &unlike);
             options.from = event.cursor;
             seen += 1;
         }
