@@ -98,10 +98,7 @@ static meshsync_status access_read(const struct access_at *at, const uint8_t key
                                    access_fn visit, void *user)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
-    uint8_t bytes[MSY_KEY_BYTES_MAX];
     size_t len = 0;
-    uint32_t number = 0;
-    meshsync_bytes value;
     struct msy_leaf leaf;
     struct msy_alloc alloc;
     bool stop = false;
@@ -109,16 +106,9 @@ static meshsync_status access_read(const struct access_at *at, const uint8_t key
     if (key != NULL) {
         (void)msy_path_append(path, &len, sizeof path, msy_bytes(key, 32));
     }
-    meshsync_status status = msy_control_number(at->txn, at->space, msy_bytes(NULL, 0), &number);
-    meshsync_bytes state = msy_key_state(bytes, at->space, number, msy_bytes(path, len));
-    if (status == MESHSYNC_OK) {
-        status = msy_store_get(at->txn, MSY_TABLE_STATE, state, &value);
-    }
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_leaf_init(&leaf, &alloc);
-    if (status == MESHSYNC_OK) {
-        status = msy_leaf_read(&leaf, state, value);
-    }
+    meshsync_status status = msy_control_leaf(at->txn, at->space, msy_bytes(path, len), &leaf);
     if (status == MESHSYNC_OK) {
         status = access_leaf(at->txn, &leaf, visit, user, &stop);
     }

@@ -53,6 +53,21 @@ meshsync_status msy_control_name(struct msy_store_txn *txn, uint32_t space, uint
     return msy_store_get(txn, MSY_TABLE_NAMES, msy_key_collection_number(key, space, number), name);
 }
 
+meshsync_status msy_control_leaf(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,
+                                 struct msy_leaf *leaf)
+{
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    uint32_t number = 0;
+    meshsync_bytes value;
+    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &number);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const meshsync_bytes key = msy_key_state(bytes, space, number, path);
+    status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
+    return status == MESHSYNC_OK ? msy_leaf_read(leaf, key, value) : status;
+}
+
 meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
                                     meshsync_bytes *payload)
 {

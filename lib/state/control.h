@@ -20,6 +20,9 @@ meshsync_status msy_control_number(struct msy_store_txn *txn, uint32_t space, me
 /* Gets the name of a collection by its number. The name points into the store. */
 meshsync_status msy_control_name(struct msy_store_txn *txn, uint32_t space, uint32_t number,
                                  meshsync_bytes *name);
+/* Reads what lives at a control path; it points into the store. E_NOT_FOUND: nothing ever did. */
+meshsync_status msy_control_leaf(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,
+                                 struct msy_leaf *leaf);
 /* Gets the payload of an entry: from the leaf, or from the log after checking its checksum. It
  * points into the leaf or the store. */
 meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,

@@ -80,31 +80,20 @@ meshsync_status msy_device_name(struct msy_store_txn *txn, uint32_t space, const
                                 char name[MESHSYNC_NAME_BYTES_MAX + 1])
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
-    uint8_t bytes[MSY_KEY_BYTES_MAX];
     size_t len = 0;
-    uint32_t control = 0;
-    meshsync_bytes value;
     struct msy_leaf leaf;
     struct msy_alloc alloc;
     name[0] = '\0';
     (void)msy_path_append(path, &len, sizeof path, msy_key_name("name")); /* Both have room. */
     (void)msy_path_append(path, &len, sizeof path, msy_bytes(device, 32));
-    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
-    const meshsync_bytes key = msy_key_state(bytes, space, control, msy_bytes(path, len));
-    if (status == MESHSYNC_OK) {
-        status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
-    }
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-    }
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_leaf_init(&leaf, &alloc);
-    status = msy_leaf_read(&leaf, key, value);
+    meshsync_status status = msy_control_leaf(txn, space, msy_bytes(path, len), &leaf);
     if (status == MESHSYNC_OK) {
         status = name_choose(txn, space, &leaf, device, name);
     }
     msy_leaf_fini(&leaf);
-    return status;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 const char *msy_device_words(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],

@@ -231,29 +231,14 @@ static meshsync_bytes ruling_path(struct ruling_path *path, const char *word, co
     return msy_bytes(path->bytes, path->len);
 }
 
-/* Reads what lives at a control path; it points into the store. E_NOT_FOUND: nothing ever did. */
-static meshsync_status ruling_find(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,
-                                   struct msy_leaf *leaf)
-{
-    uint8_t bytes[MSY_KEY_BYTES_MAX];
-    uint32_t number = 0;
-    meshsync_bytes value;
-    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &number);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    const meshsync_bytes key = msy_key_state(bytes, space, number, path);
-    status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
-    return status == MESHSYNC_OK ? msy_leaf_read(leaf, key, value) : status;
-}
-
 static meshsync_status ruling_decisions(struct msy_ruling *ruling, struct msy_store_txn *txn,
                                         uint32_t space, const uint8_t device[32])
 {
     struct ruling_path path;
     struct msy_leaf leaf;
     msy_leaf_init(&leaf, ruling->alloc);
-    meshsync_status status = ruling_find(txn, space, ruling_path(&path, "access", device), &leaf);
+    meshsync_status status =
+        msy_control_leaf(txn, space, ruling_path(&path, "access", device), &leaf);
     if (status == MESHSYNC_OK) {
         status = ruling_leaf(ruling, txn, space, &leaf);
     }
@@ -278,7 +263,7 @@ static meshsync_status ruling_member(struct msy_alloc *alloc, struct msy_store_t
     msy_leaf_init(&leaf, alloc);
     meshsync_status status = msy_access_row(txn, space, &row);
     if (status == MESHSYNC_OK) {
-        status = ruling_find(txn, space, ruling_path(&path, "member", device), &leaf);
+        status = msy_control_leaf(txn, space, ruling_path(&path, "member", device), &leaf);
     }
     for (uint32_t i = 0; i < leaf.entries_count && status == MESHSYNC_OK && member->lsn == 0; i++) {
         uint8_t proof[64];
@@ -357,7 +342,7 @@ static meshsync_status ruling_each(struct msy_store_txn *txn, uint32_t space, me
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_leaf_init(&leaf, &alloc);
     msy_back_init(&back, &alloc, txn, space);
-    meshsync_status status = ruling_find(txn, space, path, &leaf);
+    meshsync_status status = msy_control_leaf(txn, space, path, &leaf);
     if (status == MESHSYNC_OK) {
         status = ruling_ever(&back, path, leaf.last_lsn, visit, user);
     }
