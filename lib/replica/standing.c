@@ -236,6 +236,18 @@ static meshsync_status standing_look_new(struct standing_look *look)
 
 /* ---- What this device is told ---- */
 
+/* Raises an alarm, whose words the caller writes. NULL: no memory. */
+static meshsync_error *standing_alarm(const struct standing_look *look)
+{
+    struct msy_replica_effect *effect = msy_replica_effect(look->replica, MSY_REPLICA_ALARM);
+    if (effect == NULL) {
+        return NULL;
+    }
+    effect->space = look->space->number;
+    look->replica->stats.alarms += 1;
+    return &effect->error;
+}
+
 /* This device was in, and is so no more. */
 static meshsync_status standing_tell(struct standing_look *look)
 {
@@ -245,13 +257,11 @@ static meshsync_status standing_tell(struct standing_look *look)
         msy_judge_now(look->after, device).member) {
         return MESHSYNC_OK;
     }
-    struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_ALARM);
-    if (effect == NULL) {
+    meshsync_error *words = standing_alarm(look);
+    if (words == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    effect->space = look->space->number;
-    replica->stats.alarms += 1;
-    (void)msy_fail(&effect->error, MESHSYNC_E_REFUSED,
+    (void)msy_fail(words, MESHSYNC_E_REFUSED,
                    "this device is not in \"%s\" any more: what it writes counts nowhere",
                    look->space->row.name);
     return MESHSYNC_OK;
@@ -269,13 +279,11 @@ static meshsync_status standing_tell_overuse(struct standing_look *look)
             !msy_judge_overuse(look->after, device, &over)) {
             continue;
         }
-        struct msy_replica_effect *effect = msy_replica_effect(look->replica, MSY_REPLICA_ALARM);
-        if (effect == NULL) {
+        meshsync_error *words = standing_alarm(look);
+        if (words == NULL) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        effect->space = look->space->number;
-        look->replica->stats.alarms += 1;
-        (void)msy_fail(&effect->error, MESHSYNC_E_REFUSED,
+        (void)msy_fail(words, MESHSYNC_E_REFUSED,
                        "a ticket for %llu has let in %llu devices to \"%s\", among them %016llx by "
                        "%016llx: revoke those that were not meant",
                        (unsigned long long)over.uses, (unsigned long long)over.used,
@@ -297,13 +305,11 @@ static meshsync_status standing_tell_lost(struct standing_look *look)
         !(look->lost || (look->marks_count > 0 && look->marks[0].lsn < floor.past))) {
         return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Others tell of that. */
     }
-    struct msy_replica_effect *effect = msy_replica_effect(look->replica, MSY_REPLICA_ALARM);
-    if (effect == NULL) {
+    meshsync_error *words = standing_alarm(look);
+    if (words == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    effect->space = look->space->number;
-    look->replica->stats.alarms += 1;
-    (void)msy_fail(&effect->error, MESHSYNC_E_FORGOTTEN,
+    (void)msy_fail(words, MESHSYNC_E_FORGOTTEN,
                    "a decision in \"%s\" takes out changes whose history is compacted here: if "
                    "digests differ now, erase the space here and join again",
                    look->space->row.name);

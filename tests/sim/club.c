@@ -230,6 +230,19 @@ void club_all_same(uint32_t group)
     }
 }
 
+uint32_t club_members_same(uint32_t node)
+{
+    uint32_t members = 0;
+    uint32_t out = 0;
+    for (uint32_t k = 0; k < NODES; k++) {
+        const bool member = club_access_at(node, k).member;
+        members |= member ? 1u << k : 0u;
+        out += member ? 0 : 1;
+    }
+    club_all_same(members);
+    return out;
+}
+
 void club_all_show(uint32_t group, const char *key, bool shown)
 {
     for (uint32_t i = 0; i < NODES; i++) {

@@ -44,6 +44,8 @@ struct msy_access club_access_at(uint32_t node, uint32_t device);
 void club_same(uint32_t a, uint32_t b);
 /* All nodes of a group, given as bits, agree; one of them also when it reads everything anew. */
 void club_all_same(uint32_t group);
+/* The same for all who are members by what a node says. Returns how many are out. */
+uint32_t club_members_same(uint32_t node);
 void club_all_show(uint32_t group, const char *key, bool shown);
 /* Of the space, as a node knows it. */
 uint32_t club_version_at(uint32_t node);

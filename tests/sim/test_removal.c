@@ -323,7 +323,6 @@ static void test_drawn_meshes(void **state)
     uint32_t out = 0;
     (void)state;
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
-        uint32_t members = 0;
         club_seed = base + i + 1;
         club_begin(2);
         club_decide(F, A, ALL, 2);
@@ -333,11 +332,7 @@ static void test_drawn_meshes(void **state)
         }
         club_link_groups(BIT_ALL, BIT_ALL, true);
         club_run(MESH_QUIET_MINUTES * MINUTE_MS);
-        for (uint32_t k = 0; k < NODES; k++) {
-            members |= club_access_at(R, k).member ? 1u << k : 0u;
-            out += club_access_at(R, k).member ? 0 : 1;
-        }
-        club_all_same(members);
+        out += club_members_same(R);
         meshsync_sim_free(club);
     }
     club_seed = 0;

@@ -389,15 +389,10 @@ static void test_drawn_meshes(void **state)
     uint32_t out = 0;
     (void)state;
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
-        uint32_t members = 0;
         club_seed = base + i + 1;
         begin();
         play(club_seed % 2 == 0);
-        for (uint32_t k = 0; k < NODES; k++) {
-            members |= club_access_at(F, k).member ? 1u << k : 0u;
-            out += club_access_at(F, k).member ? 0 : 1;
-        }
-        club_all_same(members);
+        out += club_members_same(F);
         assert_int_equal(told_lost | told_else, 0);
         meshsync_sim_free(club);
     }
