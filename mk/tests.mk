@@ -224,7 +224,7 @@ TEST_SUPPORT := \
     tests/unit/mesh/rig.c \
     tests/unit/replica/replica_kit.c \
     tests/unit/secure/secure_kit.c
-# Linked into every test under TSan.
+# Linked into the tests under TSan, but for those that have TEST_INTERPOSE.
 TEST_TSAN := tests/tsan_descriptors.c
 # Stands between the program and the C library in these alone: liblmdb.so finds its calls first.
 TEST_INTERPOSE := tests/fault/disk.c tests/fault/interpose.c

@@ -143,7 +143,7 @@ static void space_print(struct cli_context *ctx, const meshsync_space_info *info
     print_hex(ctx, info->founder, sizeof info->founder);
     io_printf(&ctx->io,
               "\nchanges  %" PRIu64 "\nentries  %" PRIu64 "\nmembers  %" PRIu64
-              "\ntips     %" PRIu64 "\nheads    %" PRIu64 "\nversion  %" PRIu64 "\n",
+              "\ntips     %" PRIu64 "\nheads    %" PRIu64 "\nkind     version %" PRIu64 "\n",
               info->changes, info->entries, info->members, info->tips, info->heads,
               info->space_version);
 }

@@ -454,7 +454,7 @@ static meshsync_status exclude_all(struct exclude *at, const struct msy_exclusio
     at->without.user = at;
     /* While the space had version 1, kills that came before their dots were not kept. */
     const struct msy_judge *judge = msy_judging_latest(at->space);
-    at->without.wary = judge != NULL && msy_judge_upgraded(judge);
+    at->without.early_dropped = judge != NULL && msy_judge_upgraded(judge);
     meshsync_status status = at->anew ? MESHSYNC_OK : exclude_tell(at, marks);
     if (status == MESHSYNC_OK) { /* The log leads from the stored leaves to all others. */
         status = msy_writeset_flush_leaves(&replica->set);

@@ -593,7 +593,7 @@ static meshsync_status without_look_early(struct msy_without *without)
         return MESHSYNC_OK;
     }
     msy_put_be32(prefix, without->back.space);
-    without->early = without->wary ? MSY_WITHOUT_SOME : MSY_WITHOUT_NONE;
+    without->early = without->early_dropped ? MSY_WITHOUT_SOME : MSY_WITHOUT_NONE;
     while (msy_store_each(&row)) {
         without->early = MSY_WITHOUT_SOME;
         row.status = MESHSYNC_E_END;

@@ -101,7 +101,8 @@ struct msy_without {
     struct msy_without_run *runs;
     uint32_t runs_count, runs_cap;
     enum { MSY_WITHOUT_UNKNOWN = 0, MSY_WITHOUT_NONE, MSY_WITHOUT_SOME } early;
-    bool wary;        /* Set by the caller: there may be such kills, though none is noted. */
+    /* Set by the caller: kills may have come before their dots, though none is noted. */
+    bool early_dropped;
     bool always;      /* All changes count at this path. */
     bool all;         /* Any dot of the past may have to come back. */
     bool killed;      /* Some dots were killed by what did not count before. */
