@@ -377,6 +377,38 @@ static void near_fill(struct near_step *step)
     }
 }
 
+/* A walk of our own, which seeks a neighbour for us. */
+static void near_walk(struct near_step *step, const struct msy_neighbours_device *by,
+                      enum msy_neighbours_word word)
+{
+    struct msy_neighbours_message *walk = near_send(step, by, MSY_NEIGHBOURS_WALK);
+    walk->origin = step->view->self;
+    walk->word = word;
+    walk->hops = MSY_NEIGHBOURS_HOPS_MAX;
+}
+
+/* A node that came late may know only early ones, which are full. It would ask them for ever, and
+ * keep a session with each. So when the last of them has refused, a walk goes for each neighbour
+ * that is missing, and where it ends room is made. */
+static void near_insist(struct near_step *step)
+{
+    struct msy_neighbours *view = step->view;
+    if (view->active_count == 0 || view->insist_at_ms > view->now_ms) {
+        return;
+    }
+    for (uint32_t i = 0; i < view->passive_count; i++) {
+        if (view->passive[i].asked || view->passive[i].at_ms <= view->now_ms) {
+            return;
+        }
+    }
+    uint32_t first = near_draw(view, view->active_count);
+    for (uint32_t i = view->active_count; i < MSY_NEIGHBOURS_ACTIVE_MIN; i++) {
+        near_walk(step, &view->active[(first + i) % view->active_count].device,
+                  MSY_NEIGHBOURS_MUST);
+        view->insist_at_ms = near_later(view, MSY_NEIGHBOURS_REFUSED_MS);
+    }
+}
+
 static void near_join(struct near_step *step)
 {
     struct msy_neighbours *view = step->view;
@@ -432,11 +464,8 @@ static void near_shuffle(struct near_step *step)
     if (++view->shuffles_count % MSY_NEIGHBOURS_SHUFFLES_CONTACT == 2 && view->contacts_count > 0) {
         /* Two halves that forgot each other have no neighbours to miss: only walks that begin at
          * a contact lead from one to the other. */
-        to = &view->contacts[near_draw(view, view->contacts_count)];
-        struct msy_neighbours_message *walk = near_send(step, to, MSY_NEIGHBOURS_WALK);
-        walk->origin = view->self;
-        walk->word = MSY_NEIGHBOURS_PLEASE;
-        walk->hops = MSY_NEIGHBOURS_HOPS_MAX;
+        near_walk(step, &view->contacts[near_draw(view, view->contacts_count)],
+                  MSY_NEIGHBOURS_PLEASE);
         return;
     }
     struct msy_neighbours_message *message = near_send(step, to, MSY_NEIGHBOURS_SHUFFLE);
@@ -622,6 +651,7 @@ static void near_on_word(struct near_step *step, const struct msy_neighbours_dev
         return;
     case MSY_NEIGHBOURS_NO:
         near_rest(view, from); /* Nothing, when it became a neighbour meanwhile. */
+        near_insist(step);
         return;
     case MSY_NEIGHBOURS_NONE: return;
     }

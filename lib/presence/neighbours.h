@@ -118,6 +118,7 @@ struct msy_neighbours {
     uint64_t shuffle_at_ms, shuffle_ms; /* The next one, and how long after the last. */
     uint32_t shuffles_count;
     uint64_t join_at_ms, join_ms; /* When a contact may be asked again. */
+    uint64_t insist_at_ms;        /* When walks may go again, if all known devices refuse. */
     uint64_t evicted_at_ms;       /* When a neighbour last had to make room for a newcomer. */
     uint64_t joins_until_ms;      /* The second in which joins_count were led on. */
     uint32_t joins_count;

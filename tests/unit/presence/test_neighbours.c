@@ -137,6 +137,44 @@ static void test_who_has_nobody_is_let_in_by_a_full_node(void **state)
     assert_int_equal(count(MSY_NEIGHBOURS_SEND, MSY_NEIGHBOURS_WORD, MSY_NEIGHBOURS_YES), 1);
 }
 
+/* Each known device refuses when it is asked; the walks that go out. */
+static uint32_t refused_by_all(void)
+{
+    uint32_t walks = 0;
+    for (uint32_t round = 0; round < MSY_NEIGHBOURS_PASSIVE_MAX; round++) {
+        for (uint32_t i = 0; i < view.passive_count; i++) {
+            uint32_t from = 0;
+            memcpy(&from, view.passive[i].device.key, sizeof from);
+            if (view.passive[i].asked) {
+                hear(from, MSY_NEIGHBOURS_NO);
+                walks += count(MSY_NEIGHBOURS_SEND, MSY_NEIGHBOURS_WALK, MSY_NEIGHBOURS_MUST);
+            }
+        }
+    }
+    return walks;
+}
+
+/* A node that came late may know only early ones, which are all full. */
+static void test_who_is_refused_by_all_sends_walks(void **state)
+{
+    enum { FIRST = 20, LAST = 35 };
+    (void)state;
+    for (uint32_t has = 2; has <= MSY_NEIGHBOURS_ACTIVE_MIN; has++) {
+        begin();
+        fill(has);
+        for (uint32_t i = FIRST; i <= LAST; i++) {
+            step(MSY_NEIGHBOURS_KNOWN, i, NULL);
+        }
+        assert_int_equal(refused_by_all(), MSY_NEIGHBOURS_ACTIVE_MIN - has);
+        /* Each walk may cost another node a neighbour: they go seldom. */
+        step(MSY_NEIGHBOURS_KNOWN, LAST + 1, NULL);
+        assert_int_equal(refused_by_all(), 0);
+        now_ms += 2 * MSY_NEIGHBOURS_REFUSED_MS;
+        step(MSY_NEIGHBOURS_TICK, 0, NULL);
+        assert_int_equal(refused_by_all(), MSY_NEIGHBOURS_ACTIVE_MIN - has);
+    }
+}
+
 /* Whoever presses in, some that we dialled ourselves stay, and the nearest. */
 static void test_nobody_is_surrounded(void **state)
 {
@@ -346,6 +384,7 @@ int main(void)
         cmocka_unit_test(test_a_contact_is_asked_ever_more_seldom),
         cmocka_unit_test(test_newcomers_are_led_on_within_a_bound),
         cmocka_unit_test(test_who_has_nobody_is_let_in_by_a_full_node),
+        cmocka_unit_test(test_who_is_refused_by_all_sends_walks),
         cmocka_unit_test(test_nobody_is_surrounded),
         cmocka_unit_test(test_some_are_chosen),
         cmocka_unit_test(test_lost_neighbours_are_replaced_by_several_questions_at_once),
