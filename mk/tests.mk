@@ -36,6 +36,7 @@ TESTS := \
     tests/laws/test_decisions.c \
     tests/laws/test_diff.c \
     tests/laws/test_exclude.c \
+    tests/laws/test_final.c \
     tests/laws/test_forget.c \
     tests/laws/test_forks.c \
     tests/laws/test_past.c \
@@ -49,6 +50,7 @@ TESTS := \
     tests/sim/test_clears.c \
     tests/sim/test_ahead.c \
     tests/sim/test_app.c \
+    tests/sim/test_checkpoints.c \
     tests/sim/test_clocks.c \
     tests/sim/test_early.c \
     tests/sim/test_excluded.c \

@@ -87,7 +87,9 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
     const char *version = cli_text(&ctx->args, CLI_OPT_SPACE_VERSION);
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
-    meshsync_space_plan plan = {.size = sizeof plan, .version = 1};
+    meshsync_space_plan plan = {.size = sizeof plan,
+                                .version = 1,
+                                .compactable = cli_given(&ctx->args, CLI_OPT_COMPACTABLE) ? 1 : 0};
     char key[MESHSYNC_RECOVERY_KEY_BYTES] = "";
     if (version != NULL && (!parse_u64(version, 2, &plan.version) || plan.version == 0)) {
         return cli_usage(ctx, "--version takes 1 or 2, not '%.80s'", version);
@@ -99,6 +101,10 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
     }
     int code = status == MESHSYNC_OK ? space_answer(ctx, space, "created", key)
                                      : cli_error(ctx, status, &error);
+    if (code == CLI_EXIT_DONE && !ctx->json && plan.version == 2 && plan.compactable == 0) {
+        io_text(&ctx->io, "\nThe space keeps all history, for good. One that is created with "
+                          "--compactable can forget.\n");
+    }
     explicit_bzero(key, sizeof key); /* A secret. */
     return code;
 }

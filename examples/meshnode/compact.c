@@ -11,6 +11,7 @@ static const char *compact_holder(int32_t held_by)
     case MESHSYNC_HELD_BY_HISTORY: return "history";
     case MESHSYNC_HELD_BY_TAG: return "tag";
     case MESHSYNC_HELD_BY_PEER: return "peer";
+    case MESHSYNC_HELD_BY_ADMINISTRATOR: return "administrator";
     default: return "other";
     }
 }
@@ -30,13 +31,23 @@ static json_t *compact_json(const meshsync_compact_report *report)
         json_put(line, "held_ms", held ? json_of_u64(report->held_ms) : json_null()) &&
         (report->name[0] == '\0' ||
          json_put(line, "name", json_of_bytes(meshsync_bytes_of(report->name)))) &&
-        (report->held_by != MESHSYNC_HELD_BY_PEER ||
+        ((report->held_by != MESHSYNC_HELD_BY_PEER &&
+          report->held_by != MESHSYNC_HELD_BY_ADMINISTRATOR) ||
          json_put(line, "device", json_of_hex(report->device, sizeof report->device)));
     if (!good) {
         json_decref(line);
         return NULL;
     }
     return line;
+}
+
+static void compact_print_device(struct cli_context *ctx, const meshsync_compact_report *report)
+{
+    print_hex(ctx, report->device, 4);
+    if (report->name[0] != '\0') {
+        io_text(&ctx->io, " ");
+        print_bytes(ctx, meshsync_bytes_of(report->name));
+    }
 }
 
 /* Who or what holds the rest, and what to do about it. */
@@ -59,14 +70,17 @@ static void compact_print_holder(struct cli_context *ctx, const meshsync_compact
         return;
     case MESHSYNC_HELD_BY_PEER:
         io_text(&ctx->io, "kept:       what device ");
-        print_hex(ctx, report->device, 4);
-        if (report->name[0] != '\0') {
-            io_text(&ctx->io, " ");
-            print_bytes(ctx, meshsync_bytes_of(report->name));
-        }
+        compact_print_device(ctx, report);
         io_text(&ctx->io, " lacks, written since ");
         print_stamp(ctx, stamp);
         io_text(&ctx->io, "; let it sync once, or wait until that is 14 days ago\n");
+        return;
+    case MESHSYNC_HELD_BY_ADMINISTRATOR:
+        io_text(&ctx->io, "kept:       what administrator ");
+        compact_print_device(ctx, report);
+        io_text(&ctx->io, " has not confirmed, written since ");
+        print_stamp(ctx, stamp);
+        io_text(&ctx->io, "; its node does that when it syncs: compact again then\n");
         return;
     default: io_text(&ctx->io, "kept:       the rest, for a reason of a later version\n"); return;
     }

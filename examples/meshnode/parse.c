@@ -123,6 +123,7 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
                        "prove that this node has at the tag exactly what its maker had", 0},
     [CLI_OPT_SPACE_VERSION] = {"version", "N",
                                "2: administrators decide who may do what (default: 1)", 0},
+    [CLI_OPT_COMPACTABLE] = {"compactable", NULL, "in version 2: nodes may forget old changes", 0},
     [CLI_OPT_LEVEL] = {"level", "N", "of an admin: 2 (default) to 15; lower ones decide about it",
                        0},
     [CLI_OPT_WITH_INVITED] = {"with-invited", NULL, "also those that came in by it, and by them",

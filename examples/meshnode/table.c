@@ -67,12 +67,13 @@ static const char repair_details[] =
 static const char create_details[] =
     "In a space of version 2 administrators decide who may read, write and invite, and can remove\n"
     "devices. Its recovery key is printed once: write it down. Nodes whose meshnode has no\n"
-    "'access grant' cannot take part.\n";
+    "'access grant' cannot take part. Such a space keeps all history for good, unless you add\n"
+    "--compactable now; docs/compaction.md says what that means for trust.\n";
 
 static const char upgrade_details[] =
     "The founder does this, and becomes the administrator. Data, members and their rights stay.\n"
-    "There is no way back, no recovery key, and no more compacting. Nodes whose meshnode has no\n"
-    "'space upgrade' get no more data until they are updated. docs/access.md says more.\n";
+    "There is no way back, and no recovery key. Nodes whose meshnode has no 'space upgrade' get\n"
+    "no more data until they are updated. docs/access.md says more.\n";
 
 static const char compact_details[] =
     "Disk space is used again for new data. What lives stays, and so does what tags show. Earlier\n"
@@ -132,8 +133,9 @@ static const struct cli_command commands[] = {
      cmd_peers},
     {"nodes", "", "Each node of the mesh: alive, suspect, dead or left, and why", NULL, 0,
      CLI_RUNNING, 0, 0, cmd_nodes},
-    {"space create", "NAME", "Found a space", create_details, CLI_BIT(CLI_OPT_SPACE_VERSION),
-     CLI_WRITES | CLI_CREATES, 1, 1, cmd_space_create},
+    {"space create", "NAME", "Found a space", create_details,
+     CLI_BIT(CLI_OPT_SPACE_VERSION) | CLI_BIT(CLI_OPT_COMPACTABLE), CLI_WRITES | CLI_CREATES, 1, 1,
+     cmd_space_create},
     {"space list", "", "The spaces of this node", NULL, 0, 0, 0, 0, cmd_space_list},
     {"space info", "NAME", "Facts about a space", NULL, 0, 0, 1, 1, cmd_space_info},
     {"space join", "TICKET", "Join a space by a ticket ('-': read it from standard input)", NULL,

@@ -137,9 +137,12 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_set_name(meshsyn
 
 /** How to make a space. Set size first. */
 typedef struct meshsync_space_plan {
-    size_t size;      /**< sizeof, set by the caller. */
-    uint64_t version; /**< 1, or 2: with administrators. 0: 1. Nodes whose library
-                           does not have this function cannot take part in one of version 2. */
+    size_t size;          /**< sizeof, set by the caller. */
+    uint64_t version;     /**< 1, or 2: with administrators. 0: 1. Nodes whose library does not
+                               have this function cannot take part in one of version 2. */
+    uint64_t compactable; /**< 1: a space of version 2 can be compacted, as all of version 1 can.
+                               Nodes then believe members that may delete about forgotten changes
+                               (docs/compaction.md). 0: it keeps all history, for good. */
 } meshsync_space_plan;
 
 /**
@@ -174,7 +177,7 @@ typedef enum meshsync_upgrade {
 /**
  * Raise a space of version 1 to version 2, at every node and for good. The founder does that, and
  * is its administrator from then on. All data, members, rights and tickets stay. The space gets no
- * recovery key, and is not compacted any more. A node whose library is too old gets no more data
+ * recovery key. A node whose library is too old gets no more data
  * until it is updated; what it writes still comes in.
  *
  * Let the members sync once before the first device is removed; docs/access.md says why.

@@ -21,10 +21,11 @@ MESHSYNC_BEGIN_DECLS
 
 /** What keeps a node from forgetting more of a space. Programs should accept other numbers. */
 enum meshsync_held_by {
-    MESHSYNC_HELD_BY_NOTHING = 0, /**< Nothing: all changes were looked at. */
-    MESHSYNC_HELD_BY_HISTORY = 1, /**< The wish to keep a span of history. */
-    MESHSYNC_HELD_BY_TAG = 2,     /**< A tag: its version must stay readable. */
-    MESHSYNC_HELD_BY_PEER = 3     /**< A peer that was here lately and lacks changes since. */
+    MESHSYNC_HELD_BY_NOTHING = 0,      /**< Nothing: all changes were looked at. */
+    MESHSYNC_HELD_BY_HISTORY = 1,      /**< The wish to keep a span of history. */
+    MESHSYNC_HELD_BY_TAG = 2,          /**< A tag: its version must stay readable. */
+    MESHSYNC_HELD_BY_PEER = 3,         /**< A peer that was here lately and lacks changes since. */
+    MESHSYNC_HELD_BY_ADMINISTRATOR = 4 /**< An administrator that has not confirmed changes. */
 };
 
 /** What to forget. Fill it with zeros, set size, then set members. */
@@ -44,12 +45,12 @@ typedef struct meshsync_compact_report {
     uint64_t looked_at;   /**< Changes that were looked at, or in a dry run would be. */
     uint64_t readable_ms; /**< Unix milliseconds from which on versions can be read; 0: all can. */
     uint64_t held_ms;     /**< Unix milliseconds: when the tag was made, the first change that the
-                               peer lacks, or the beginning of the history to keep; 0: nothing
+                               device lacks, or the beginning of the history to keep; 0: nothing
                                holds. */
     int32_t held_by;      /**< enum meshsync_held_by. */
-    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The peer that holds them; or zeros. */
-    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The tag that holds them, or the peer's name in the
-                                                 space; "": it has none. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The peer or administrator; or zeros. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The tag that holds them, or the device's name in
+                                                 the space; "": it has none. */
     uint8_t reserved[3];                    /**< 0. */
 } meshsync_compact_report;
 
@@ -60,6 +61,9 @@ typedef struct meshsync_compact_report {
  * Only this node forgets. Nothing that was deleted comes back, here or elsewhere, and peers that
  * lack changes still get all that lives. Reading a version from before readable_ms gives
  * MESHSYNC_E_FORGOTTEN.
+ *
+ * In a space of version 2 only changes are forgotten that each administrator has confirmed. The
+ * call asks for that by a small change, and waits up to 3 seconds for answers if it has a peer.
  * When a node is lost or restored meanwhile: see docs/compaction.md, "Known limits".
  *
  * @param options  NULL: keep no history.
@@ -67,7 +71,7 @@ typedef struct meshsync_compact_report {
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID        An argument is missing or not from here.
- * @retval MESHSYNC_E_UNSUPPORTED    The space has administrators: a removal may need its history.
+ * @retval MESHSYNC_E_UNSUPPORTED    The space began with version 2, and not as compactable.
  * @retval MESHSYNC_E_READ_ONLY      The node was opened for reading only; a dry run works.
  * @retval MESHSYNC_E_STORE_CORRUPT  A change in the log is damaged. What was forgotten before
  *                                   stays so. A running node gets the change back from a peer.

@@ -52,14 +52,16 @@ meshsync_status meshsync_space_create_with(meshsync_node *node, const char *name
         status = msy_fail(error, MESHSYNC_E_INVALID, "plan: version %llu is not 1 or 2",
                           (unsigned long long)full.version);
     }
+    if (status == MESHSYNC_OK && full.compactable > 1) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "plan: compactable is neither 0 nor 1");
+    }
     if (status == MESHSYNC_OK) {
         status = msy_check_enter(node, error);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_admin_create(node, name, full.version == 2 ? 2 : 1, key, &made,
-                              msy_check_words(&words));
+    status = msy_admin_create(node, name, &full, key, &made, msy_check_words(&words));
     *space = made != NULL ? (meshsync_space *)made->handle : NULL;
     return decide_leave(node, status, &words, error);
 }

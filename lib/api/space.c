@@ -30,7 +30,7 @@ meshsync_status meshsync_space_create(meshsync_node *node, const char *name, mes
     }
     if (status == MESHSYNC_OK) {
         meshsync_space *made = NULL;
-        status = msy_admin_create(node, name, 1, NULL, &made, msy_check_words(&words));
+        status = msy_admin_create(node, name, NULL, NULL, &made, msy_check_words(&words));
         *space = space_give(made);
         status = msy_check_said(status, &words, "making the space", error);
         msy_news_leave(&node->news);

@@ -4,6 +4,43 @@
 #include "log/floor.h"
 #include "log/history.h"
 
+static struct msy_actor owing_whole(void)
+{
+    struct msy_actor whole;
+    memset(whole.id, 0xff, sizeof whole.id);
+    return whole;
+}
+
+bool msy_owing_is_whole(const uint8_t *actor)
+{
+    const struct msy_actor whole = owing_whole();
+    return memcmp(actor, whole.id, sizeof whole.id) == 0;
+}
+
+meshsync_status msy_owing_again(struct msy_store_txn *txn, uint32_t space, uint64_t from,
+                                uint64_t last)
+{
+    const struct msy_actor whole = owing_whole();
+    struct msy_actor actor = {{0}};
+    struct msy_floor floor;
+    uint64_t seq = 0;
+    meshsync_status status = msy_history_next_owed(txn, space, &actor, &seq);
+    if (status == MESHSYNC_E_END) {
+        status = msy_floor_read(txn, space, &floor);
+        if (status == MESHSYNC_OK) { /* Who took names was told their ground. */
+            status = from < floor.past ? msy_history_next_ground(txn, space, &actor, &seq)
+                                       : MESHSYNC_E_END;
+        }
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_history_owed(txn, space, &whole, &seq);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_floor_owe(txn, space, &whole, seq < last ? last : seq + 1);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_history_complete(struct msy_store_txn *txn, uint32_t space, bool *complete)
 {
     struct msy_actor actor = {{0}};
@@ -11,7 +48,9 @@ meshsync_status msy_history_complete(struct msy_store_txn *txn, uint32_t space, 
     *complete = true;
     meshsync_status status = msy_history_next_owed(txn, space, &actor, &seq);
     while (status == MESHSYNC_OK && *complete) {
-        status = msy_history_has(txn, space, &actor, seq, complete);
+        if (!msy_owing_is_whole(actor.id)) {
+            status = msy_history_has(txn, space, &actor, seq, complete);
+        }
         if (status == MESHSYNC_OK && *complete) {
             status = msy_history_next_owed(txn, space, &actor, &seq);
         }

@@ -14,6 +14,18 @@
 /* An incomplete node tells nobody what lives, and judges nothing by what lives elsewhere. */
 meshsync_status msy_history_complete(struct msy_store_txn *txn, uint32_t space, bool *complete);
 
+/*
+ * A roll call tells of the values that live. Of one that was dead anyway it does not tell whether a
+ * forgotten change had killed it, too. So when a decision may have brought such a value back, the
+ * node owes a new roll call as a whole. That debt is noted under an id that no actor has, with a
+ * number that grows; only a node that owes nothing settles it.
+ */
+bool msy_owing_is_whole(const uint8_t *actor);
+/* Changes from an LSN on begin or cease to count. Notes that debt, unless no name was ever taken,
+ * or all were settled before these changes came. last: the log's last LSN. */
+meshsync_status msy_owing_again(struct msy_store_txn *txn, uint32_t space, uint64_t from,
+                                uint64_t last);
+
 /* A row of names as nodes send them: actor 16, be64 number of the first change, hash 32 of the one
  * before, be32 count, so many hashes of 32 bytes. With count 0 the number is that of a last change
  * of the sender. In place of the hash there is a be64, which no stamp of a change that the sender

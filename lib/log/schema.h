@@ -71,7 +71,8 @@ enum msy_name_row {
 enum msy_record_flag {
     MSY_RECORD_LOCAL = 1, /* Committed by this store. */
     MSY_RECORD_EXACT = 2, /* And its ops kill just what they were meant to take away. */
-    MSY_RECORD_STAYS = 4  /* It is not forgotten: something else needs its ops. */
+    MSY_RECORD_STAYS = 4, /* It is not forgotten: something else needs its ops. */
+    MSY_RECORD_HOLE = 8   /* It did not count when the floor passed it: its kills are not noted. */
 };
 
 /* LOG: be64 LSN. */

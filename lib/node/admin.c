@@ -42,18 +42,21 @@ static meshsync_status admin_call(meshsync_node *node, const struct msy_replica_
     return status;
 }
 
-meshsync_status msy_admin_create(meshsync_node *node, const char *name, int32_t version, char *key,
-                                 meshsync_space **space, meshsync_error *error)
+meshsync_status msy_admin_create(meshsync_node *node, const char *name,
+                                 const meshsync_space_plan *plan, char *key, meshsync_space **space,
+                                 meshsync_error *error)
 {
-    struct msy_replica_event event = {.type = MSY_REPLICA_CREATE, .version = version};
+    const bool second = plan != NULL && plan->version == 2;
+    const bool keyed = second && key != NULL;
+    struct msy_terms terms = {.has_recovery = keyed,
+                              .compactable = second && plan->compactable != 0};
+    struct msy_replica_event event = {
+        .type = MSY_REPLICA_CREATE, .version = second ? 2 : 1, .terms = &terms};
     struct msy_answer answer = {.space = 0};
     uint8_t seed[MSY_SIGN_SEED_BYTES];
-    uint8_t recovery[MSY_SIGN_PUBLIC_BYTES];
-    const bool keyed = version == 2 && key != NULL;
     if (keyed) {
         node->entropy.fill(node->entropy.user, seed, sizeof seed);
-        msy_sign_public(recovery, seed);
-        event.recovery = recovery;
+        msy_sign_public(terms.recovery, seed);
     }
     meshsync_status status = admin_call(node, &event, name, &answer, error);
     if (status == MESHSYNC_OK) {

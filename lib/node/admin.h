@@ -3,12 +3,15 @@
 #ifndef MSY_NODE_ADMIN_H
 #define MSY_NODE_ADMIN_H
 
+#include <meshsync/access.h>
+
 #include "node/common.h"
 
-/* version: 1 or 2. key: gets the text of a new recovery key of MESHSYNC_RECOVERY_KEY_BYTES, "" in
- * version 1 and on failure; NULL: the space has none. */
-meshsync_status msy_admin_create(meshsync_node *node, const char *name, int32_t version, char *key,
-                                 meshsync_space **space, meshsync_error *error);
+/* plan: NULL for version 1. key: gets the text of a new recovery key of
+ * MESHSYNC_RECOVERY_KEY_BYTES, "" in version 1 and on failure; NULL: the space has none. */
+meshsync_status msy_admin_create(meshsync_node *node, const char *name,
+                                 const meshsync_space_plan *plan, char *key, meshsync_space **space,
+                                 meshsync_error *error);
 meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char *name,
                                meshsync_space **space, meshsync_error *error);
 meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_error *error);

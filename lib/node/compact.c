@@ -9,25 +9,42 @@
 /* Pause between two rounds of the thread: a tenth of the history that stays, within these. */
 enum { COMPACT_ROUNDS = 10, COMPACT_ROUND_MS_MIN = 1000, COMPACT_ROUND_MS_MAX = 3600000 };
 
+/* A checkpoint and its answers stay for ever. The thread asks for one when so many bytes wait. */
+enum { COMPACT_ASK_BYTES = 65536 };
+/* How long a caller waits for the answers of administrators. */
+enum { COMPACT_ANSWERS_MS = 3000 };
+
 /* ---- One space ---- */
 
+/* How far a space can forget now. */
+struct compact_plan {
+    struct msy_keep keep;
+    uint64_t wanted;    /* keep.lsn if administrators had signed for all. */
+    uint64_t looked_at; /* Changes from the floor up to keep.lsn. */
+    bool ruled;         /* The space has version 2. */
+};
+
 static meshsync_status compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
-                                       meshsync_error *error)
+                                       bool *ruled, meshsync_error *error)
 {
     struct msy_space_row_descriptor row;
+    bool known = true;
+    bool allowed = true;
     meshsync_status status = msy_access_row(txn, space->number, &row);
-    const uint32_t version = status == MESHSYNC_OK ? row.version : 0;
+    *ruled = status == MESHSYNC_OK && row.version == 2;
     msy_wipe(&row, sizeof row); /* It may hold the secret of an invitation. */
+    if (*ruled) {
+        status = msy_checkpoint_allowed(txn, space->number, &known, &allowed);
+    }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "space \"%s\": %s", space->name, meshsync_strerror(status));
     }
-    return version != 2
+    return allowed
                ? MESHSYNC_OK
-               : msy_fail(
-                     error, MESHSYNC_E_UNSUPPORTED,
-                     "\"%s\" has administrators, and when they remove a device its changes are "
-                     "taken out again, which needs all history: such spaces keep it",
-                     space->name);
+               : msy_fail(error, MESHSYNC_E_UNSUPPORTED,
+                          "\"%s\" was created to keep all history, for good; one that is created "
+                          "as compactable can take its data by export and import",
+                          space->name);
 }
 
 /* For msy_keep_limit(). */
@@ -43,10 +60,23 @@ static uint64_t compact_lag(void *user, const uint8_t device[MESHSYNC_NODE_ID_BY
     return UINT64_MAX;
 }
 
+static meshsync_status compact_heed_administrators(meshsync_space *space, struct msy_store_txn *txn,
+                                                   struct msy_keep *keep)
+{
+    meshsync_node *node = space->node;
+    const struct msy_checkpoints in = {txn, &node->alloc, space->number};
+    struct msy_judge *judge = NULL;
+    meshsync_status status = msy_spaces_judge(node, txn, space->number, &judge);
+    if (status == MESHSYNC_OK) {
+        status = msy_keep_final(&in, judge, node->id, keep);
+    }
+    msy_judge_free(judge);
+    return status;
+}
+
 /* Finds out how far the space may forget, and who holds the rest. */
 static meshsync_status compact_plan(meshsync_space *space, const meshsync_compact_options *options,
-                                    struct msy_keep *keep, uint64_t *looked_at,
-                                    meshsync_error *error)
+                                    struct compact_plan *plan, meshsync_error *error)
 {
     meshsync_node *node = space->node;
     struct msy_store_txn *txn = NULL;
@@ -59,14 +89,19 @@ static meshsync_status compact_plan(meshsync_space *space, const meshsync_compac
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = compact_allowed(space, txn, error);
+    status = compact_allowed(space, txn, &plan->ruled, error);
     if (status == MESHSYNC_OK) {
-        status = msy_keep_limit(txn, &node->alloc, space->number, &wish, keep, error);
+        status = msy_keep_limit(txn, &node->alloc, space->number, &wish, &plan->keep, error);
     }
     if (status == MESHSYNC_OK) {
+        plan->wanted = plan->keep.lsn;
         status = msy_floor_read(txn, space->number, &floor);
+        if (status == MESHSYNC_OK && plan->ruled) {
+            status = compact_heed_administrators(space, txn, &plan->keep);
+        }
         if (status == MESHSYNC_OK) {
-            status = msy_keep_count(txn, space->number, floor.lsn, keep->lsn, looked_at);
+            status =
+                msy_keep_count(txn, space->number, floor.lsn, plan->keep.lsn, &plan->looked_at);
         }
         if (status != MESHSYNC_OK) {
             (void)msy_fail(error, status, "the log cannot be read: %s", meshsync_strerror(status));
@@ -91,14 +126,17 @@ static meshsync_status compact_step(meshsync_node *node, const struct msy_replic
     return status;
 }
 
-static meshsync_status compact_run(meshsync_space *space, uint64_t limit, uint64_t *changes,
-                                   meshsync_error *error)
+static meshsync_status compact_run(meshsync_space *space, uint64_t limit, uint32_t ask_bytes,
+                                   uint64_t *changes, meshsync_error *error)
 {
     struct msy_steps steps;
     struct msy_answer answer = {.space = space->number};
     msy_steps_init(&steps, space->node);
-    const struct msy_replica_event event = {
-        .type = MSY_REPLICA_FORGET, .space = space->number, .lsn = limit, .brake = &steps.brake};
+    const struct msy_replica_event event = {.type = MSY_REPLICA_FORGET,
+                                            .space = space->number,
+                                            .lsn = limit,
+                                            .ask_bytes = ask_bytes,
+                                            .brake = &steps.brake};
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && answer.space != 0) {
         msy_steps_begin(&steps);
@@ -131,25 +169,86 @@ static meshsync_status compact_since(meshsync_space *space, uint64_t *ms, meshsy
     return status;
 }
 
-meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_options *options,
-                                  meshsync_compact_report *report, meshsync_error *error)
+static bool compact_has_peer(meshsync_node *node)
 {
-    struct msy_keep keep;
-    meshsync_status status = compact_plan(space, options, &keep, &report->looked_at, error);
-    if (status == MESHSYNC_OK && options->dry_run == 0 && report->looked_at > 0) {
-        const uint64_t before = compact_used(space->node);
-        status = compact_run(space, keep.lsn, &report->changes, error);
-        const uint64_t after = report->changes > 0 ? compact_used(space->node) : before;
-        report->bytes = after < before ? before - after : 0;
+    meshsync_peer_info info = {.size = sizeof info};
+    for (uint32_t i = 0; msy_network_peer_at(node->network, i, &info) == MESHSYNC_OK; i++) {
+        if (info.state == MESHSYNC_PEER_LIVE || info.state == MESHSYNC_PEER_SYNCING) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Plans anew while answers to a checkpoint can come. */
+static meshsync_status compact_await(meshsync_space *space, const meshsync_compact_options *options,
+                                     struct compact_plan *plan, meshsync_error *error)
+{
+    enum { LOOK_MS = 50 };
+    meshsync_node *node = space->node;
+    meshsync_status status = MESHSYNC_OK;
+    const uint64_t wanted = plan->wanted; /* What is written meanwhile is not waited for. */
+    for (uint32_t ms = 0;
+         status == MESHSYNC_OK && ms < COMPACT_ANSWERS_MS &&
+         plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR && plan->keep.lsn < wanted &&
+         compact_has_peer(node) && msy_news_rest(&node->news, LOOK_MS);
+         ms += LOOK_MS) {
+        status = compact_plan(space, options, plan, error);
+    }
+    return status;
+}
+
+/* One round: what the plan allows is forgotten, and a checkpoint is asked for if more waits. */
+static meshsync_status compact_round(meshsync_space *space, const struct compact_plan *plan,
+                                     uint32_t ask_bytes, meshsync_compact_report *report,
+                                     meshsync_error *error)
+{
+    report->looked_at += plan->looked_at;
+    if (plan->looked_at == 0 && plan->keep.held_by != MESHSYNC_HELD_BY_ADMINISTRATOR) {
+        return MESHSYNC_OK;
+    }
+    const uint64_t changes = report->changes;
+    const uint64_t before = compact_used(space->node);
+    meshsync_status status = compact_run(space, plan->wanted, ask_bytes, &report->changes, error);
+    const uint64_t after = report->changes > changes ? compact_used(space->node) : before;
+    report->bytes += after < before ? before - after : 0;
+    return status;
+}
+
+static meshsync_status compact_space(meshsync_space *space, const meshsync_compact_options *options,
+                                     bool waits, meshsync_compact_report *report,
+                                     meshsync_error *error)
+{
+    struct compact_plan plan;
+    meshsync_status status = compact_plan(space, options, &plan, error);
+    if (status == MESHSYNC_OK && options->dry_run != 0) {
+        report->looked_at = plan.looked_at;
+    } else if (status == MESHSYNC_OK) {
+        status = compact_round(space, &plan, waits ? 1 : COMPACT_ASK_BYTES, report, error);
+        /* In a simulation time stands still during a call. */
+        if (status == MESHSYNC_OK && waits && space->node->simulation == NULL &&
+            plan.keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR) {
+            plan.looked_at = 0;
+            status = compact_await(space, options, &plan, error);
+            if (status == MESHSYNC_OK && plan.looked_at > 0) {
+                status = compact_round(space, &plan, 0, report, error);
+            }
+        }
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    report->held_by = keep.held_by;
-    report->held_ms = keep.held_ms;
-    memcpy(report->device, keep.device, sizeof report->device);
-    memcpy(report->name, keep.name, sizeof report->name);
+    report->held_by = plan.keep.held_by;
+    report->held_ms = plan.keep.held_ms;
+    memcpy(report->device, plan.keep.device, sizeof report->device);
+    memcpy(report->name, plan.keep.name, sizeof report->name);
     return compact_since(space, &report->readable_ms, error);
+}
+
+meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_options *options,
+                                  meshsync_compact_report *report, meshsync_error *error)
+{
+    return compact_space(space, options, true, report, error);
 }
 
 /* ---- By itself ---- */
@@ -167,7 +266,7 @@ static void compact_all(meshsync_node *node)
         if (status != MESHSYNC_OK) {
             continue;
         }
-        status = msy_compact_space(space, &options, &report, &error);
+        status = compact_space(space, &options, false, &report, &error);
         if (status != MESHSYNC_OK && status != MESHSYNC_E_UNSUPPORTED &&
             status != MESHSYNC_E_CANCELLED) {
             msy_log_write(&node->log, MSY_LOG_WARN, "forget", "space %u: %s, tried again later",

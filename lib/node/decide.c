@@ -14,6 +14,7 @@
 enum {
     DECIDE_RECORD_BYTES_MAX = 1 << 22, /* One that names as many changes as it may. */
     DECIDE_LEVEL_FOUNDER = 1,
+    DECIDE_TRIES_MAX = 100,
     DECIDE_WORDS_BYTES = MSY_DEVICE_WORDS_BYTES
 };
 
@@ -353,6 +354,10 @@ static meshsync_status decide_commit(struct decide *decide)
 {
     struct msy_work *work = decide->work;
     struct msy_answer answer;
+    meshsync_status status = msy_history_last_lsn(decide->txn, &work->event.lsn);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(decide->error, status, "the log: %s", meshsync_strerror(status));
+    }
     msy_node_end_read(decide->txn);
     decide->txn = NULL;
     decide->work = NULL; /* It is the writer's now. */
@@ -360,7 +365,7 @@ static meshsync_status decide_commit(struct decide *decide)
     work->event.type = MSY_REPLICA_COMMIT;
     work->event.space = decide->space->number;
     work->event.request = &work->request;
-    meshsync_status status = msy_writer_call(&decide->space->node->writer, work, &answer);
+    status = msy_writer_call(&decide->space->node->writer, work, &answer);
     if (status != MESHSYNC_OK && decide->error != NULL) {
         *decide->error = answer.error;
     }
@@ -369,8 +374,8 @@ static meshsync_status decide_commit(struct decide *decide)
 
 /* ---- Calls ---- */
 
-meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
-                                 uint32_t level, meshsync_error *error)
+static meshsync_status decide_try_grant(meshsync_space *space, const uint8_t device[32],
+                                        uint32_t actions, uint32_t level, meshsync_error *error)
 {
     const struct decide_wish wish = {.actions = actions,
                                      .level = level == 0 ? MSY_FOLD_LEVEL_OTHERS : level};
@@ -412,8 +417,8 @@ static meshsync_status decide_revoke(struct decide *decide, const uint8_t device
     return status == MESHSYNC_OK ? decide_keep(decide) : status;
 }
 
-meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32],
-                                  bool with_invited, meshsync_error *error)
+static meshsync_status decide_try_revoke(meshsync_space *space, const uint8_t device[32],
+                                         bool with_invited, meshsync_error *error)
 {
     struct decide decide;
     meshsync_status status = decide_init(&decide, space, NULL, error);
@@ -427,8 +432,8 @@ meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32
     return status;
 }
 
-meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32],
-                                   const uint8_t to[32], meshsync_error *error)
+static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t from[32],
+                                          const uint8_t to[32], meshsync_error *error)
 {
     const struct decide_wish out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
     struct decide decide;
@@ -456,6 +461,44 @@ meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32]
         status = decide_commit(&decide);
     }
     decide_fini(&decide);
+    return status;
+}
+
+/* A decision leaves all that this device has signed for. If the writer answers a checkpoint while
+ * one is being made, it refuses that, and it is made again. */
+static bool decide_again(meshsync_status status, uint32_t *tries)
+{
+    *tries += 1;
+    return status == MESHSYNC_E_CONFLICT && *tries <= DECIDE_TRIES_MAX;
+}
+
+meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
+                                 uint32_t level, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_E_CONFLICT;
+    for (uint32_t tries = 0; decide_again(status, &tries);) {
+        status = decide_try_grant(space, device, actions, level, error);
+    }
+    return status;
+}
+
+meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32],
+                                  bool with_invited, meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_E_CONFLICT;
+    for (uint32_t tries = 0; decide_again(status, &tries);) {
+        status = decide_try_revoke(space, device, with_invited, error);
+    }
+    return status;
+}
+
+meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32],
+                                   const uint8_t to[32], meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_E_CONFLICT;
+    for (uint32_t tries = 0; decide_again(status, &tries);) {
+        status = decide_try_replace(space, from, to, error);
+    }
     return status;
 }
 

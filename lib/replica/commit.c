@@ -371,7 +371,10 @@ static meshsync_status commit_one(struct msy_commit *at, const struct msy_replic
     meshsync_error error;
     msy_error_clear(&error);
     *taken = false;
-    meshsync_status status = commit_check(at, event->request, &error);
+    meshsync_status status =
+        event->lsn != 0 && event->lsn < at->space->signed_lsn
+            ? msy_fail(&error, MESHSYNC_E_CONFLICT, "a checkpoint came meanwhile: try again")
+            : commit_check(at, event->request, &error);
     if (status == MESHSYNC_OK) {
         status = msy_guard_check(at->replica, at->space, event->request, &error);
     }
@@ -460,5 +463,36 @@ meshsync_status msy_commit_own(struct msy_replica *replica, struct msy_space_sta
     /* The leaves lend the payloads of this request: written before it is freed. */
     status = msy_writeset_flush_leaves(&replica->set);
     msy_writeset_drop_lent(&replica->set);
+    return status;
+}
+
+meshsync_status msy_commit_record(struct msy_replica *replica, struct msy_space_state *space,
+                                  const struct msy_own_record *record)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    struct msy_request request;
+    struct msy_buf payload;
+    struct msy_tip tip;
+    const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = record->array};
+    (void)msy_path_append(path, &len, sizeof path,
+                          msy_key_name(record->word)); /* Both have room. */
+    (void)msy_path_append(path, &len, sizeof path, msy_bytes(record->device, 32));
+    msy_request_init(&request, replica->alloc);
+    msy_buf_init(&payload, replica->alloc, MSY_CHANGE_BYTES_MAX);
+    meshsync_status status = msy_value_encode(&value, &payload, NULL);
+    const struct msy_intent intent = {.type = MSY_INTENT_PUT,
+                                      .condition =
+                                          record->if_absent ? MESHSYNC_IF_ABSENT : MESHSYNC_IF_ANY,
+                                      .path = msy_bytes(path, len),
+                                      .payload = msy_buf_bytes(&payload)};
+    if (status == MESHSYNC_OK) {
+        status = msy_request_add(&request, &intent);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_commit_own(replica, space, &request, &tip);
+    }
+    msy_buf_fini(&payload);
+    msy_request_fini(&request);
     return status;
 }

@@ -12,4 +12,15 @@ meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_s
 meshsync_status msy_commit_own(struct msy_replica *replica, struct msy_space_state *space,
                                struct msy_request *request, struct msy_tip *tip);
 
+/* A control record at the path of a word and a device. */
+struct msy_own_record {
+    const char *word;
+    const uint8_t *device;
+    meshsync_bytes array;
+    bool if_absent; /* Not where one lives. */
+};
+/* Commits it in the same way. */
+meshsync_status msy_commit_record(struct msy_replica *replica, struct msy_space_state *space,
+                                  const struct msy_own_record *record);
+
 #endif

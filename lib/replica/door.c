@@ -2,12 +2,10 @@
 #include "replica/door.h"
 
 #include "base/error.h"
-#include "base/path.h"
 #include "replica/commit.h"
 #include "replica/common.h"
 #include "replica/standing.h"
 #include "state/state.h"
-#include "wire/value.h"
 
 enum {
     DOOR_PATIENCE_MS = 2000,      /* So long the maker of a ticket has for itself, */
@@ -123,47 +121,22 @@ static meshsync_status door_look_at(struct msy_replica *replica, struct msy_spac
 
 /* ---- Letting in ---- */
 
-static meshsync_status door_record(const struct door_guest *guest, struct msy_buf *array,
-                                   struct msy_buf *payload)
+static meshsync_status door_let_in(struct msy_replica *replica, struct msy_space_state *space,
+                                   const struct door_guest *guest)
 {
     struct msy_decision decision = {.own = guest->invite.own,
                                     .has_invite = true,
                                     .actions = guest->actions,
                                     .level = MSY_FOLD_LEVEL_OTHERS};
-    memcpy(decision.invite, guest->key, sizeof decision.invite);
-    meshsync_status status = msy_decision_write(&decision, array);
-    const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = msy_buf_bytes(array)};
-    return status == MESHSYNC_OK ? msy_value_encode(&value, payload, NULL) : status;
-}
-
-static meshsync_status door_let_in(struct msy_replica *replica, struct msy_space_state *space,
-                                   const struct door_guest *guest)
-{
-    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
-    size_t len = 0;
-    struct msy_request request;
     struct msy_buf array;
-    struct msy_buf payload;
-    struct msy_tip tip;
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name("access")); /* Both have room. */
-    (void)msy_path_append(path, &len, sizeof path, msy_bytes(guest->device, 32));
-    msy_request_init(&request, replica->alloc);
+    memcpy(decision.invite, guest->key, sizeof decision.invite);
     msy_buf_init(&array, replica->alloc, DOOR_RECORD_BYTES_MAX);
-    msy_buf_init(&payload, replica->alloc, DOOR_RECORD_BYTES_MAX);
-    meshsync_status status = door_record(guest, &array, &payload);
-    const struct msy_intent intent = {.type = MSY_INTENT_PUT,
-                                      .condition = MESHSYNC_IF_ABSENT,
-                                      .path = msy_bytes(path, len),
-                                      .payload = msy_buf_bytes(&payload)};
+    meshsync_status status = msy_decision_write(&decision, &array);
     if (status == MESHSYNC_OK) {
-        status = msy_request_add(&request, &intent);
+        const struct msy_own_record record = {"access", guest->device, msy_buf_bytes(&array), true};
+        status = msy_commit_record(replica, space, &record);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_commit_own(replica, space, &request, &tip);
-    }
-    msy_buf_fini(&payload);
     msy_buf_fini(&array);
-    msy_request_fini(&request);
     return status;
 }
 

@@ -320,7 +320,7 @@ static meshsync_status exclude_leaf(struct exclude *at, meshsync_bytes key)
         leaf->leaf.last_lsn = last_lsn;
     }
     status = msy_without(&at->without, key, &leaf->leaf);
-    leaf->leaf.last_lsn = last_lsn;
+    leaf->leaf.last_lsn = last_lsn != 0 ? last_lsn : at->without.newest;
     leaf->dirty = true;
     if (status == MESHSYNC_OK) {
         status = exclude_differ(at, key, &leaf->leaf, count);

@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "base/path.h"
 #include "replica/common.h"
+#include "replica/confirm.h"
 #include "replica/victims.h"
 
 /* What one step looks at, at the most, whatever its brake says. */
@@ -31,6 +32,7 @@ struct forget_step {
     struct msy_space_state *space;
     struct msy_forget *own;
     struct msy_floor floor;
+    uint64_t end;       /* Where the floor is to stop. */
     uint32_t forgotten; /* Changes. */
     uint32_t ops;
 };
@@ -149,13 +151,13 @@ static meshsync_status forget_proven(const struct forget_step *at, const struct 
 }
 
 /* Notes in a record that it stays. */
-static meshsync_status forget_keep(const struct forget_step *at, uint64_t lsn)
+static meshsync_status forget_keep(const struct forget_step *at, uint64_t lsn, uint32_t flags)
 {
     uint8_t key[8];
     struct msy_record record;
     struct msy_buf *value = &at->own->record;
     meshsync_status status = msy_history_record(at->replica->txn, lsn, &record);
-    if (status != MESHSYNC_OK || (record.flags & MSY_RECORD_STAYS) != 0) {
+    if (status != MESHSYNC_OK || (record.flags & flags) == flags) {
         return status;
     }
     const size_t seal = msy_record_sealed(&record) ? MSY_RECORD_SEAL_BYTES : 0;
@@ -163,7 +165,7 @@ static meshsync_status forget_keep(const struct forget_step *at, uint64_t lsn)
     status = msy_buf_append(value, record.all.data, record.all.len - seal);
     if (status == MESHSYNC_OK) {
         value->data[0] = MSY_RECORD_VERSION;
-        value->data[1] = (uint8_t)(record.flags | MSY_RECORD_STAYS);
+        value->data[1] = (uint8_t)(record.flags | flags);
         status = msy_record_seal(value, lsn);
     }
     return status == MESHSYNC_OK
@@ -367,19 +369,25 @@ static meshsync_status forget_pass(struct forget_step *at)
 {
     struct msy_forget *own = at->own;
     struct msy_victim *victim = NULL;
-    bool keeps = false;
+    bool counts = true;
     msy_buf_reset(&own->leaves);
     at->ops += own->change.ops_count;
-    meshsync_status status = forget_ops(at, &keeps);
+    meshsync_status status =
+        msy_history_counts(at->replica->txn, at->space->number, at->floor.lsn, &counts);
+    /* What does not count has killed nothing. It stays, since its device may be taken back. */
+    bool keeps = !counts;
+    if (status == MESHSYNC_OK && counts) {
+        status = forget_ops(at, &keeps);
+    }
     if (status == MESHSYNC_OK) {
         status = forget_before(at);
     }
     if (status == MESHSYNC_OK) {
         status = msy_victims_get(own->victims, at->floor.lsn, &victim);
     }
-    if (status == MESHSYNC_OK && keeps && !victim->stays) {
+    if (status == MESHSYNC_OK && keeps && (!victim->stays || !counts)) {
         victim->stays = true;
-        status = forget_keep(at, at->floor.lsn);
+        status = forget_keep(at, at->floor.lsn, MSY_RECORD_STAYS | (counts ? 0u : MSY_RECORD_HOLE));
     } else if (status == MESHSYNC_OK && msy_victim_spent(victim)) {
         status = forget_spent(at, victim);
     }
@@ -452,7 +460,7 @@ static meshsync_status forget_step(struct forget_step *at, const struct msy_repl
                                    meshsync_error *error)
 {
     struct msy_replica *replica = at->replica;
-    const uint64_t end = event->lsn <= replica->lsn_last ? event->lsn : replica->lsn_last + 1;
+    const uint64_t end = at->end;
     meshsync_status status = msy_floor_read(replica->txn, at->space->number, &at->floor);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_fail(
@@ -493,18 +501,33 @@ static meshsync_status forget_step(struct forget_step *at, const struct msy_repl
     return status;
 }
 
-/* Why a space cannot forget, or not now. */
-static meshsync_status forget_refuse(const struct msy_replica *replica,
-                                     const struct msy_space_state *space, meshsync_error *error)
+/* Finds where the floor is to stop. error: why the space cannot forget, or not now. E_BUSY: the
+ * next step can say. */
+static meshsync_status forget_plan(struct forget_step *at, const struct msy_replica_event *event,
+                                   meshsync_error *error)
 {
-    if (space->row.version > 1) {
-        return msy_fail(error, MESHSYNC_E_UNSUPPORTED,
-                        "the history of a space of version 2 is kept: what a removed device wrote "
-                        "must be taken out of it");
+    struct msy_replica *replica = at->replica;
+    bool known = true;
+    bool allowed = true;
+    at->end = event->lsn <= replica->lsn_last ? event->lsn : replica->lsn_last + 1;
+    meshsync_status status =
+        at->space->row.version == 2
+            ? msy_checkpoint_allowed(replica->txn, at->space->number, &known, &allowed)
+            : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && !allowed) {
+        (void)msy_fail(error, MESHSYNC_E_UNSUPPORTED, "the terms of the space keep all history");
+    } else if (status == MESHSYNC_OK && msy_store_doubted(replica->store) == at->space->number) {
+        (void)msy_fail(error, MESHSYNC_E_BUSY, "the space is being repaired: try again later");
+    } else if (status == MESHSYNC_OK) {
+        status = msy_confirm_limit(replica, at->space, event->ask_bytes, &at->end);
     }
-    return msy_store_doubted(replica->store) == space->number
-               ? msy_fail(error, MESHSYNC_E_BUSY, "the space is being repaired: try again later")
-               : MESHSYNC_OK;
+    if (status == MESHSYNC_E_STORE_CORRUPT) {
+        (void)msy_fail(error, status,
+                       "a record of the space is damaged: nothing is forgotten until a peer has "
+                       "given it back");
+        return MESHSYNC_OK;
+    }
+    return status;
 }
 
 meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *space,
@@ -512,19 +535,21 @@ meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *
 {
     struct forget_step at = {.replica = replica, .space = space};
     meshsync_error error = {0};
-    if (forget_refuse(replica, space, &error) == MESHSYNC_OK) {
-        meshsync_status status = forget_step(&at, event, &error);
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
+    meshsync_status status = forget_plan(&at, event, &error);
+    const bool later = status == MESHSYNC_E_BUSY;
+    if (status == MESHSYNC_OK && error.status == MESHSYNC_OK) {
+        status = forget_step(&at, event, &error);
     }
-    const bool done = at.floor.lsn >= event->lsn || at.floor.lsn > replica->lsn_last;
+    if (status != MESHSYNC_OK && !later) {
+        return status;
+    }
+    const bool done = !later && at.floor.lsn >= at.end;
     if (done || error.status != MESHSYNC_OK) { /* What it knows of changes takes memory. */
         msy_forget_free(replica->forget);
         replica->forget = NULL;
     }
-    meshsync_status status = msy_replica_answer(replica, MSY_REPLICA_DONE, event->id,
-                                                done ? 0 : space->number, NULL, &error);
+    status = msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, done ? 0 : space->number,
+                                NULL, &error);
     if (status == MESHSYNC_OK) {
         struct msy_replica_effect *effect = &replica->effects->items[replica->effects->count - 1];
         effect->lsn_first = at.floor.lsn;

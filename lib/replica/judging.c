@@ -28,7 +28,7 @@ uint32_t msy_judging_needs(meshsync_bytes collection, meshsync_bytes path, bool 
     if (collection.len == 0 && msy_control_is(path, "tag")) {
         return MSY_ACTION_TAG;
     }
-    if (collection.len == 0 && msy_control_is(path, "name")) {
+    if (collection.len == 0 && (msy_control_is(path, "name") || msy_checkpoint_is(path))) {
         return MSY_ACTION_READ;
     }
     if (collection.len == 0 && msy_control_is(path, "policy")) {

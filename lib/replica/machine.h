@@ -84,6 +84,10 @@ struct msy_space_state {
     uint64_t guards_controls; /* The same when the guards were read; 0: they were not. */
     bool guarded;             /* Some collection has a guard. */
     uint64_t door_controls;   /* Those by which it was last looked who waits at the door. */
+    /* Of version 2 (replica/confirm.h), since the opening: */
+    uint64_t confirm_controls; /* Those by which it was last looked for checkpoints. */
+    uint64_t signed_lsn;       /* The last checkpoint of this device, or answer to one. */
+    uint64_t final_lsn;        /* Changes before it are known to be final. */
     /* Of version 2 (replica/standing.h): */
     struct msy_judge *judge;      /* What the log notes of changes follows from it. Owned; may be
                                      NULL. */

@@ -119,17 +119,18 @@ static meshsync_status names_raise(struct msy_replica *replica, uint32_t space)
     return status == MESHSYNC_OK ? msy_floor_write(replica->txn, space, &floor) : status;
 }
 
-/* Only a space that began with version 1 can have forgotten changes. E_PROTOCOL: it did not. *known
- * is false at a newcomer that lacks the record which says so. */
+/* E_PROTOCOL: the space can have no forgotten changes. *known is false at a newcomer that lacks the
+ * record which says so. */
 static meshsync_status names_allowed(struct msy_replica *replica,
                                      const struct msy_space_state *space, bool *known)
 {
-    struct msy_access_terms terms = {.version = 1};
-    meshsync_status status = space->row.version == 1
-                                 ? MESHSYNC_OK
-                                 : msy_access_terms(replica->txn, space->number, &terms);
-    *known = terms.version != 0;
-    return status == MESHSYNC_OK && terms.version == 2 ? MESHSYNC_E_PROTOCOL : status;
+    bool allowed = true;
+    *known = true;
+    meshsync_status status =
+        space->row.version == 1
+            ? MESHSYNC_OK
+            : msy_checkpoint_allowed(replica->txn, space->number, known, &allowed);
+    return status == MESHSYNC_OK && !allowed ? MESHSYNC_E_PROTOCOL : status;
 }
 
 meshsync_status msy_names_receive(struct msy_replica *replica, struct msy_space_state *space,

@@ -39,6 +39,8 @@ struct msy_replica_options {
     struct msy_ticking *ticking;     /* May be NULL; lent, so that it outlasts a failed step. */
 };
 
+struct msy_terms;
+
 enum msy_replica_event_type {
     MSY_REPLICA_COMMIT = 1,   /* request on space; answered by DONE. */
     MSY_REPLICA_CHANGES = 2,  /* bytes from a peer; answered by RECEIVED. */
@@ -69,15 +71,17 @@ struct msy_replica_event {
                                         and CHANGES are VERIFIED when all are good. */
     int32_t erase;                   /* LEAVE. */
     struct msy_replica_brake *brake; /* SWEEP, FORGET: lent; asked after each row, or change. */
-    uint64_t lsn;                    /* FORGET. */
+    uint64_t lsn;                    /* FORGET. COMMIT of decisions: the last change that they were
+                                        made by; E_CONFLICT if this device has signed for more. */
     struct msy_request *request;     /* COMMIT: lent for the step. */
     meshsync_bytes bytes;            /* CHANGES: for each, be32 length and the change. CREATE,
                                         JOIN: the name. NAMES, DEAD, SETTLED: replica/names.h.
                                         Lent for the step. */
     const struct msy_ticket *ticket; /* JOIN: lent. */
+    uint32_t ask_bytes;              /* FORGET, version 2: so many bytes of changes that are not
+                                        final are worth a checkpoint; 0: none is asked for. */
     int32_t version;                 /* CREATE: of the space: 2; 0 and 1: the first. */
-    const uint8_t *recovery;         /* CREATE, version 2: the public key that stands above the
-                                        founder, lent; NULL: none. */
+    const struct msy_terms *terms;   /* CREATE, version 2: lent; NULL: all zeros. */
 };
 
 enum msy_replica_effect_type {

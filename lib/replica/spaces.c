@@ -134,7 +134,9 @@ static meshsync_status spaces_draw_nonce(struct msy_replica *replica,
     if (row->version == 1) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_terms_write(event->recovery, row->nonce, terms);
+    const struct msy_terms none = {.has_recovery = false};
+    meshsync_status status =
+        msy_terms_write(event->terms != NULL ? event->terms : &none, row->nonce, terms);
     if (status == MESHSYNC_OK) {
         msy_terms_nonce(msy_buf_bytes(terms), row->nonce);
     }

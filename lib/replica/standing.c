@@ -293,16 +293,32 @@ static meshsync_status standing_tell_overuse(struct standing_look *look)
     return MESHSYNC_OK;
 }
 
-/* This node had compacted the space before it heard of the upgrade, or got names from one that had,
- * and the administrator had not seen all of that. What such a change had replaced may be gone. */
+/* A decision takes out a change that seemed final, or was compacted before an upgrade was known.
+ * What the change had replaced may be gone. While names are being taken, so are decisions that
+ * later ones cancel: their sender had all. */
 static meshsync_status standing_tell_lost(struct standing_look *look)
 {
-    struct msy_floor floor = {.past = 0};
-    meshsync_status status = look->marks_count > 0
-                                 ? msy_floor_read(look->replica->txn, look->space->number, &floor)
-                                 : MESHSYNC_OK;
-    if (status != MESHSYNC_OK ||
-        !(look->lost || (look->marks_count > 0 && look->marks[0].lsn < floor.past))) {
+    struct msy_store_txn *txn = look->replica->txn;
+    struct msy_floor floor = {.lsn = 0};
+    bool settled = true;
+    bool lost = false;
+    meshsync_status status =
+        look->marks_count > 0 ? msy_floor_read(txn, look->space->number, &floor) : MESHSYNC_OK;
+    for (uint32_t i = 0; i < look->marks_count && !lost && status == MESHSYNC_OK; i++) {
+        struct msy_record record;
+        if (!look->marks[i].counts && look->marks[i].lsn < floor.lsn) {
+            status = msy_history_record_raw(txn, look->marks[i].lsn, &record);
+            lost = status == MESHSYNC_OK && (record.flags & MSY_RECORD_HOLE) == 0;
+        }
+    }
+    if (status == MESHSYNC_OK && look->lost) {
+        struct msy_actor actor = {{0}};
+        uint64_t seq = 0;
+        status = msy_history_next_owed(txn, look->space->number, &actor, &seq);
+        settled = status == MESHSYNC_E_END;
+        status = settled ? MESHSYNC_OK : status;
+    }
+    if (status != MESHSYNC_OK || !(lost || (look->lost && settled))) {
         return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Others tell of that. */
     }
     meshsync_error *words = standing_alarm(look);
@@ -337,7 +353,10 @@ static meshsync_status standing_exclude(struct standing_look *look)
             look->marks[kept++] = look->marks[i];
         }
     }
-    return msy_exclude(look->replica, look->space, look->marks, kept);
+    meshsync_status status = msy_exclude(look->replica, look->space, look->marks, kept);
+    return status == MESHSYNC_OK ? msy_owing_again(look->replica->txn, look->space->number,
+                                                   look->marks[0].lsn, look->replica->lsn_last)
+                                 : status;
 }
 
 /* Other threads make their judges anew when this row changes; 0: what the log notes is not sure. */

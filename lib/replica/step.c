@@ -7,6 +7,7 @@
 #include "replica/ahead_recover.h"
 #include "replica/commit.h"
 #include "replica/common.h"
+#include "replica/confirm.h"
 #include "replica/door.h"
 #include "replica/erase.h"
 #include "replica/expire.h"
@@ -450,6 +451,9 @@ static meshsync_status replica_run(struct msy_replica *replica,
     }
     if (status == MESHSYNC_OK) {
         status = msy_forked_settle(replica);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_confirm_pass(replica);
     }
     if (status == MESHSYNC_OK) {
         status = msy_standing_end(replica);

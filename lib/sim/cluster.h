@@ -182,7 +182,7 @@ struct meshsync_sim {
     uint32_t chosen; /* Space. */
     /* Of the next space that is founded, as in struct msy_replica_event. Tests set them. */
     int32_t space_version;
-    const uint8_t *space_recovery;
+    struct msy_terms space_terms;
     struct msy_sim_reader reader;
     bool reading;
     uint8_t trace[MSY_HASH_BYTES];

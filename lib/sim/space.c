@@ -118,7 +118,7 @@ meshsync_status meshsync_sim_space_create(meshsync_sim *sim, uint32_t node, mesh
     struct msy_replica_event event = {.type = MSY_REPLICA_CREATE,
                                       .bytes = msy_key_name(space_names[sim->chosen]),
                                       .version = sim->space_version,
-                                      .recovery = sim->space_recovery};
+                                      .terms = &sim->space_terms};
     uint32_t number = 0;
     status = msy_sim_writer_now(found, &event, &number, error);
     if (status == MESHSYNC_OK) {
@@ -188,8 +188,11 @@ meshsync_status msy_sim_forget(struct meshsync_sim *sim, uint32_t node, uint64_t
     }
     uint32_t left = status == MESHSYNC_OK ? found->space : 0;
     for (uint32_t i = 0; status == MESHSYNC_OK && left != 0; i++) {
-        struct msy_replica_event event = {
-            .type = MSY_REPLICA_FORGET, .space = found->space, .lsn = lsn, .brake = &brake};
+        struct msy_replica_event event = {.type = MSY_REPLICA_FORGET,
+                                          .space = found->space,
+                                          .lsn = lsn,
+                                          .ask_bytes = 1,
+                                          .brake = &brake};
         status = i < SPACE_FORGET_STEPS_MAX
                      ? msy_sim_writer_now(found, &event, &left, error)
                      : msy_fail(error, MESHSYNC_E_LIMIT, "node %u forgets without an end", node);

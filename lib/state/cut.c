@@ -282,6 +282,43 @@ meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uin
     return status;
 }
 
+meshsync_status msy_cut_first_lacking(struct msy_store_txn *txn, uint32_t space,
+                                      const struct msy_vector *tips, uint64_t *lsn)
+{
+    struct msy_stream stream;
+    struct msy_vector now;
+    msy_stream_init(&stream, tips->alloc);
+    msy_vector_init(&now, tips->alloc);
+    meshsync_status status = msy_history_vector(txn, space, &now);
+    if (status == MESHSYNC_OK) {
+        status = msy_stream_plan(&stream, txn, space, tips, now.tips, now.count);
+    }
+    if (status == MESHSYNC_OK && stream.count > 0) {
+        *lsn = stream.segments[0].next_lsn;
+    } else if (status == MESHSYNC_OK) {
+        *lsn = UINT64_MAX;
+    }
+    msy_vector_fini(&now);
+    msy_stream_fini(&stream);
+    return status;
+}
+
+meshsync_status msy_cut_first_beyond(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                     uint32_t space, const struct msy_decision_list *tips,
+                                     uint64_t *lsn)
+{
+    struct msy_vector named;
+    uint64_t last = 0;
+    uint64_t missing = 0;
+    msy_vector_init(&named, alloc);
+    meshsync_status status = cut_find_tips(txn, space, *tips, &named, &last, &missing);
+    if (status == MESHSYNC_OK) {
+        status = msy_cut_first_lacking(txn, space, &named, lsn);
+    }
+    msy_vector_fini(&named);
+    return status;
+}
+
 /* ---- From the log to tips ---- */
 
 /* Of a change that is in the log. */

@@ -43,6 +43,14 @@ bool msy_cut_take(struct msy_cursor *cursor, struct msy_decision_list *tips);
  * then of no use. E_FORGOTTEN: some of it was forgotten here. Else ask msy_cut_kept(). */
 meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                              const struct msy_decision_list *tips, uint64_t *missing);
+/* Finds just the first LSN of the space that the tips do not imply; UINT64_MAX: they imply all.
+ * Tips that this node lacks imply nothing. */
+meshsync_status msy_cut_first_beyond(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                     uint32_t space, const struct msy_decision_list *tips,
+                                     uint64_t *lsn);
+/* The same for tips of a vector, named as this node's log names them. */
+meshsync_status msy_cut_first_lacking(struct msy_store_txn *txn, uint32_t space,
+                                      const struct msy_vector *tips, uint64_t *lsn);
 /* Appends the tips of what the log has up to an LSN, as a record has them. E_LIMIT. */
 meshsync_status msy_cut_write(struct msy_store_txn *txn, uint32_t space, uint64_t last,
                               struct msy_buf *out);

@@ -258,6 +258,32 @@ meshsync_status msy_keep_limit(struct msy_store_txn *txn, struct msy_alloc *allo
                : msy_fail(error, status, "%s cannot be read: %s", what, meshsync_strerror(status));
 }
 
+meshsync_status msy_keep_final(const struct msy_checkpoints *in, const struct msy_judge *judge,
+                               const uint8_t self[MESHSYNC_NODE_ID_BYTES], struct msy_keep *keep)
+{
+    struct msy_final final = {.until = UINT64_MAX};
+    struct msy_floor floor;
+    uint64_t hlc = 0;
+    meshsync_status status = msy_floor_read(in->txn, in->space, &floor);
+    if (status == MESHSYNC_OK) {
+        status = msy_checkpoint_final(in, judge, self, &final);
+    }
+    if (status != MESHSYNC_OK || final.until >= keep->lsn) {
+        return status;
+    }
+    uint64_t first = final.until > floor.lsn ? final.until : floor.lsn;
+    status = msy_checkpoint_weigh(in, keep->lsn, 1, &first);
+    if (status != MESHSYNC_OK || first == 0) {
+        keep->lsn = final.until; /* Records alone wait, which nobody forgets. */
+        return status;
+    }
+    status = msy_control_stamp(in->txn, first, &hlc);
+    keep_hold(keep, MESHSYNC_HELD_BY_ADMINISTRATOR, final.until, hlc >> KEEP_HLC_COUNTER_BITS);
+    memcpy(keep->device, final.device, sizeof keep->device);
+    return status == MESHSYNC_OK ? msy_device_name(in->txn, in->space, final.device, keep->name)
+                                 : status;
+}
+
 meshsync_status msy_keep_since(struct msy_store_txn *txn, uint32_t space, uint64_t *ms)
 {
     struct msy_floor floor;

@@ -6,7 +6,7 @@
 
 #include <meshsync/compact.h>
 
-#include "store/store.h"
+#include "state/checkpoint.h"
 
 /* A peer that was not here for so long holds nothing any more: it gets names instead of what was
  * forgotten, and what lives. */
@@ -32,6 +32,9 @@ struct msy_keep {
 meshsync_status msy_keep_limit(struct msy_store_txn *txn, struct msy_alloc *alloc, uint32_t space,
                                const struct msy_keep_wish *wish, struct msy_keep *keep,
                                meshsync_error *error);
+/* In a space of version 2, lowers that limit to what is final once this device has signed. */
+meshsync_status msy_keep_final(const struct msy_checkpoints *in, const struct msy_judge *judge,
+                               const uint8_t self[MESHSYNC_NODE_ID_BYTES], struct msy_keep *keep);
 /* From which Unix ms on versions of the space can be read here; 0: all can. */
 meshsync_status msy_keep_since(struct msy_store_txn *txn, uint32_t space, uint64_t *ms);
 /* How many changes of the space the log has from one LSN up to before another, names left out. */

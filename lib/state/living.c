@@ -5,7 +5,9 @@
 
 #include "log/log.h"
 #include "secure/crypto.h"
+#include "state/access.h"
 #include "state/control.h"
+#include "state/cut.h"
 #include "state/leaf.h"
 
 /*
@@ -461,7 +463,8 @@ static bool living_peer_owes(meshsync_bytes owed, const uint8_t *actor)
 {
     bool found = false;
     for (size_t at = 0; at < owed.len && !found; at += LIVING_OWED_BYTES) {
-        found = memcmp(owed.data + at, actor, sizeof(struct msy_actor)) == 0;
+        found = memcmp(owed.data + at, actor, sizeof(struct msy_actor)) == 0 ||
+                msy_owing_is_whole(owed.data + at) || msy_owing_is_whole(actor);
     }
     return found;
 }
@@ -478,9 +481,10 @@ static meshsync_status living_vouch(struct msy_store_txn *txn, uint32_t space,
         bool vouches = pass->anyway || !living_peer_owes(answer->owed, owed->data + at);
         memcpy(actor.id, owed->data + at, sizeof actor.id);
         meshsync_status status =
-            vouches ? msy_history_covers(txn, space, &answer->theirs, &actor,
-                                         msy_get_be64(owed->data + at + sizeof actor.id), &vouches)
-                    : MESHSYNC_OK;
+            vouches && !msy_owing_is_whole(actor.id)
+                ? msy_history_covers(txn, space, &answer->theirs, &actor,
+                                     msy_get_be64(owed->data + at + sizeof actor.id), &vouches)
+                : MESHSYNC_OK;
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -491,6 +495,34 @@ static meshsync_status living_vouch(struct msy_store_txn *txn, uint32_t space,
     }
     owed->len = kept;
     return MESHSYNC_OK;
+}
+
+/* In a space of version 2 a value is also missing where its change does not count, or one that
+ * killed it does. E_BUSY: the peer lacks a record by which this node judges that. */
+static meshsync_status living_judged_alike(struct msy_store_txn *txn, uint32_t space,
+                                           const struct msy_vector *theirs)
+{
+    struct msy_space_row_descriptor row = {.version = 0};
+    uint8_t key[5];
+    meshsync_bytes value;
+    uint64_t lacks = 0;
+    meshsync_status status = msy_access_row(txn, space, &row);
+    const bool judges = row.version == 2;
+    const bool joining = row.joining; /* Then what it wrote counts here alone. */
+    msy_wipe(&row, sizeof row);
+    if (status != MESHSYNC_OK || !judges) {
+        return status;
+    }
+    status = msy_store_get(txn, MSY_TABLE_SPACES, msy_key_space(key, space, MSY_SPACE_ROW_ACCESS),
+                           &value);
+    const uint64_t judged = status == MESHSYNC_OK && value.len == 8 ? msy_get_be64(value.data) : 0;
+    if (status == MESHSYNC_OK) {
+        status = msy_cut_first_lacking(txn, space, theirs, &lacks);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ||
+                   (status == MESHSYNC_OK && (joining || judged == 0 || lacks <= judged))
+               ? MESHSYNC_E_BUSY
+               : status;
 }
 
 static meshsync_status living_judge(struct living_walk *walk, const struct living_answer *answer,
@@ -543,6 +575,9 @@ meshsync_status msy_living_compare(struct msy_store_txn *txn, uint32_t space, me
                          (!walk->bounded || msy_bytes_compare(answer.from, answer.to) != 0)
                      ? MESHSYNC_OK
                      : MESHSYNC_E_PROTOCOL;
+    }
+    if (status == MESHSYNC_OK) {
+        status = living_judged_alike(txn, space, &answer.theirs);
     }
     if (status == MESHSYNC_OK && answer.from.len == 0) {
         status = living_vouch(txn, space, &answer, pass);

@@ -39,9 +39,9 @@ struct msy_living_pass {
  * removed, what is left in owed is settled.
  *
  * E_BUSY: this node is incomplete or being repaired, or lacks changes that the peer had when it
- * answered. What had killed a value might be among them, so nothing is judged, and pass is
- * unchanged. Call again with the same answer when more changes have come, or ask again. E_PROTOCOL:
- * the answer is malformed, or to another question.
+ * answered, or the peer lacked a decision. What had killed a value might be among them, so nothing
+ * is judged, and pass is unchanged. Call again with the same answer when more changes have come, or
+ * ask again. E_PROTOCOL: the answer is malformed, or to another question.
  */
 meshsync_status msy_living_compare(struct msy_store_txn *txn, uint32_t space, meshsync_bytes answer,
                                    const struct msy_living_pass *pass);

@@ -72,7 +72,7 @@ static meshsync_status remains_change(struct msy_remains *remains, const struct 
         if (!remains_lists(remains, hash)) {
             continue;
         }
-        if (dead_count > 0) {
+        if (dead_count > 0 && !of->dead_too) {
             status = msy_history_dead(of->txn, of->space, lsn, i, &dead);
         }
         if (status != MESHSYNC_OK || dead) {
@@ -105,6 +105,7 @@ static meshsync_status remains_read(struct msy_remains *remains, const struct ms
         msy_change_init(change, remains->alloc);
     }
     remains->ops_count = 0;
+    remains->dead_too = of->dead_too;
     for (uint64_t lsn = 1; status == MESHSYNC_OK; lsn++) {
         struct msy_record record;
         status = msy_history_record_from(of->txn, &lsn, &record);
@@ -140,7 +141,8 @@ meshsync_status msy_remains_before(struct msy_remains *remains, const struct msy
     const uint32_t hash = remains_hash(of->collection, of->path);
     uint32_t at = 0;
     *before = 0;
-    if (remains->past == 0 || !remains_lists(remains, hash)) {
+    if (remains->past == 0 || !remains_lists(remains, hash) ||
+        (of->dead_too && !remains->dead_too)) {
         struct msy_floor floor;
         meshsync_status status = msy_floor_read(of->txn, of->space, &floor);
         if (status != MESHSYNC_OK || floor.past == 0) {

@@ -22,6 +22,7 @@ struct msy_remains {
     uint64_t *ops; /* Owned: some bits of the path's hash, then the LSN; ascending. */
     uint32_t ops_count, ops_cap, ops_max;
     uint64_t past;        /* All before it was read; 0: nothing was. */
+    bool dead_too;        /* As it was asked for then. */
     uint32_t part, parts; /* Only every parts-th hash is listed; a power of two. */
 };
 
@@ -34,9 +35,9 @@ struct msy_remains_of {
     uint32_t space;
     meshsync_bytes collection; /* Name. */
     meshsync_bytes path;
+    bool dead_too; /* Else values that are noted as dead are left out. */
 };
-/* The last whole change before an LSN that wrote a path, or perhaps another one; 0: none. Dead
- * values are left out. */
+/* The last whole change before an LSN that wrote a path, or perhaps another one; 0: none. */
 meshsync_status msy_remains_before(struct msy_remains *remains, const struct msy_remains_of *of,
                                    uint64_t lsn, uint64_t *before);
 

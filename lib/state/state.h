@@ -17,6 +17,7 @@
 
 #include "log/log.h"
 #include "state/access.h"
+#include "state/checkpoint.h"
 #include "state/control.h"
 #include "state/cut.h"
 #include "state/decision.h"

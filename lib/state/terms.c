@@ -6,23 +6,23 @@
 
 enum { TERMS_VERSION = 1, TERMS_ELEMENTS = 5 };
 
-/* [1, recovery key or nil, sealed, old keys, random] */
-meshsync_status msy_terms_write(const uint8_t *recovery,
+/* [1, recovery key or nil, sealed, old keys, random], and 1 behind it if nodes may forget. */
+meshsync_status msy_terms_write(const struct msy_terms *terms,
                                 const uint8_t random[MSY_TERMS_RANDOM_BYTES], struct msy_buf *out)
 {
-    meshsync_status status = msy_mp_put_array(out, TERMS_ELEMENTS);
-    if (status == MESHSYNC_OK) {
-        status = msy_mp_put_uint(out, TERMS_VERSION);
+    const size_t start = msy_buf_begin(out);
+    (void)msy_mp_put_array(out, TERMS_ELEMENTS + (terms->compactable ? 1 : 0));
+    (void)msy_mp_put_uint(out, TERMS_VERSION);
+    (void)(terms->has_recovery
+               ? msy_mp_put_bin(out, msy_bytes(terms->recovery, sizeof terms->recovery))
+               : msy_mp_put_nil(out));
+    (void)msy_mp_put_uint(out, 0);
+    (void)msy_mp_put_uint(out, 0);
+    (void)msy_mp_put_bin(out, msy_bytes(random, MSY_TERMS_RANDOM_BYTES));
+    if (terms->compactable) {
+        (void)msy_mp_put_uint(out, 1);
     }
-    if (status == MESHSYNC_OK) {
-        status = recovery == NULL ? msy_mp_put_nil(out)
-                                  : msy_mp_put_bin(out, msy_bytes(recovery, MSY_SIGN_PUBLIC_BYTES));
-    }
-    for (uint32_t i = 0; i < 2 && status == MESHSYNC_OK; i++) {
-        status = msy_mp_put_uint(out, 0);
-    }
-    return status == MESHSYNC_OK ? msy_mp_put_bin(out, msy_bytes(random, MSY_TERMS_RANDOM_BYTES))
-                                 : status;
+    return msy_buf_end(out, start);
 }
 
 void msy_terms_nonce(meshsync_bytes bytes, uint8_t nonce[MSY_TERMS_NONCE_BYTES])
@@ -44,6 +44,14 @@ bool msy_terms_read(meshsync_bytes bytes, struct msy_terms *terms)
         return false;
     }
     terms->has_recovery = !msy_mp_nil(&cursor);
-    return !terms->has_recovery ||
-           msy_mp_bin_copy(&cursor, terms->recovery, sizeof terms->recovery);
+    if (terms->has_recovery && !msy_mp_bin_copy(&cursor, terms->recovery, sizeof terms->recovery)) {
+        return false;
+    }
+    meshsync_bytes passed;
+    uint64_t forgets = 0;
+    for (uint32_t i = 2; i < TERMS_ELEMENTS; i++) {
+        (void)msy_mp_raw(&cursor, &passed); /* Without these the next fails, too. */
+    }
+    terms->compactable = count > TERMS_ELEMENTS && msy_mp_uint(&cursor, &forgets) && forgets == 1;
+    return true;
 }

@@ -14,10 +14,11 @@ enum { MSY_TERMS_NONCE_BYTES = 16, MSY_TERMS_RANDOM_BYTES = 16 };
 struct msy_terms {
     bool has_recovery;
     uint8_t recovery[32]; /* Public key that stands above the founder. */
+    bool compactable;     /* Nodes may forget changes, and take names of forgotten ones. */
 };
 
-/* Appends terms to out; recovery: a public key, or NULL. */
-meshsync_status msy_terms_write(const uint8_t *recovery,
+/* Appends terms to out. */
+meshsync_status msy_terms_write(const struct msy_terms *terms,
                                 const uint8_t random[MSY_TERMS_RANDOM_BYTES], struct msy_buf *out);
 void msy_terms_nonce(meshsync_bytes bytes, uint8_t nonce[MSY_TERMS_NONCE_BYTES]);
 bool msy_terms_read(meshsync_bytes bytes, struct msy_terms *terms);

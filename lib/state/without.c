@@ -31,6 +31,7 @@ meshsync_status msy_without_init(struct msy_without *without, struct msy_alloc *
     }
     meshsync_status status = msy_floor_read(txn, space, &floor);
     without->past = floor.past;
+    without->floor = floor.lsn;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -197,7 +198,8 @@ static meshsync_status without_behind(struct msy_without *without, meshsync_byte
     const struct msy_remains_of of = {.txn = without->back.txn,
                                       .space = without->back.space,
                                       .collection = msy_key_name(without->collection),
-                                      .path = path};
+                                      .path = path,
+                                      .dead_too = without->from < without->floor};
     *before = 0;
     return without->past > 0 ? msy_remains_before(&without->remains, &of, lsn, before)
                              : MESHSYNC_OK;
@@ -532,6 +534,7 @@ static meshsync_status without_change(struct msy_without *without, struct msy_le
             generation = without->back.generation;
             msy_back_ops(found, msy_key_name(without->collection), without->path, &ops, &count);
             *counts = msy_without_counts(without, found);
+            without->newest = without->newest == 0 && count > 0 ? lsn : without->newest;
         }
         if (i >= count) {
             return MESHSYNC_OK;
@@ -674,14 +677,16 @@ static bool without_done(const struct msy_without *without, uint64_t lsn)
                         !without_no_counter(without) && without_done_resets(without));
 }
 
-/* The way back seems to end at an LSN. A counter's never breaks. */
+/* The way back seems to end at an LSN. A counter's never breaks while something of it counts. A
+ * change before the floor that begins to count may lie behind any break. */
 static meshsync_status without_go_on(struct msy_without *without, uint64_t lsn, uint64_t *before)
 {
-    if (without->past == 0 || (!without->all && without->names_open == 0)) {
+    const bool seeks = without->all || (without->from < without->floor && without->from < lsn);
+    if (without->past == 0 || (!seeks && without->names_open == 0)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = without_drop_forgotten(without);
-    return status != MESHSYNC_OK || (!without->all && without->names_open == 0)
+    return status != MESHSYNC_OK || (!seeks && without->names_open == 0)
                ? status
                : without_behind(without, without->path, lsn, before);
 }
@@ -691,6 +696,10 @@ meshsync_status msy_without(struct msy_without *without, meshsync_bytes key, str
     uint64_t lsn = leaf->last_lsn;
     uint64_t last = 0;
     meshsync_status status = msy_without_enter(without, key);
+    without->newest = 0;
+    if (status == MESHSYNC_OK && lsn == 0 && without->from < without->floor) {
+        status = without_behind(without, without->path, without->floor, &lsn); /* Its leaf went. */
+    }
     if (status == MESHSYNC_OK) {
         status = without_look_above(without, key, without->from);
     }

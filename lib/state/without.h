@@ -83,12 +83,14 @@ struct msy_without {
     uint64_t until; /* For the leaf that is wanted there are only changes before this one, */
     bool absent;    /* and of these, with absent, only those that counts() does not deny. */
     uint64_t past;  /* Changes before this one may be forgotten; 0: none. */
+    uint64_t floor; /* And before this one they may have been forgotten here, with their leaves. */
     struct msy_remains remains; /* Of what was before. */
 
     /* Of the path at hand. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
     uint32_t collection_number; /* 0: none was read yet. */
     meshsync_bytes path;
+    uint64_t newest; /* The last change that wrote it, whether that counts or not; 0: none. */
     struct msy_without_name *names;
     uint32_t names_count, names_cap, names_open; /* Open: not dead. */
     struct msy_without_clears own;

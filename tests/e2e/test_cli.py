@@ -689,7 +689,7 @@ def compacting(case):
         case.fails(2, "MESHSYNC_E_INVALID", *compact, "--keep", span, says="30d")
     case.fails(1, "MESHSYNC_E_NOT_FOUND", "space", "compact", "nowhere")
     ruled = case.one("space-create", "space", "create", "ruled", "--version", "2")["name"]
-    case.fails(5, "MESHSYNC_E_UNSUPPORTED", "space", "compact", ruled, says="administrators")
+    case.fails(5, "MESHSYNC_E_UNSUPPORTED", "space", "compact", ruled, says="compactable")
     for name in (space, ruled):
         case.one("space-leave", "space", "leave", name, "--erase")
 

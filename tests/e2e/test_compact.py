@@ -2,8 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Shows that nodes that compact a space stay equal, and that who joins afterwards gets all that
 lives and nothing else. Three real nodes write over and delete what they had, each compacts, a
-fourth one joins, one that was away comes back, and one writes on. Then a node is in doubt, because
-one that forgot changes was lost: it says so, and joins again."""
+fourth one joins, one that was away comes back, and one writes on. The same in a space with
+administrators, where a device is removed then. Last a node is in doubt, because one
+that forgot changes was lost: it says so, and joins again."""
 
 import json
 import time
@@ -102,11 +103,36 @@ def doubt(checks):
         checks.equal(node.run("verify", "home").code, 0, "and its log says so")
 
 
-def mesh(checks):
+def removal(checks, place, nodes):
+    """A member cannot forget what the founder has not seen, and a removal takes that out."""
+    founder, member, thief = nodes[:3]
+    lives = content(founder)
+    checks.equal(founder.stop(), 0, "the founder goes")
+    for i in range(ROUNDS):
+        writes(checks, place, thief, f"nonsense {i} of")
+    together(checks, nodes[1:], "the others have what a thief wrote")
+    told = member.json("space", "compact", "home").one()
+    checks.equal((told.get("changes"), told.get("held_by") in ("administrator", "peer"),
+                  told.get("device")), (0, True, founder.json("id").one().get("id")), "it holds")
+    checks.equal(thief.stop(), 0, "the thief goes")
+    answer = founder.run("access", "revoke", "home", thief.json("id").one().get("id", ""))
+    checks.equal(answer.code, 0, f"and is removed: {answer}")
+    nodes.remove(thief)
+    checks.that(founder.start(), "the founder is back")
+    together(checks, nodes, "all hear of it")
+    checks.equal(content(member), lives, "what the thief had replaced is back")
+    member.run("put", "home", "notes", "k0", "again")
+    together(checks, nodes, "and the others write on")
+    told = member.json("space", "compact", "home").one()
+    checks.that(told.get("looked_at") and told.get("held_by") != "administrator",
+                "the command waits for the founder's answer", told)
+
+
+def mesh(checks, *options):
     with Place("compact") as place:
         nodes = [place.node(name) for name in "abcd"]
         founder, away, newcomer = nodes[0], nodes[2], nodes[3]
-        founder.run("space", "create", "home")
+        founder.run("space", "create", "home", *options)
         founder.run("collection", "home", "notes", "--type", "register")
         checks.that(founder.start(), "it runs")
         for node in nodes[1:3]:
@@ -119,8 +145,10 @@ def mesh(checks):
             nodes[1].run("del", "home", "notes", f"k{i}")
         together(checks, nodes[:3], "all know what was deleted")
         lives = {f"k{i}": f"value {3 * ROUNDS - 1} of {i}" for i in range(GONE, KEYS)}
+        compacts(checks, founder)  # With administrators this writes a checkpoint.
+        together(checks, nodes[:3], "they stay equal")
         before = digests(nodes[:3], "home")
-        for node in nodes[:3]:
+        for node in nodes[1:3]:
             compacts(checks, node)
         checks.equal(digests(nodes[:3], "home"), before, "what lives stays")
 
@@ -135,6 +163,8 @@ def mesh(checks):
         checks.that(away.start(), "who went is back")
         together(checks, nodes, "all four are equal")
         lives["k0"] = "again"
+        if options:
+            removal(checks, place, nodes)
         for node in nodes:
             checks.equal(content(node), lives, "and show the same")
             checks.equal(node.run("verify", "home").code, 0, "and their logs say so")
@@ -143,6 +173,7 @@ def mesh(checks):
 
 def test(checks):
     mesh(checks)
+    mesh(checks, "--version", "2", "--compactable")
     doubt(checks)
 
 

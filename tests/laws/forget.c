@@ -8,9 +8,16 @@
 
 #include <cmocka.h>
 
+#include "laws/show.h"
+#include "replica/verify.h"
 #include "state/living.h"
 
-enum { FORGET_BYTES_MAX = 1 << 20, FORGET_ANSWER_BYTES = 100, FORGET_ROUNDS_MAX = 10000 };
+enum {
+    FORGET_BYTES_MAX = 1 << 20,
+    FORGET_ANSWER_BYTES = 100,
+    FORGET_ROUNDS_MAX = 10000,
+    FORGET_MEETINGS_MAX = 60
+};
 
 struct forget_reached forget_reached;
 uint32_t forget_left_out;
@@ -65,19 +72,19 @@ static bool stop_enough(struct msy_replica_brake *brake)
     return stop->changes == 0;
 }
 
-void forget_some(struct lab *lab, uint32_t at)
+static void forget_until(struct lab *lab, uint32_t at, bool all)
 {
     uint64_t last = 0;
     struct msy_store_txn *txn = begin(lab, at, MSY_TXN_READ);
     must(lab, msy_history_last_lsn(txn, &last), "the last change");
     msy_store_abort(txn);
-    const bool all = msy_prng_below(&lab->prng, 2) == 0;
     struct stop stop = {{stop_enough}, all ? last + 1 : 1 + msy_prng_below(&lab->prng, last)};
     const struct msy_replica_event event = {.type = MSY_REPLICA_FORGET,
                                             .space = lab->replicas[at].space,
                                             .id = 79,
                                             .lsn = all ? last + 1
                                                        : 1 + msy_prng_below(&lab->prng, last),
+                                            .ask_bytes = 1,
                                             .brake = &stop.brake};
     lab_step(lab, &lab->replicas[at], &event, 1, NULL, NULL);
     for (uint32_t i = 0; i < lab->effects.count; i++) {
@@ -88,6 +95,16 @@ void forget_some(struct lab *lab, uint32_t at)
             lab_note(lab, "replica %u forgets %u changes", at, effect->accepted);
         }
     }
+}
+
+void forget_some(struct lab *lab, uint32_t at)
+{
+    forget_until(lab, at, msy_prng_below(&lab->prng, 2) == 0);
+}
+
+void forget_everything(struct lab *lab, uint32_t at)
+{
+    forget_until(lab, at, true);
 }
 
 /* ---- Giving ---- */
@@ -269,4 +286,123 @@ uint32_t forget_owes(struct lab *lab, uint32_t at)
     }
     msy_store_abort(txn);
     return count;
+}
+
+/* ---- Writing ---- */
+
+enum { KEYS = 10, FIELDS = 4 };
+
+static uint32_t draw(struct lab *lab, uint32_t bound)
+{
+    return (uint32_t)msy_prng_below(&lab->prng, bound);
+}
+
+static void draw_op(struct lab *lab, bool deletes, struct lab_op *op)
+{
+    static const char *const keys[KEYS] = {"a", "b", "c", "d", "e", "f", "g", "h", "i", "j"};
+    static const char *const fields[FIELDS] = {"w", "x", "y", "z"};
+    const char *parts[2] = {keys[draw(lab, KEYS)], fields[draw(lab, FIELDS)]};
+    char text[32];
+    memset(op, 0, sizeof *op);
+    const uint32_t what = draw(lab, deletes ? 100 : 60);
+    op->collection = what < 45 ? LAB_LWW : what < 60 ? LAB_MV : what < 75 ? LAB_SET : LAB_MAP;
+    op->collection = what >= 96 ? LAB_COUNTER : op->collection;
+    const bool deep = op->collection == LAB_SET || op->collection == LAB_MAP;
+    parts[0] = deep ? keys[draw(lab, 2)] : parts[0];
+    const bool whole = deep && draw(lab, 12) == 0; /* A removal of a range. */
+    lab_path(op, parts, deep && !whole ? 2 : 1);
+    const bool removes = whole || (deletes && draw(lab, 100) < 35);
+    op->type = removes ? MSY_INTENT_DELETE : MSY_INTENT_PUT;
+    if (op->collection == LAB_SET && !whole) {
+        op->type = removes ? MSY_INTENT_SET_REMOVE : MSY_INTENT_SET_ADD;
+    }
+    if (op->type == MSY_INTENT_PUT && op->collection == LAB_COUNTER) {
+        op->type = MSY_INTENT_ADD;
+        lab_payload_int(lab, op, 1 + draw(lab, 9));
+    } else if (op->type == MSY_INTENT_PUT) {
+        lab->payloads_made += 1;
+        (void)snprintf(text, sizeof text, "%llu", (unsigned long long)lab->payloads_made);
+        lab_payload_text(lab, op, text);
+    }
+}
+
+void forget_commit(struct lab *lab, uint32_t at, bool deletes)
+{
+    struct msy_request *request = &lab->requests[0];
+    struct lab_op op;
+    msy_request_reset(request);
+    for (uint32_t i = 1 + (draw(lab, 3) == 0 ? draw(lab, 4) : 0); i > 0; i--) {
+        draw_op(lab, deletes, &op);
+        struct msy_intent intent = {.type = op.type,
+                                    .collection = msy_key_name(lab_table[op.collection].name),
+                                    .path = msy_bytes(op.path, op.path_len),
+                                    .payload = msy_bytes(op.payload, op.payload_len)};
+        assert_int_equal(msy_request_add(request, &intent), MESHSYNC_OK);
+    }
+    lab->now_ms += draw(lab, 300);
+    lab_commit_built(lab, at, request);
+}
+
+/* ---- What must hold ---- */
+
+bool forget_is_right(struct lab *lab, uint32_t at)
+{
+    static struct show show; /* Too large for a stack. */
+    const struct lab_replica *replica = &lab->replicas[at];
+    lab->model.holes = &replica->holes;
+    model_live(&lab->model, &replica->accepted, lab_table, LAB_COLLECTIONS, &lab->lives);
+    lab->model.holes = NULL;
+    msy_buf_reset(&lab->ours);
+    msy_buf_reset(&lab->theirs);
+    model_show(&lab->lives, lab_table, MODEL_FULL, &lab->ours);
+    assert_true(
+        show_open(&show, &lab->alloc, replica->store, replica->space, lab_table, LAB_COLLECTIONS));
+    if (!show_all(&show, &lab->theirs)) {
+        lab_fail(lab, "replica %u: %s", at, show.words);
+    }
+    show_close(&show);
+    const bool right = msy_bytes_equal(msy_buf_bytes(&lab->ours), msy_buf_bytes(&lab->theirs));
+    if (!right && lab->loud) {
+        char words[1024];
+        model_explain(msy_buf_bytes(&lab->ours), msy_buf_bytes(&lab->theirs), words, sizeof words);
+        lab_note(lab, "replica %u: %s", at, words);
+    }
+    return right;
+}
+
+bool forget_replays(struct lab *lab, uint32_t at)
+{
+    meshsync_verify_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    struct msy_store_txn *txn = NULL;
+    assert_int_equal(msy_store_begin(lab->replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    const meshsync_status status =
+        msy_verify_space(&lab->alloc, txn, lab->replicas[at].space, &report, &error);
+    msy_store_abort(txn);
+    lab_note(lab, "verify of %u: %s %s", at, meshsync_status_name(status), error.message);
+    return status == MESHSYNC_OK;
+}
+
+bool forget_all_meet(struct lab *lab)
+{
+    uint32_t moved = 1;
+    for (uint32_t round = 0; moved > 0; round++) {
+        moved = 0;
+        if (round == FORGET_MEETINGS_MAX) {
+            return false;
+        }
+        for (uint32_t i = 0; i < lab->count * lab->count; i++) {
+            const uint32_t at = i / lab->count;
+            const uint32_t peer = i % lab->count;
+            moved += at != peer ? forget_pull(lab, at, peer, 0) : 0;
+        }
+        for (uint32_t i = 0; i < lab->count * lab->count; i++) {
+            const uint32_t at = i / lab->count;
+            const uint32_t owes = forget_owes(lab, at);
+            if (at != i % lab->count && owes > 0 && forget_call(lab, at, i % lab->count)) {
+                moved += owes - forget_owes(lab, at);
+            }
+        }
+    }
+    return true;
 }

@@ -26,6 +26,8 @@ extern const struct msy_store *forget_damaged; /* One that may refuse roll calls
 
 /* A replica looks at some more of its changes, and forgets those that are spent. */
 void forget_some(struct lab *lab, uint32_t at);
+/* It looks at all that it may. */
+void forget_everything(struct lab *lab, uint32_t at);
 /* Gives `to` what it lacks and `from` has, in the order of its log, and breaks off now and then.
  * Returns how much was new. */
 uint32_t forget_pull(struct lab *lab, uint32_t to, uint32_t from, uint32_t breaks_percent);
@@ -35,5 +37,14 @@ bool forget_call(struct lab *lab, uint32_t at, uint32_t peer);
 bool forget_waits(struct lab *lab, uint32_t at);
 /* How many actors a replica owes for. */
 uint32_t forget_owes(struct lab *lab, uint32_t at);
+
+/* Commits some drawn ops; without `deletes` only puts into registers. */
+void forget_commit(struct lab *lab, uint32_t at, bool deletes);
+/* Does a replica show what follows from the changes that it has, but for its holes? */
+bool forget_is_right(struct lab *lab, uint32_t at);
+/* Does a replay of what is left of its log give its state? */
+bool forget_replays(struct lab *lab, uint32_t at);
+/* Everybody gets all, and asks what lives until nothing moves. False: that goes on for ever. */
+bool forget_all_meet(struct lab *lab);
 
 #endif

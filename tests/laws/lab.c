@@ -352,6 +352,7 @@ void lab_step(struct lab *lab, struct lab_replica *replica, const struct msy_rep
             lab_fail(lab, "alarm: %s", effect->error.message);
         }
         lab->reached.missing += effect->type == MSY_REPLICA_MISSING;
+        lab->reached.lost += effect->error.status == MESHSYNC_E_FORGOTTEN; /* Only alarms say so. */
     }
     expected = replica->accepted;
     model_accept(&lab->model, &replica->given, &expected);
@@ -881,11 +882,11 @@ static void lab_base_found(struct lab *lab)
     struct lab_replica *founder = &lab->replicas[0];
     struct msy_replica_event create = {
         .type = MSY_REPLICA_CREATE, .id = 1, .version = lab->version, .bytes = msy_key_name("lab")};
+    create.terms = &(const struct msy_terms){.compactable = true};
     struct msy_ticket ticket;
     lab_step(lab, founder, &create, 1, NULL, NULL);
-    const struct msy_replica_effect *done = lab_answer(lab, 1, MSY_REPLICA_DONE);
-    lab_must(lab, done->status, "create");
-    founder->space = done->space;
+    lab_must(lab, lab_answer(lab, 1, MSY_REPLICA_DONE)->status, "create");
+    founder->space = lab_answer(lab, 1, MSY_REPLICA_DONE)->space;
     lab_make_collections(lab, founder);
     lab_make_ticket(lab, founder, &ticket);
     for (uint32_t i = 1; i < LAB_REPLICAS_MAX; i++) {

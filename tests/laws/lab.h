@@ -88,6 +88,7 @@ struct lab_reached {
     uint64_t siblings, pending, duplicates, reopened, out_of_order, resets, clears, missing;
     uint64_t contexts, queued, verified, feeds, own_writes, outdated;
     uint64_t failed_steps, failed_openings; /* By the plan. */
+    uint64_t lost;                          /* Alarms that a decision met compacted history. */
     uint64_t gaps; /* Tags that lacked something that had come before them. */
 };
 

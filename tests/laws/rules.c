@@ -224,6 +224,12 @@ static uint32_t needs_of(uint32_t at)
             always = always || (change->collections[op->collection].len == 0 &&
                                 msy_bytes_equal(word, msy_key_name(judged[k])));
         }
+        if (change->collections[op->collection].len == 0 &&
+            (msy_bytes_equal(word, msy_key_name("checkpoint")) ||
+             msy_bytes_equal(word, msy_key_name("seen")))) {
+            needs |= MSY_ACTION_READ;
+            continue;
+        }
         needs |= always ? 0u : (removes ? (uint32_t)MSY_ACTION_DELETE : (uint32_t)MSY_ACTION_WRITE);
     }
     return needs;

@@ -17,17 +17,12 @@
 #include <cmocka.h>
 
 #include "laws/forget.h"
-#include "laws/show.h"
-#include "replica/verify.h"
 #include "tries.h"
 
 enum {
     FORGETS_DEFAULT = 1000,
     SEED_BASE = 70000,
-    KEYS = 10,
-    FIELDS = 4,
     ACTIONS = 100,
-    ROUNDS_MAX = 60,
     TICKS_MAX = 100000,
     LEFT_OUT_TRIES = 400 /* Histories within which a missing rule must be noticed. */
 };
@@ -39,79 +34,7 @@ static uint32_t draw(uint32_t bound)
     return (uint32_t)msy_prng_below(&lab.prng, bound);
 }
 
-/* ---- Writing ---- */
-
-static void draw_op(struct lab_op *op)
-{
-    static const char *const keys[KEYS] = {"a", "b", "c", "d", "e", "f", "g", "h", "i", "j"};
-    static const char *const fields[FIELDS] = {"w", "x", "y", "z"};
-    const char *parts[2] = {keys[draw(KEYS)], fields[draw(FIELDS)]};
-    char text[32];
-    memset(op, 0, sizeof *op);
-    const uint32_t what = draw(100);
-    op->collection = what < 45 ? LAB_LWW : what < 60 ? LAB_MV : what < 75 ? LAB_SET : LAB_MAP;
-    op->collection = what >= 96 ? LAB_COUNTER : op->collection;
-    const bool deep = op->collection == LAB_SET || op->collection == LAB_MAP;
-    parts[0] = deep ? keys[draw(2)] : parts[0];
-    const bool whole = deep && draw(12) == 0; /* A removal of a range. */
-    lab_path(op, parts, deep && !whole ? 2 : 1);
-    const bool removes = whole || draw(100) < 35;
-    op->type = removes ? MSY_INTENT_DELETE : MSY_INTENT_PUT;
-    if (op->collection == LAB_SET && !whole) {
-        op->type = removes ? MSY_INTENT_SET_REMOVE : MSY_INTENT_SET_ADD;
-    }
-    if (op->type == MSY_INTENT_PUT && op->collection == LAB_COUNTER) {
-        op->type = MSY_INTENT_ADD;
-        lab_payload_int(&lab, op, 1 + draw(9));
-    } else if (op->type == MSY_INTENT_PUT) {
-        lab.payloads_made += 1;
-        (void)snprintf(text, sizeof text, "%llu", (unsigned long long)lab.payloads_made);
-        lab_payload_text(&lab, op, text);
-    }
-}
-
-static void commit(uint32_t at)
-{
-    struct msy_request *request = &lab.requests[0];
-    struct lab_op op;
-    msy_request_reset(request);
-    for (uint32_t i = 1 + (draw(3) == 0 ? draw(4) : 0); i > 0; i--) {
-        draw_op(&op);
-        struct msy_intent intent = {.type = op.type,
-                                    .collection = msy_key_name(lab_table[op.collection].name),
-                                    .path = msy_bytes(op.path, op.path_len),
-                                    .payload = msy_bytes(op.payload, op.payload_len)};
-        assert_int_equal(msy_request_add(request, &intent), MESHSYNC_OK);
-    }
-    lab.now_ms += draw(300);
-    lab_commit_built(&lab, at, request);
-}
-
 /* ---- What must hold ---- */
-
-/* Does a replica show what follows from the changes that it has? */
-static bool is_right(uint32_t at)
-{
-    static struct show show; /* Too large for a stack. */
-    const struct lab_replica *replica = &lab.replicas[at];
-    model_live(&lab.model, &replica->accepted, lab_table, LAB_COLLECTIONS, &lab.lives);
-    msy_buf_reset(&lab.ours);
-    msy_buf_reset(&lab.theirs);
-    model_show(&lab.lives, lab_table, MODEL_FULL, &lab.ours);
-    assert_true(
-        show_open(&show, &lab.alloc, replica->store, replica->space, lab_table, LAB_COLLECTIONS));
-    if (!show_all(&show, &lab.theirs)) {
-        lab_fail(&lab, "replica %u: %s", at, show.words);
-    }
-    show_close(&show);
-    const bool right = msy_bytes_equal(msy_buf_bytes(&lab.ours), msy_buf_bytes(&lab.theirs));
-    if (!right && lab.loud) {
-        char words[1024];
-        model_explain(msy_buf_bytes(&lab.ours), msy_buf_bytes(&lab.theirs), words, sizeof words);
-        lab_note(&lab, "replica %u: %s", at, words);
-    }
-    return right;
-}
 
 /* Does a value that lives by the model live at a replica? */
 static bool has(struct msy_store_txn *txn, uint32_t space, const struct model_live *live)
@@ -154,19 +77,6 @@ static bool lacks_a_value(uint32_t at)
     return lacks;
 }
 
-static bool replays(uint32_t at)
-{
-    meshsync_verify_report report = {.size = sizeof report};
-    meshsync_error error = {0};
-    struct msy_store_txn *txn = NULL;
-    assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    const meshsync_status status =
-        msy_verify_space(&lab.alloc, txn, lab.replicas[at].space, &report, &error);
-    msy_store_abort(txn);
-    lab_note(&lab, "verify of %u: %s %s", at, meshsync_status_name(status), error.message);
-    return status == MESHSYNC_OK;
-}
-
 static void digest_of(uint32_t at, meshsync_digest *digest)
 {
     struct msy_store_txn *txn = NULL;
@@ -174,31 +84,6 @@ static void digest_of(uint32_t at, meshsync_digest *digest)
     assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     assert_int_equal(msy_space_digest(txn, lab.replicas[at].space, digest), MESHSYNC_OK);
     msy_store_abort(txn);
-}
-
-/* All have met: everybody gets all, and owes nothing. False: something goes on for ever. */
-static bool all_meet(void)
-{
-    uint32_t moved = 1;
-    for (uint32_t round = 0; moved > 0; round++) {
-        moved = 0;
-        if (round == ROUNDS_MAX) {
-            return false;
-        }
-        for (uint32_t i = 0; i < lab.count * lab.count; i++) {
-            const uint32_t at = i / lab.count;
-            const uint32_t peer = i % lab.count;
-            moved += at != peer ? forget_pull(&lab, at, peer, 0) : 0;
-        }
-        for (uint32_t i = 0; i < lab.count * lab.count; i++) {
-            const uint32_t at = i / lab.count;
-            const uint32_t owes = forget_owes(&lab, at);
-            if (at != i % lab.count && owes > 0 && forget_call(&lab, at, i % lab.count)) {
-                moved += owes - forget_owes(&lab, at);
-            }
-        }
-    }
-    return true;
 }
 
 /* ---- One history ---- */
@@ -293,7 +178,7 @@ static void act(struct backup *backup, bool restores, uint32_t forgets)
     const uint32_t what = draw(100);
     if (what < 35) {
         for (uint32_t i = draw(6); i > 0; i--) {
-            commit(at);
+            forget_commit(&lab, at, true);
         }
     } else if (what < 75) {
         (void)forget_pull(&lab, at, peer, draw(2) * draw(30));
@@ -321,7 +206,7 @@ static const char *judge(bool restores)
 {
     meshsync_digest first = {.size = sizeof first};
     bool any = false;
-    if (!all_meet()) {
+    if (!forget_all_meet(&lab)) {
         return "they never end";
     }
     digest_of(0, &first);
@@ -341,10 +226,10 @@ static const char *judge(bool restores)
         if (!restores && forget_owes(&lab, i) > 0) {
             return "something is owed for ever";
         }
-        if (forget_owes(&lab, i) == 0 && !is_right(i)) {
+        if (forget_owes(&lab, i) == 0 && !forget_is_right(&lab, i)) {
             return "a value is lost or back";
         }
-        if (!replays(i)) {
+        if (!forget_replays(&lab, i)) {
             return "a replay of what is left of the log does not give the state";
         }
     }
@@ -361,7 +246,7 @@ static const char *play(uint64_t seed)
     for (uint32_t i = 0; i < ACTIONS && wrong == NULL; i++) {
         act(&backup, restores, forgets);
         const uint32_t at = draw(lab.count);
-        if (forget_owes(&lab, at) == 0 && !is_right(at)) {
+        if (forget_owes(&lab, at) == 0 && !forget_is_right(&lab, at)) {
             wrong = "a replica that owes nothing shows something else than its changes say";
         } else if (lacks_a_value(at)) {
             wrong = "a replica that is complete lacks a value";

@@ -4,9 +4,12 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <cmocka.h>
+
+#include <meshsync/meshsync.h>
 
 #include "base/path.h"
 #include "wire/msgpack_check.h"
@@ -15,6 +18,8 @@ const meshsync_sim_collection club_collection = {"reg", MESHSYNC_REGISTER, MESHS
 
 meshsync_sim *club;
 uint64_t club_seed;
+bool club_compactable;
+static uint32_t appointed; /* Nodes that were made administrators, as bits. */
 
 void club_run(uint64_t ms)
 {
@@ -64,16 +69,26 @@ bool club_has(uint32_t node, const char *key)
     return meshsync_sim_get(club, node, "reg", &path, &entry) == MESHSYNC_OK;
 }
 
+static void print_log(void *user, int32_t level, const char *component, const char *message)
+{
+    (void)user;
+    (void)level;
+    (void)fprintf(stderr, "%s: %s\n", component, message);
+}
+
 void club_begin(int32_t version)
 {
     meshsync_sim_options options;
     meshsync_error error = {0};
     meshsync_sim_options_init(&options, sizeof options);
     options.nodes_count = NODES;
+    options.log = getenv("MESHSYNC_TEST_LOG") != NULL ? print_log : NULL;
     options.seed = club_seed != 0 ? club_seed : options.seed;
     assert_int_equal(meshsync_sim_new(&options, &club, &error), MESHSYNC_OK);
+    appointed = 0;
     club->space_version = version;
-    club->space_recovery = msy_identity_public(club->nodes[R]->identity);
+    club->space_terms = (struct msy_terms){.has_recovery = true, .compactable = club_compactable};
+    memcpy(club->space_terms.recovery, msy_identity_public(club->nodes[R]->identity), 32);
     assert_int_equal(meshsync_sim_begin(club, &club_collection, 1, &error), MESHSYNC_OK);
 }
 
@@ -86,6 +101,58 @@ void club_link_groups(uint32_t left, uint32_t right, bool up)
                              MESHSYNC_OK);
         }
     }
+}
+
+meshsync_space *club_space(uint32_t at)
+{
+    meshsync_error error = {0};
+    meshsync_node *node = NULL;
+    meshsync_space *space = NULL;
+    assert_int_equal(meshsync_sim_node(club, at, &node, &error), MESHSYNC_OK);
+    assert_int_equal(meshsync_space_at(node, 0, &space), MESHSYNC_OK);
+    return space;
+}
+
+void club_write_over(uint32_t node, const char *key)
+{
+    for (uint32_t i = 0; i < 5; i++) {
+        club_put(node, key);
+        club_run(1000);
+    }
+}
+
+uint32_t club_newcomer(uint32_t through, uint32_t ticket_version)
+{
+    meshsync_error error = {0};
+    uint32_t made = 0;
+    assert_int_equal(meshsync_sim_node_add(club, &made, &error), MESHSYNC_OK);
+    for (uint32_t i = 0; i < made; i++) {
+        const meshsync_sim_pair there = {made, i};
+        const meshsync_sim_pair back = {i, made};
+        if (i != through) {
+            assert_int_equal(meshsync_sim_cut(club, there), MESHSYNC_OK);
+            assert_int_equal(meshsync_sim_cut(club, back), MESHSYNC_OK);
+        }
+    }
+    club->tickets[0].version = ticket_version;
+    assert_int_equal(meshsync_sim_space_join(club, made, &error), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_dial(club, (meshsync_sim_pair){made, through}), MESHSYNC_OK);
+    club_run(5 * MINUTE_MS);
+    return made;
+}
+
+uint32_t club_took_names(void)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < NODES; i++) {
+        struct msy_store_txn *txn = NULL;
+        struct msy_actor actor = {{0}};
+        uint64_t seq = 0;
+        assert_int_equal(msy_store_begin(club->nodes[i]->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+        count += msy_history_next_ground(txn, club->nodes[i]->space, &actor, &seq) == MESHSYNC_OK;
+        msy_store_abort(txn);
+    }
+    return count;
 }
 
 /* ---- Decisions ---- */
@@ -141,6 +208,7 @@ meshsync_status club_decide_from(uint32_t by, uint32_t about, int actions, uint3
         .out = actions == OUT, .actions = actions == OUT ? 0 : (uint32_t)actions, .level = level};
     struct msy_buf items;
     struct msy_buf array;
+    appointed |= level < OTHERS ? 1u << about : 0;
     msy_buf_init(&items, &club->alloc, 4096);
     msy_buf_init(&array, &club->alloc, 4096);
     assert_int_equal(msy_decision_tips(tips, count, &items, &decision.from), MESHSYNC_OK);
@@ -297,12 +365,17 @@ static void decide_some(uint32_t by, uint32_t about)
     struct msy_tip tips[NODES];
     const int given = actions[draw(sizeof actions / sizeof *actions)];
     const uint32_t level = club_access_at(by, by).level;
-    if (club_version_at(by) == 1 || level >= OTHERS || club_access_at(by, about).level <= level) {
+    /* The recovery key signs for nothing, which is a known limit of compacting. */
+    if (club_version_at(by) == 1 || level >= OTHERS || club_access_at(by, about).level <= level ||
+        (club_compactable && by == R)) {
         return;
     }
     const uint32_t count = club_tips_of(by, about, tips);
-    const meshsync_status status = club_decide_from(
-        by, about, given, given == ALL && draw(3) == 0 ? level + 1 : OTHERS, tips, count);
+    /* So is appointing twice (docs/compaction.md). */
+    const bool appoints =
+        given == ALL && draw(3) == 0 && !(club_compactable && (appointed >> about & 1) != 0);
+    const meshsync_status status =
+        club_decide_from(by, about, given, appoints ? level + 1 : OTHERS, tips, count);
     assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_REFUSED);
 }
 

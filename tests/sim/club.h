@@ -20,7 +20,8 @@ enum {
 
 extern const meshsync_sim_collection club_collection;
 extern meshsync_sim *club;
-extern uint64_t club_seed; /* 0: that of the stories. */
+extern uint64_t club_seed;    /* 0: that of the stories. */
+extern bool club_compactable; /* The next space is to be compacted. */
 
 void club_run(uint64_t ms);
 /* Commits at once, and says how that ended. */
@@ -31,6 +32,14 @@ bool club_has(uint32_t node, const char *key);
 void club_begin(int32_t version);
 /* Links between the nodes of two groups, given as bits. */
 void club_link_groups(uint32_t left, uint32_t right, bool up);
+/* The space, for calls of the public API. */
+meshsync_space *club_space(uint32_t at);
+/* Five values, of which each replaces the one before. */
+void club_write_over(uint32_t node, const char *key);
+/* A further node joins, which reaches just one other. Returns its number. */
+uint32_t club_newcomer(uint32_t through, uint32_t ticket_version);
+/* How many nodes have taken names of forgotten changes. */
+uint32_t club_took_names(void);
 const uint8_t *club_key_of(uint32_t node);
 meshsync_status club_commit_record(uint32_t node, const char *word, const uint8_t key[32],
                                    const struct msy_buf *array);

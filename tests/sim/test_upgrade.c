@@ -43,23 +43,14 @@ static void begin(void)
     club_run(MINUTE_MS);
 }
 
-static meshsync_space *space_at(uint32_t at)
-{
-    meshsync_node *node = NULL;
-    meshsync_space *space = NULL;
-    assert_int_equal(meshsync_sim_node(club, at, &node, &error), MESHSYNC_OK);
-    assert_int_equal(meshsync_space_at(node, 0, &space), MESHSYNC_OK);
-    return space;
-}
-
 static meshsync_status upgrade(uint32_t node)
 {
-    return meshsync_space_upgrade(space_at(node), MESHSYNC_UPGRADE_ANYWAY, &error);
+    return meshsync_space_upgrade(club_space(node), MESHSYNC_UPGRADE_ANYWAY, &error);
 }
 
 static meshsync_status put_out(uint32_t node)
 {
-    return meshsync_access_revoke(space_at(F), club_key_of(node), MESHSYNC_REVOKE_DEVICE, &error);
+    return meshsync_access_revoke(club_space(F), club_key_of(node), MESHSYNC_REVOKE_DEVICE, &error);
 }
 
 static void install(uint32_t node, uint64_t lacks)
@@ -113,7 +104,7 @@ static void test_what_was_deleted_in_version_1_stays_deleted(void **state)
     club_link_groups(BIT_B | BIT_D, BIT_ALL & ~(BIT_B | BIT_D), false);
     club_put(D, "key");
     club_run(MINUTE_MS);
-    assert_int_equal(meshsync_delete(space_at(B), "reg", meshsync_bytes_of("key"), NULL, &error),
+    assert_int_equal(meshsync_delete(club_space(B), "reg", meshsync_bytes_of("key"), NULL, &error),
                      MESHSYNC_OK);
     assert_int_equal(upgrade(F), MESHSYNC_OK);
     assert_int_equal(put_out(D), MESHSYNC_OK);
@@ -126,7 +117,7 @@ static void test_what_was_deleted_in_version_1_stays_deleted(void **state)
 static meshsync_status set_guard(uint32_t node, uint64_t keys)
 {
     const meshsync_policy policy = {.size = sizeof policy, .guard_keys = keys};
-    return meshsync_collection_set_policy(space_at(node), "reg", &policy, &error);
+    return meshsync_collection_set_policy(club_space(node), "reg", &policy, &error);
 }
 
 static void all_guard(uint64_t keys)
@@ -134,7 +125,7 @@ static void all_guard(uint64_t keys)
     club_run(5 * MINUTE_MS);
     for (uint32_t i = 0; i < NODES; i++) {
         meshsync_policy policy = {.size = sizeof policy};
-        assert_int_equal(meshsync_collection_get_policy(space_at(i), "reg", &policy, &error),
+        assert_int_equal(meshsync_collection_get_policy(club_space(i), "reg", &policy, &error),
                          MESHSYNC_OK);
         assert_int_equal(policy.guard_keys, keys);
     }
@@ -258,15 +249,6 @@ static void test_version_1_takes_no_other_change_of_version_2(void **state)
 
 /* ---- Spaces that were compacted ---- */
 
-/* Each of these replaces the one before. */
-static void write_over(uint32_t node, const char *key)
-{
-    for (uint32_t i = 0; i < 5; i++) {
-        club_put(node, key);
-        club_run(1000);
-    }
-}
-
 static void forget(uint32_t group)
 {
     for (uint32_t i = 0; i < NODES; i++) {
@@ -276,40 +258,20 @@ static void forget(uint32_t group)
     }
 }
 
-static uint32_t newcomer(uint32_t through, uint32_t ticket_version)
-{
-    uint32_t made = 0;
-    assert_int_equal(meshsync_sim_node_add(club, &made, &error), MESHSYNC_OK);
-    for (uint32_t i = 0; i < made; i++) {
-        const meshsync_sim_pair there = {made, i};
-        const meshsync_sim_pair back = {i, made};
-        if (i != through) {
-            assert_int_equal(meshsync_sim_cut(club, there), MESHSYNC_OK);
-            assert_int_equal(meshsync_sim_cut(club, back), MESHSYNC_OK);
-        }
-    }
-    club->tickets[0].version = ticket_version;
-    assert_int_equal(meshsync_sim_space_join(club, made, &error), MESHSYNC_OK);
-    assert_int_equal(meshsync_sim_dial(club, (meshsync_sim_pair){made, through}), MESHSYNC_OK);
-    club_run(5 * MINUTE_MS);
-    return made;
-}
-
 /* All had compacted. A removal brings back what the device had replaced, and newcomers get names:
  * from members that may delete, since a name can take a value away. */
 static void test_compacted_before(void **state)
 {
     (void)state;
     begin();
-    write_over(A, "kept");
+    club_write_over(A, "kept");
     club_run(MINUTE_MS);
     forget(BIT_ALL);
     assert_int_equal(upgrade(F), MESHSYNC_OK);
     club_decide(F, C, MESHSYNC_ROLE_READER, OTHERS);
     club_run(MINUTE_MS);
-    assert_int_equal(msy_sim_forget(club, A, UINT64_MAX, &error), MESHSYNC_E_UNSUPPORTED);
     club_link_groups(BIT_F, BIT_ALL, false);
-    assert_int_equal(meshsync_delete(space_at(D), "reg", meshsync_bytes_of("kept"), NULL, &error),
+    assert_int_equal(meshsync_delete(club_space(D), "reg", meshsync_bytes_of("kept"), NULL, &error),
                      MESHSYNC_OK);
     club_run(MINUTE_MS);
     assert_false(club_has(B, "kept"));
@@ -317,9 +279,9 @@ static void test_compacted_before(void **state)
     club_link_groups(BIT_F, BIT_ALL, true);
     club_run(5 * MINUTE_MS);
     club_all_show(BIT_ALL & ~BIT_D, "kept", true);
-    club_same(F, newcomer(B, 1));
-    club_same(F, newcomer(B, 2));
-    const uint32_t late = newcomer(C, 1);
+    club_same(F, club_newcomer(B, 1));
+    club_same(F, club_newcomer(B, 2));
+    const uint32_t late = club_newcomer(C, 1);
     assert_false(club_has(late, "kept"));
     assert_int_equal(meshsync_sim_heal(club, (meshsync_sim_pair){late, A}), MESHSYNC_OK);
     assert_int_equal(meshsync_sim_heal(club, (meshsync_sim_pair){A, late}), MESHSYNC_OK);
@@ -336,11 +298,11 @@ static void test_compacted_meanwhile(void **state)
 {
     (void)state;
     begin();
-    write_over(A, "replaced");
+    club_write_over(A, "replaced");
     club_put(A, "last");
     club_run(MINUTE_MS);
     club_link_groups(BIT_B | BIT_D, BIT_ALL & ~(BIT_B | BIT_D), false);
-    write_over(D, "replaced");
+    club_write_over(D, "replaced");
     club_run(MINUTE_MS);
     forget(BIT_B);
     assert_int_equal(upgrade(F), MESHSYNC_OK);
@@ -358,14 +320,15 @@ static void test_compacted_meanwhile(void **state)
 
 enum { MESHES_DEFAULT = 20, MESHES_SEED = 700, MESH_STEPS = 120, MESH_QUIET_MINUTES = 15 };
 
-/* In every other mesh nodes compact until they hear of the upgrade. There all sync once before the
- * first decision, as the manual says. */
+/* In every other mesh nodes compact. There all sync once before the first decision, as the manual
+ * says. */
 static void play(bool compacts)
 {
+    club_compactable = compacts;
     const uint64_t upgrade_at = meshsync_sim_draw(club, MESH_STEPS * 2 / 3);
     for (uint32_t k = 0; k < MESH_STEPS; k++) {
         const uint32_t node = (uint32_t)meshsync_sim_draw(club, NODES);
-        if (compacts && k % 4 == 0 && club_version_at(node) == 1) {
+        if (compacts && k % 4 == 0) {
             forget(1u << node);
         }
         if (k == upgrade_at) {

@@ -162,10 +162,12 @@ class Node(_core.Node):
         """The space of that name; it is made when it is missing."""
         return self._space_of(name, 1 if create and not self.read_only else 0, None)
 
-    def create_administered(self, name: str) -> tuple[Space, _access.RecoveryKey]:
+    def create_administered(self, name: str, *,
+                            compactable: bool = False) -> tuple[Space, _access.RecoveryKey]:
         """Makes a space whose administrators decide what each device may do, and returns it with
-        its recovery key, which nobody can get again: whoever has its text rules the space."""
-        key = _access.RecoveryKey(_core.access_create(self, name))
+        its recovery key, which nobody can get again: whoever has its text rules the space.
+        It keeps all history for good, unless it is `compactable`."""
+        key = _access.RecoveryKey(_core.access_create(self, name, compactable))
         return self.space(name, create=False), key
 
     def join(self, ticket: str, name: str | None = None, *, wait: float | None = None) -> Space:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _CREATE, _ALIAS, _DELETE = 0, 1, 2
 _KINDS = {1: "added", 2: "changed", 3: "removed"}
 _ALIASES_MAX = 8
-_HOLDERS = {0: None, 1: "history", 2: "tag", 3: "peer"}
+_HOLDERS = {0: None, 1: "history", 2: "tag", 3: "peer", 4: "administrator"}
 
 
 class Tag(NamedTuple):
@@ -83,13 +83,14 @@ class Compacted(NamedTuple):
     readable_since: datetime | None
     """From when on versions can be read here; None: all can."""
     held_by: str | None
-    """What keeps more from being forgotten: "history", "tag" or "peer"; None: nothing does."""
+    """What keeps more from being forgotten: "history", "tag", "peer" or "administrator"; None:
+    nothing does."""
     held_since: datetime | None
-    """When the tag was made, the peer's first missing change, or the history's beginning."""
+    """When the tag was made, the device's first missing change, or the history's beginning."""
     device: str
-    """The peer; "" when none holds."""
+    """The peer or administrator; "" when none holds."""
     name: str
-    """The tag, or the peer's name."""
+    """The tag, or the device's name."""
 
 
 def tags(space: Space) -> list[Tag]:
@@ -160,4 +161,4 @@ def compact(space: Space, keep: timedelta | None, dry_run: bool) -> Compacted:
         space, keep_ms, dry_run)
     holder = _HOLDERS.get(held_by, "other")
     return Compacted(changes, free, looked_at, _time_of(readable_ms), holder, _time_of(held_ms),
-                     device if holder == "peer" else "", name)
+                     device if holder in ("peer", "administrator") else "", name)

@@ -39,6 +39,26 @@ def until(true, seconds=20):
     return true()
 
 
+def test_compacting_waits_for_administrators(mesh, fleet):
+    with pytest.raises(ms.Unsupported, match="compactable"):
+        fleet.compact()
+    office = mesh("office")
+    home, _ = office.create_administered("home", compactable=True)
+    home.name_device("office")
+    home.table("notes")["key"] = 0
+    ben = mesh("ben").join(home.invite(), wait=20)
+    for number in range(5):
+        ben.wait(ben.table("notes").put("key", number), peers=1, timeout=20)
+    assert until(lambda: ben.compact().changes > 0)
+    founder = office.id
+    office.close()
+    ben.table("notes")["key"] = 5
+    ben.table("notes")["key"] = 6
+    told = ben.compact()
+    assert told.held_by in ("administrator", "peer")
+    assert (told.device, told.name) == (founder, "office")
+
+
 def test_an_upgraded_space_has_an_administrator(mesh):
     home = mesh("founder").space("home")
     home.table("notes")["first"] = 1

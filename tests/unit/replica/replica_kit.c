@@ -103,8 +103,12 @@ struct msy_replica_effect kit_create(struct kit *kit, meshsync_bytes name)
 struct msy_replica_effect kit_create_second(struct kit *kit, meshsync_bytes name,
                                             const uint8_t *recovery)
 {
+    struct msy_terms terms = {.has_recovery = recovery != NULL};
+    if (terms.has_recovery) {
+        memcpy(terms.recovery, recovery, sizeof terms.recovery);
+    }
     struct msy_replica_event event = {
-        .type = MSY_REPLICA_CREATE, .bytes = name, .version = 2, .recovery = recovery};
+        .type = MSY_REPLICA_CREATE, .bytes = name, .version = 2, .terms = &terms};
     struct msy_replica_effect done = kit_step(kit, &event);
     kit->space = done.status == MESHSYNC_OK ? done.space : kit->space;
     return done;

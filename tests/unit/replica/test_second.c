@@ -114,7 +114,9 @@ static void test_version_1_stays(void **state)
     assert_int_equal(kit_create(&founder, msy_key_name("s")).status, MESHSYNC_OK);
     msy_buf_init(&array, &founder.alloc, 512);
     msy_buf_init(&payload, &founder.alloc, 512);
-    assert_int_equal(msy_terms_write(recovery, random, &payload), MESHSYNC_OK);
+    struct msy_terms said = {.has_recovery = true};
+    memcpy(said.recovery, recovery, sizeof said.recovery);
+    assert_int_equal(msy_terms_write(&said, random, &payload), MESHSYNC_OK);
     const uint8_t heads[] = {0x94, 1, 0xc0, 0xc0};
     assert_int_equal(msy_buf_append(&array, heads, sizeof heads), MESHSYNC_OK);
     assert_int_equal(msy_mp_put_bin(&array, msy_buf_bytes(&payload)), MESHSYNC_OK);

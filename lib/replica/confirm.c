@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "replica/confirm.h"
+
+#include "replica/commit.h"
+#include "replica/common.h"
+#include "replica/standing.h"
+#include "state/state.h"
+
+/* A record that names as many changes as it may. */
+enum { CONFIRM_RECORD_BYTES_MAX = 1 << 22 };
+
+static struct msy_checkpoints confirm_in(const struct msy_replica *replica,
+                                         const struct msy_space_state *space)
+{
+    return (struct msy_checkpoints){replica->txn, replica->alloc, space->number};
+}
+
+/* Signs for all that is here, at the path of a word and this device. */
+static meshsync_status confirm_sign(struct msy_replica *replica, struct msy_space_state *space,
+                                    const char *word)
+{
+    const struct msy_checkpoints in = confirm_in(replica, space);
+    struct msy_own_record record = {
+        .word = word, .device = msy_identity_public(replica->identity), .if_absent = false};
+    struct msy_buf array;
+    if (msy_replica_is_ahead(replica)) {
+        return MESHSYNC_OK; /* Peers would hold the change back. */
+    }
+    msy_buf_init(&array, replica->alloc, CONFIRM_RECORD_BYTES_MAX);
+    meshsync_status status = msy_checkpoint_write(&in, replica->lsn_last, &array);
+    if (status == MESHSYNC_OK) {
+        record.array = msy_buf_bytes(&array);
+        status = msy_commit_record(replica, space, &record);
+        space->signed_lsn = replica->lsn_last;
+    }
+    msy_buf_fini(&array);
+    return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status; /* Then nothing becomes final. */
+}
+
+/* What this device may do, by a judge and leaves that have all of the batch. */
+static meshsync_status confirm_own(struct msy_replica *replica, struct msy_space_state *space,
+                                   struct msy_access *own)
+{
+    meshsync_status status =
+        msy_standing_now(replica, space, msy_identity_public(replica->identity), own);
+    return status == MESHSYNC_OK ? msy_writeset_flush_leaves(&replica->set) : status;
+}
+
+/* ---- Asking ---- */
+
+/* One checkpoint serves all members, and records of this kind alone are no reason for the next. */
+static meshsync_status confirm_ask(struct msy_replica *replica, struct msy_space_state *space,
+                                   uint64_t bytes, uint64_t end)
+{
+    const struct msy_checkpoints in = confirm_in(replica, space);
+    struct msy_checkpoint last = {.lsn = 0};
+    struct msy_floor floor;
+    meshsync_status status = msy_floor_read(replica->txn, space->number, &floor);
+    if (status == MESHSYNC_OK) {
+        status = msy_checkpoint_last(&in, &last);
+    }
+    uint64_t waits = last.until > floor.lsn ? last.until : floor.lsn;
+    if (status == MESHSYNC_OK) {
+        status = msy_checkpoint_weigh(&in, end, bytes, &waits);
+    }
+    return status == MESHSYNC_OK && waits != 0 ? confirm_sign(replica, space, "checkpoint")
+                                               : status;
+}
+
+meshsync_status msy_confirm_limit(struct msy_replica *replica, struct msy_space_state *space,
+                                  uint64_t bytes, uint64_t *end)
+{
+    const struct msy_checkpoints in = confirm_in(replica, space);
+    struct msy_final final = {.until = 0};
+    struct msy_access own;
+    if (space->row.version != 2 || *end <= space->final_lsn) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = confirm_own(replica, space, &own);
+    if (status == MESHSYNC_OK && space->judge_next != NULL && !space->judge_unsure) {
+        return MESHSYNC_E_BUSY; /* What its decisions mean is noted at the end of the batch. */
+    }
+    const bool judged = !space->row.joining && !space->judge_unsure;
+    if (status == MESHSYNC_OK && judged && bytes > 0 && own.member) {
+        status = confirm_ask(replica, space, bytes, *end);
+    }
+    if (status == MESHSYNC_OK && judged) {
+        status = msy_checkpoint_final(&in, space->judge, NULL, &final);
+    }
+    /* So is whether the changes of this batch count. */
+    const uint64_t noted = space->noted_count > 0 ? space->noted[0] : replica->lsn_last + 1;
+    if (status == MESHSYNC_OK && final.until > space->final_lsn) {
+        space->final_lsn = final.until < noted ? final.until : noted;
+    }
+    *end = *end < space->final_lsn ? *end : space->final_lsn;
+    return status;
+}
+
+/* ---- Answering ---- */
+
+static meshsync_status confirm_answer(struct msy_replica *replica, struct msy_space_state *space)
+{
+    const struct msy_checkpoints in = confirm_in(replica, space);
+    const uint8_t *self = msy_identity_public(replica->identity);
+    struct msy_checkpoint last = {.lsn = 0};
+    struct msy_access own;
+    uint64_t until = 0;
+    meshsync_status status = confirm_own(replica, space, &own);
+    if (status != MESHSYNC_OK || own.level >= MSY_FOLD_LEVELS) {
+        return status;
+    }
+    status = msy_checkpoint_last(&in, &last);
+    if (status == MESHSYNC_OK && last.lsn != 0) {
+        status = msy_checkpoint_signed(&in, self, &until);
+    }
+    /* A record names all but itself: so this device's own checkpoint needs no answer. */
+    return status == MESHSYNC_OK && until < last.lsn ? confirm_sign(replica, space, "seen")
+                                                     : status;
+}
+
+meshsync_status msy_confirm_pass(struct msy_replica *replica)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
+        struct msy_space_state *space = &replica->spaces[i];
+        if (space->row.version == 2 && !space->erased && !space->row.left && !space->row.joining &&
+            space->confirm_controls != space->controls && !msy_replica_is_ahead(replica)) {
+            space->confirm_controls = space->controls;
+            status = confirm_answer(replica, space);
+        }
+    }
+    /* Until a damaged record is mended nothing is signed. */
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}

@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A space of version 2 is compacted while administrators sleep and decide, and newcomers join.
+ * Nothing is forgotten that a removal could bring back, and an idle mesh writes nothing. Meshes in
+ * which all that is drawn: MESHSYNC_SEEDS of them run from MESHSYNC_SEED.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include <meshsync/meshsync.h>
+
+#include "replica/machine.h"
+#include "sim/club.h"
+#include "tries.h"
+
+enum { DAY_MS = 24 * 60 * MINUTE_MS };
+
+static meshsync_error error;
+static uint32_t told_lost; /* Nodes that said that a decision met compacted history, as bits. */
+static uint32_t told_else; /* And something else than that they were removed. */
+
+static void hear_alarm(void *user, uint32_t node, const char *words)
+{
+    (void)user;
+    const bool lost = strstr(words, "history is compacted") != NULL;
+    told_lost |= lost ? 1u << node : 0;
+    told_else |= !lost && strstr(words, "this device") == NULL ? 1u << node : 0;
+}
+
+static void begin(void)
+{
+    const struct msy_sim_hooks hooks = {.alarm = hear_alarm};
+    told_lost = 0;
+    told_else = 0;
+    club_compactable = true;
+    club_begin(2);
+    msy_sim_hook(club, &hooks);
+    club_run(MINUTE_MS);
+}
+
+static void end(uint32_t members)
+{
+    club_all_same(members);
+    assert_int_equal(told_lost | told_else, 0);
+    meshsync_sim_free(club);
+}
+
+static meshsync_compact_report compact(uint32_t node)
+{
+    meshsync_compact_report report = {.size = sizeof report};
+    assert_int_equal(meshsync_space_compact(club_space(node), NULL, &report, &error), MESHSYNC_OK);
+    return report;
+}
+
+/* In a simulation no call waits for answers. */
+static uint64_t compact_twice(uint32_t node)
+{
+    const uint64_t changes = compact(node).changes;
+    club_run(MINUTE_MS);
+    return changes + compact(node).changes;
+}
+
+static void put_out(uint32_t by, uint32_t node)
+{
+    assert_int_equal(
+        meshsync_access_revoke(club_space(by), club_key_of(node), MESHSYNC_REVOKE_DEVICE, &error),
+        MESHSYNC_OK);
+}
+
+/* The nodes are off but for the last minutes, which spares the simulation their signs of life. */
+static void days_pass(uint64_t days)
+{
+    for (uint32_t i = 0; i < NODES; i++) {
+        assert_int_equal(meshsync_sim_crash(club, i, MESHSYNC_SIM_KILL), MESHSYNC_OK);
+    }
+    club_run(days * DAY_MS);
+    for (uint32_t i = 0; i < NODES; i++) {
+        assert_int_equal(meshsync_sim_restart(club, i, &error), MESHSYNC_OK);
+    }
+    club_run(2 * MINUTE_MS);
+}
+
+static uint64_t log_length(uint32_t node)
+{
+    return club->nodes[node]->replica->lsn_last;
+}
+
+/* ---- Stories ---- */
+
+static void test_a_member_waits_for_each_administrator(void **state)
+{
+    (void)state;
+    begin();
+    club_decide(F, A, ALL, 2);
+    assert_int_equal(meshsync_access_set_name(club_space(A), "deputy", &error), MESHSYNC_OK);
+    club_run(MINUTE_MS);
+    club_link_groups(BIT_A, BIT_ALL, false);
+    club_write_over(B, "key");
+    days_pass(15); /* No mere peer holds anything now. */
+    assert_int_equal(compact_twice(B), 0);
+    const meshsync_compact_report report = compact(B);
+    assert_int_equal(report.held_by, MESHSYNC_HELD_BY_ADMINISTRATOR);
+    assert_memory_equal(report.device, club_key_of(A), sizeof report.device);
+    assert_string_equal(report.name, "deputy");
+    assert_true(report.held_ms > 0);
+
+    put_out(F, A); /* It is lost. */
+    club_run(MINUTE_MS);
+    assert_true(compact_twice(B) >= 3);
+    assert_int_equal(compact(B).held_by, MESHSYNC_HELD_BY_NOTHING);
+    assert_true(compact(C).changes >= 3); /* One checkpoint serves all. */
+    end(BIT_ALL & ~BIT_A);
+}
+
+/* B tries to compact what D wrote, while the founder removes D. */
+static void test_what_a_thief_replaced_comes_back(void **state)
+{
+    (void)state;
+    begin();
+    club_write_over(A, "key");
+    club_put(A, "last");
+    club_run(MINUTE_MS);
+    assert_true(compact_twice(B) > 0);
+    club_link_groups(BIT_B | BIT_D, BIT_ALL & ~(BIT_B | BIT_D), false);
+    club_write_over(D, "key");
+    assert_int_equal(meshsync_delete(club_space(D), "reg", meshsync_bytes_of("key"), NULL, &error),
+                     MESHSYNC_OK);
+    days_pass(15);
+    assert_int_equal(compact_twice(B), 0);
+    put_out(F, D);
+    club_link_groups(BIT_B, BIT_ALL, true);
+    club_run(5 * MINUTE_MS);
+    (void)compact_twice(B);
+    club_all_show(BIT_ALL & ~BIT_D, "key", true);
+    club_same(F, club_newcomer(B, 2));
+    end(BIT_ALL & ~BIT_D);
+}
+
+/* The newcomer has all that B has before either hears of the removal. */
+static void test_a_newcomer_while_a_removal_is_on_its_way(void **state)
+{
+    (void)state;
+    begin();
+    club_write_over(A, "key"); /* The first change of A stays, though its value is dead. */
+    club_put(A, "last");
+    club_run(MINUTE_MS);
+    assert_true(compact_twice(B) > 0);
+    club_link_groups(BIT_B | BIT_D, BIT_ALL & ~(BIT_B | BIT_D), false);
+    club_put(D, "key");
+    club_run(MINUTE_MS);
+    put_out(F, D);
+    const uint32_t late = club_newcomer(B, 2);
+    club_same(B, late);
+    club_link_groups(BIT_B, BIT_ALL, true);
+    club_run(5 * MINUTE_MS);
+    club_same(F, late);
+    end(BIT_ALL & ~BIT_D);
+}
+
+/* All compact each day of a month. */
+static void test_an_idle_mesh_writes_nothing(void **state)
+{
+    (void)state;
+    begin();
+    club_decide(F, A, ALL, 2);
+    club_write_over(B, "key");
+    club_run(MINUTE_MS);
+    assert_true(compact_twice(C) > 0);
+    const uint64_t length = log_length(F);
+    for (uint32_t day = 0; day < 30; day++) {
+        days_pass(1);
+        for (uint32_t i = 0; i < NODES; i++) {
+            assert_int_equal(compact(i).held_by, MESHSYNC_HELD_BY_NOTHING);
+        }
+    }
+    assert_int_equal(log_length(F), length);
+    end(BIT_ALL);
+}
+
+/* A known limit: the founder goes back to a backup, and decides before it has synced. */
+static void test_an_administrator_that_forgot_what_it_signed(void **state)
+{
+    (void)state;
+    begin();
+    club_write_over(A, "key");
+    club_put(A, "last");
+    club_run(MINUTE_MS);
+    assert_int_equal(meshsync_sim_backup(club, F), MESHSYNC_OK);
+    club_write_over(D, "key");
+    club_run(MINUTE_MS);
+    assert_true(compact_twice(B) > 0);
+    club_link_groups(BIT_F, BIT_ALL, false);
+    assert_int_equal(meshsync_sim_restore(club, F, &error), MESHSYNC_OK);
+    put_out(F, D);
+    club_link_groups(BIT_F, BIT_ALL, true);
+    club_run(5 * MINUTE_MS);
+    assert_true((told_lost & BIT_B) != 0);
+    meshsync_sim_free(club);
+}
+
+/* The writer answers a checkpoint while a decision is being made, which would leave less. */
+static void test_a_decision_from_before_an_answer_is_refused(void **state)
+{
+    struct msy_request request;
+    uint32_t space = 0;
+    (void)state;
+    begin();
+    const uint64_t made_by = log_length(F);
+    club_write_over(B, "key");
+    assert_true(compact_twice(B) > 0);
+    msy_request_init(&request, &club->alloc);
+    struct msy_replica_event event = {.type = MSY_REPLICA_COMMIT,
+                                      .space = club->nodes[F]->space,
+                                      .lsn = made_by,
+                                      .request = &request};
+    assert_int_equal(msy_sim_writer_now(club->nodes[F], &event, &space, &error),
+                     MESHSYNC_E_CONFLICT);
+    event.lsn = log_length(F);
+    assert_int_equal(msy_sim_writer_now(club->nodes[F], &event, &space, &error), MESHSYNC_OK);
+    msy_request_fini(&request);
+    end(BIT_ALL);
+}
+
+/* ---- Drawn meshes ---- */
+
+enum { MESHES_DEFAULT = 20, MESHES_SEED = 900, MESH_STEPS = 150, MESH_QUIET_MINUTES = 15 };
+
+/* Nodes forget all that is final, whichever peer lacks it. */
+static void test_drawn_meshes(void **state)
+{
+    uint64_t count = number_of("MESHSYNC_SEEDS", MESHES_DEFAULT);
+    const uint64_t base = number_of("MESHSYNC_SEED", MESHES_SEED);
+    uint32_t out = 0;
+    uint32_t took = 0;
+    (void)state;
+    for (uint64_t i = 0; tries_go_on(i, &count); i++) {
+        club_seed = base + i + 1;
+        begin();
+        for (uint32_t k = 0; k < MESH_STEPS; k++) {
+            const uint32_t node = (uint32_t)meshsync_sim_draw(club, NODES);
+            if (k % 2 == 0) {
+                assert_int_equal(msy_sim_forget(club, node, UINT64_MAX, &error), MESHSYNC_OK);
+            }
+            club_act();
+        }
+        club_link_groups(BIT_ALL, BIT_ALL, true);
+        club_run(MESH_QUIET_MINUTES * MINUTE_MS);
+        out += club_members_same(F);
+        took += club_took_names();
+        assert_int_equal(told_lost | told_else, 0);
+        meshsync_sim_free(club);
+    }
+    club_seed = 0;
+    print_message("%llu meshes: %u devices were out at the end, %u nodes took names\n",
+                  (unsigned long long)count, out, took);
+    assert_true(count < MESHES_DEFAULT || took > 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_member_waits_for_each_administrator),
+        cmocka_unit_test(test_what_a_thief_replaced_comes_back),
+        cmocka_unit_test(test_a_newcomer_while_a_removal_is_on_its_way),
+        cmocka_unit_test(test_an_idle_mesh_writes_nothing),
+        cmocka_unit_test(test_an_administrator_that_forgot_what_it_signed),
+        cmocka_unit_test(test_a_decision_from_before_an_answer_is_refused),
+        cmocka_unit_test_teardown(test_drawn_meshes, club_tell_seed),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
