@@ -297,6 +297,10 @@ static meshsync_status decide_put(struct decide *decide, const uint8_t device[32
     meshsync_status status =
         msy_ruling_read(&decide->ruling, decide->txn, decide->space->number, device);
     if (status == MESHSYNC_OK) {
+        status = msy_ruling_from(&decide->ruling, decide->txn, decide->space->number, decide->judge,
+                                 device);
+    }
+    if (status == MESHSYNC_OK) {
         status = decide_record(decide, wish);
     }
     const struct msy_intent intent = {.type = MSY_INTENT_PUT,

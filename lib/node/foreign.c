@@ -37,7 +37,7 @@ static meshsync_status foreign_epoch(const struct msy_foreign *foreign,
     header->ordinal = 1;
     msy_ruling_init(&ruling, &node->alloc);
     meshsync_status status =
-        msy_ruling_read(&ruling, foreign->txn, foreign->space->number, header->device);
+        msy_ruling_from(&ruling, foreign->txn, foreign->space->number, NULL, header->device);
     if (status == MESHSYNC_OK && ruling.from_count > 0) {
         header->has_predecessor = true;
         header->predecessor = ruling.from[0];

@@ -88,11 +88,31 @@ static meshsync_status ruling_before(struct msy_store_txn *txn, uint32_t space, 
     }
 }
 
+/* Goes back from the end of a chain to the last change at which its device was in; seq 0: there is
+ * none. */
+static meshsync_status ruling_in(struct msy_store_txn *txn, uint32_t space, struct msy_judge *judge,
+                                 const uint8_t device[32], struct msy_tip *tip)
+{
+    while (tip->seq > 0 && !msy_judge_at(judge, device, &tip->actor, tip->seq).member) {
+        struct msy_epoch epoch;
+        meshsync_status status = msy_history_epoch(txn, space, &tip->actor, &epoch);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        tip->seq = msy_judge_cut(judge, device, &tip->actor, tip->seq);
+        if (tip->seq < epoch.first_seq) {
+            *tip = epoch.has_predecessor ? epoch.predecessor : (struct msy_tip){.seq = 0};
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 /* What is stamped by a clock that was ahead is no cause of the next change, so its cut ends before
  * that. */
-static meshsync_status ruling_tips(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                   uint32_t space, const uint8_t device[32])
+meshsync_status msy_ruling_from(struct msy_ruling *ruling, struct msy_store_txn *txn,
+                                uint32_t space, struct msy_judge *judge, const uint8_t device[32])
 {
+    struct msy_access now = {.why = MSY_ACCESS_STRANGER};
     struct msy_vector chains;
     meshsync_bytes value;
     uint64_t hlc_max = 0;
@@ -101,6 +121,10 @@ static meshsync_status ruling_tips(struct msy_ruling *ruling, struct msy_store_t
         return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     hlc_max = msy_get_be64(value.data);
+    if (judge != NULL) {
+        msy_judge_why(judge, device, &now);
+    }
+    ruling->from_count = 0;
     msy_vector_init(&chains, ruling->alloc);
     status = msy_history_tips(txn, MSY_TABLE_CLOCK, space, &chains);
     for (uint32_t i = 0; i < chains.count && status == MESHSYNC_OK; i++) {
@@ -110,8 +134,13 @@ static meshsync_status ruling_tips(struct msy_ruling *ruling, struct msy_store_t
         if (status != MESHSYNC_OK || memcmp(epoch.device, device, sizeof epoch.device) != 0) {
             continue;
         }
-        status = ruling_before(txn, space, hlc_max, &tip);
-        if (status == MESHSYNC_OK) { /* Changes know no other names. */
+        if (now.why == MSY_ACCESS_REMOVED) {
+            status = ruling_in(txn, space, judge, device, &tip);
+        }
+        if (status == MESHSYNC_OK && tip.seq > 0) {
+            status = ruling_before(txn, space, hlc_max, &tip);
+        }
+        if (status == MESHSYNC_OK && tip.seq > 0) { /* Changes know no other names. */
             status = msy_history_actor(txn, space, &tip.actor, &tip.actor);
         }
         if (status == MESHSYNC_OK && tip.seq > 0) {
@@ -124,68 +153,7 @@ static meshsync_status ruling_tips(struct msy_ruling *ruling, struct msy_store_t
 
 /* ---- Earlier decisions ---- */
 
-/* Adds those tips of a cut that another one has, too. */
-static meshsync_status ruling_common(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                     uint32_t space, const struct msy_vector *one,
-                                     const struct msy_vector *other)
-{
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < one->count && status == MESHSYNC_OK; i++) {
-        bool has = false;
-        status =
-            msy_history_includes(txn, space, other, &one->tips[i].actor, one->tips[i].seq, &has);
-        if (status == MESHSYNC_OK && has) {
-            status = ruling_add(ruling, &one->tips[i]);
-        }
-    }
-    return status;
-}
-
-/* A further removal: what both leave. */
-static meshsync_status ruling_less(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                   uint32_t space, struct msy_decision_list list)
-{
-    struct msy_vector before;
-    struct msy_vector its;
-    struct msy_tip tip;
-    meshsync_status status = MESHSYNC_OK;
-    msy_vector_init(&before, ruling->alloc);
-    msy_vector_init(&its, ruling->alloc);
-    for (uint32_t i = 0; i < ruling->from_count && status == MESHSYNC_OK; i++) {
-        status = msy_vector_raise(&before, &ruling->from[i]);
-    }
-    while (status == MESHSYNC_OK && msy_decision_next_tip(&list, &tip)) {
-        status = msy_vector_raise(&its, &tip);
-    }
-    ruling->from_count = 0;
-    if (status == MESHSYNC_OK) {
-        status = ruling_common(ruling, txn, space, &before, &its);
-    }
-    if (status == MESHSYNC_OK) {
-        status = ruling_common(ruling, txn, space, &its, &before);
-    }
-    msy_vector_fini(&its);
-    msy_vector_fini(&before);
-    return status;
-}
-
-static meshsync_status ruling_removal(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                      uint32_t space, struct msy_decision_list list)
-{
-    struct msy_tip tip;
-    meshsync_status status = MESHSYNC_OK;
-    if (ruling->out) {
-        return ruling_less(ruling, txn, space, list);
-    }
-    ruling->out = true;
-    while (status == MESHSYNC_OK && msy_decision_next_tip(&list, &tip)) {
-        status = ruling_add(ruling, &tip);
-    }
-    return status;
-}
-
-static meshsync_status ruling_take(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                   uint32_t space, const struct msy_decision *decision)
+static void ruling_take(struct msy_ruling *ruling, const struct msy_decision *decision)
 {
     ruling->decisions_count += 1;
     ruling->own = ruling->own || decision->own;
@@ -197,11 +165,10 @@ static meshsync_status ruling_take(struct msy_ruling *ruling, struct msy_store_t
         memcpy(ruling->name, decision->name.data, decision->name.len);
         ruling->name[decision->name.len] = '\0';
     }
-    return decision->out ? ruling_removal(ruling, txn, space, decision->from) : MESHSYNC_OK;
 }
 
 static meshsync_status ruling_leaf(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                   uint32_t space, const struct msy_leaf *leaf)
+                                   const struct msy_leaf *leaf)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < leaf->entries_count && status == MESHSYNC_OK; i++) {
@@ -211,7 +178,7 @@ static meshsync_status ruling_leaf(struct msy_ruling *ruling, struct msy_store_t
         status = msy_control_payload(txn, &leaf->entries[i], &payload);
         if (status == MESHSYNC_OK && leaf->entries[i].kind == MSY_CONTROL_KIND_VALUE &&
             msy_control_array(payload, &array) && msy_decision_read(array, &decision)) {
-            status = ruling_take(ruling, txn, space, &decision);
+            ruling_take(ruling, &decision);
         }
     }
     return status;
@@ -240,7 +207,7 @@ static meshsync_status ruling_decisions(struct msy_ruling *ruling, struct msy_st
     meshsync_status status =
         msy_control_leaf(txn, space, ruling_path(&path, "access", device), &leaf);
     if (status == MESHSYNC_OK) {
-        status = ruling_leaf(ruling, txn, space, &leaf);
+        status = ruling_leaf(ruling, txn, &leaf);
     }
     msy_leaf_fini(&leaf);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -298,7 +265,7 @@ meshsync_status msy_ruling_read(struct msy_ruling *ruling, struct msy_store_txn 
         ruling->has_invite = status == MESHSYNC_OK && member.lsn != 0;
         memcpy(ruling->invite, member.invite, sizeof ruling->invite);
     }
-    return status == MESHSYNC_OK && !ruling->out ? ruling_tips(ruling, txn, space, device) : status;
+    return status;
 }
 
 /* ---- All that was ever written at a path ---- */

@@ -8,19 +8,16 @@
 
 #include "log/log.h"
 #include "state/decision.h"
+#include "state/judge.h"
 #include "wire/change.h"
 
 struct msy_ruling {
     uint32_t decisions_count; /* That nobody wrote over or deleted. */
-    bool out;                 /* One of them puts the device out. */
     bool own;                 /* As in struct msy_decision, of any of them. */
     bool has_invite;
     uint8_t invite[32];
     char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Zero-terminated. */
-    /* The last changes that the next decision leaves as they are: all that are here, but for a
-     * device that is out those that its removal left. So what it wrote meanwhile counts again when
-     * it comes back, and does not when it is removed once more. */
-    struct msy_tip *from; /* Owned. */
+    struct msy_tip *from;                   /* Owned; see msy_ruling_from(). */
     uint32_t from_count, from_cap;
     struct msy_alloc *alloc;
 };
@@ -30,6 +27,12 @@ void msy_ruling_fini(struct msy_ruling *ruling);
 /* Reads it anew. */
 meshsync_status msy_ruling_read(struct msy_ruling *ruling, struct msy_store_txn *txn,
                                 uint32_t space, const uint8_t device[32]);
+/* Lists the last changes that the next decision leaves as they are: all that are here, but for a
+ * device that was removed those at which it was still in. So what it wrote meanwhile counts again
+ * when it comes back, and does not when it is removed once more. The judge says that, and no record:
+ * anybody can write one. judge NULL: all that are here. */
+meshsync_status msy_ruling_from(struct msy_ruling *ruling, struct msy_store_txn *txn,
+                                uint32_t space, struct msy_judge *judge, const uint8_t device[32]);
 
 /* Adds to the next op of a change being built that it replaces all decisions about a device that
  * are here, also those that were replaced before: so it does not matter which of them others

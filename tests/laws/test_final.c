@@ -89,8 +89,12 @@ static void decide(uint32_t at, uint32_t device, struct msy_decision decision)
     msy_buf_init(&items, &lab.alloc, 1 << 20);
     msy_buf_init(&array, &lab.alloc, 1 << 20);
     assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_ruling_read(&ruling, txn, lab.replicas[at].space, key_of(device)),
+    struct msy_judge *judge = NULL;
+    assert_int_equal(msy_judge_new(&lab.alloc, txn, lab.replicas[at].space, NULL, NULL, &judge),
                      MESHSYNC_OK);
+    assert_int_equal(msy_ruling_from(&ruling, txn, lab.replicas[at].space, judge, key_of(device)),
+                     MESHSYNC_OK);
+    msy_judge_free(judge);
     msy_store_abort(txn);
     assert_int_equal(msy_decision_tips(ruling.from, ruling.from_count, &items, &decision.from),
                      MESHSYNC_OK);

@@ -13,6 +13,8 @@
 
 #include <cmocka.h>
 
+#include <meshsync/meshsync.h>
+
 #include "base/path.h"
 #include "sim/club.h"
 #include "sim/forge.h"
@@ -125,6 +127,63 @@ static void test_taken_back(void **state)
     club_put(D, "again");
     club_run(MINUTE_MS);
     club_all_show(BIT_ALL, "again", true);
+    club_all_same(BIT_ALL);
+    meshsync_sim_free(club);
+}
+
+/* By the founder. */
+static meshsync_status grant(uint32_t node, uint64_t rights)
+{
+    const meshsync_grant wish = {
+        .size = sizeof wish, .device = club_key_of(node), .rights = rights};
+    return meshsync_access_grant(club_space(F), &wish, NULL);
+}
+
+/* A member that is no administrator says that D is out, and was from the start. That has no force,
+ * and gets none when the founder decides about D. */
+static void test_a_removal_without_force_cuts_nothing_off(void **state)
+{
+    meshsync_error error = {0};
+    (void)state;
+    for (uint32_t removes = 0; removes < 2; removes++) {
+        club_begin(2);
+        club_put(D, "before");
+        club_run(MINUTE_MS);
+        assert_int_equal(club_decide_from(C, D, OUT, OTHERS, NULL, 0), MESHSYNC_OK);
+        club_run(MINUTE_MS);
+        assert_int_equal(removes == 1 ? meshsync_access_revoke(club_space(F), club_key_of(D),
+                                                               MESHSYNC_REVOKE_DEVICE, &error)
+                                      : grant(D, MESHSYNC_ROLE_READER),
+                         MESHSYNC_OK);
+        club_run(MINUTE_MS);
+        club_all_show(BIT_ALL & ~BIT_D, "before", true);
+        meshsync_sim_free(club);
+    }
+}
+
+/* Two administrators remove D, each with what it has. Taking D back lets all count again. */
+static void test_taken_back_after_two_removals(void **state)
+{
+    meshsync_error error = {0};
+    (void)state;
+    club_begin(2);
+    club_decide(F, A, ALL, 2);
+    club_run(MINUTE_MS);
+    club_link_groups(BIT_A, BIT_ALL, false);
+    club_put(D, "seen by one");
+    assert_int_equal(meshsync_sim_crash(club, D, MESHSYNC_SIM_KILL), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_restart(club, D, &error), MESHSYNC_OK);
+    club_put(D, "in another epoch");
+    club_run(MINUTE_MS);
+    club_decide(A, D, OUT, OTHERS);
+    club_decide(F, D, OUT, OTHERS);
+    club_link_groups(BIT_A, BIT_ALL, true);
+    club_run(5 * MINUTE_MS);
+    club_all_show(BIT_ALL & ~BIT_D, "seen by one", false);
+    assert_int_equal(grant(D, MESHSYNC_ROLE_WRITER), MESHSYNC_OK);
+    club_run(5 * MINUTE_MS);
+    club_all_show(BIT_ALL, "seen by one", true);
+    club_all_show(BIT_ALL, "in another epoch", true);
     club_all_same(BIT_ALL);
     meshsync_sim_free(club);
 }
@@ -346,6 +405,8 @@ int main(void)
         cmocka_unit_test(test_removed_while_others_slept),
         cmocka_unit_test(test_removed_while_away),
         cmocka_unit_test(test_taken_back),
+        cmocka_unit_test(test_a_removal_without_force_cuts_nothing_off),
+        cmocka_unit_test(test_taken_back_after_two_removals),
         cmocka_unit_test(test_equals_and_the_recovery_key),
         cmocka_unit_test(test_a_fork_behind_the_cut),
         cmocka_unit_test(test_a_removed_inviter),
