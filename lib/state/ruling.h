@@ -29,8 +29,8 @@ meshsync_status msy_ruling_read(struct msy_ruling *ruling, struct msy_store_txn 
                                 uint32_t space, const uint8_t device[32]);
 /* Lists the last changes that the next decision leaves as they are: all that are here, but for a
  * device that was removed those at which it was still in. So what it wrote meanwhile counts again
- * when it comes back, and does not when it is removed once more. The judge says that, and no record:
- * anybody can write one. judge NULL: all that are here. */
+ * when it comes back, and does not when it is removed once more. The judge says that, and no
+ * record: anybody can write one. judge NULL: all that are here. */
 meshsync_status msy_ruling_from(struct msy_ruling *ruling, struct msy_store_txn *txn,
                                 uint32_t space, struct msy_judge *judge, const uint8_t device[32]);
 
