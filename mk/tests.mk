@@ -48,6 +48,7 @@ TESTS := \
     tests/laws/test_spent.c \
     tests/laws/test_undo.c \
     tests/sim/test_clears.c \
+    tests/sim/test_absence.c \
     tests/sim/test_ahead.c \
     tests/sim/test_app.c \
     tests/sim/test_checkpoints.c \

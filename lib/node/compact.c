@@ -21,20 +21,23 @@ struct compact_plan {
     struct msy_keep keep;
     uint64_t wanted;    /* keep.lsn if administrators had signed for all. */
     uint64_t looked_at; /* Changes from the floor up to keep.lsn. */
-    bool ruled;         /* The space has version 2. */
 };
 
+/* *judge is the caller's to free; it stays NULL in version 1. */
 static meshsync_status compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
-                                       bool *ruled, meshsync_error *error)
+                                       struct msy_judge **judge, meshsync_error *error)
 {
     struct msy_space_row_descriptor row;
     bool known = true;
     bool allowed = true;
     meshsync_status status = msy_access_row(txn, space->number, &row);
-    *ruled = status == MESHSYNC_OK && row.version == 2;
+    const bool ruled = status == MESHSYNC_OK && row.version == 2;
     msy_wipe(&row, sizeof row); /* It may hold the secret of an invitation. */
-    if (*ruled) {
+    if (ruled) {
         status = msy_checkpoint_allowed(txn, space->number, &known, &allowed);
+    }
+    if (status == MESHSYNC_OK && ruled && allowed) {
+        status = msy_spaces_judge(space->node, txn, space->number, judge);
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "space \"%s\": %s", space->name, meshsync_strerror(status));
@@ -60,18 +63,29 @@ static uint64_t compact_lag(void *user, const uint8_t device[MESHSYNC_NODE_ID_BY
     return UINT64_MAX;
 }
 
-static meshsync_status compact_heed_administrators(meshsync_space *space, struct msy_store_txn *txn,
-                                                   struct msy_keep *keep)
+static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn *txn,
+                                     const struct msy_keep_wish *wish, struct compact_plan *plan,
+                                     meshsync_error *error)
 {
     meshsync_node *node = space->node;
     const struct msy_checkpoints in = {txn, &node->alloc, space->number};
-    struct msy_judge *judge = NULL;
-    meshsync_status status = msy_spaces_judge(node, txn, space->number, &judge);
-    if (status == MESHSYNC_OK) {
-        status = msy_keep_final(&in, judge, node->id, keep);
+    struct msy_floor floor;
+    meshsync_status status =
+        msy_keep_limit(txn, &node->alloc, space->number, wish, &plan->keep, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    msy_judge_free(judge);
-    return status;
+    plan->wanted = plan->keep.lsn;
+    status = msy_floor_read(txn, space->number, &floor);
+    if (status == MESHSYNC_OK && wish->judge != NULL) {
+        status = msy_keep_final(&in, wish->judge, node->id, &plan->keep);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_keep_count(txn, space->number, floor.lsn, plan->keep.lsn, &plan->looked_at);
+    }
+    return status == MESHSYNC_OK
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "the log cannot be read: %s", meshsync_strerror(status));
 }
 
 /* Finds out how far the space may forget, and who holds the rest. */
@@ -80,33 +94,21 @@ static meshsync_status compact_plan(meshsync_space *space, const meshsync_compac
 {
     meshsync_node *node = space->node;
     struct msy_store_txn *txn = NULL;
-    struct msy_floor floor;
-    const struct msy_keep_wish wish = {.now_ms = msy_node_unix_ms(node),
-                                       .keep_ms = options->keep_ms,
-                                       .lag = compact_lag,
-                                       .user = node};
+    struct msy_judge *judge = NULL;
     meshsync_status status = msy_node_begin_read(node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = compact_allowed(space, txn, &plan->ruled, error);
+    status = compact_allowed(space, txn, &judge, error);
     if (status == MESHSYNC_OK) {
-        status = msy_keep_limit(txn, &node->alloc, space->number, &wish, &plan->keep, error);
+        const struct msy_keep_wish wish = {.now_ms = msy_node_unix_ms(node),
+                                           .keep_ms = options->keep_ms,
+                                           .lag = compact_lag,
+                                           .user = node,
+                                           .judge = judge};
+        status = compact_limit(space, txn, &wish, plan, error);
     }
-    if (status == MESHSYNC_OK) {
-        plan->wanted = plan->keep.lsn;
-        status = msy_floor_read(txn, space->number, &floor);
-        if (status == MESHSYNC_OK && plan->ruled) {
-            status = compact_heed_administrators(space, txn, &plan->keep);
-        }
-        if (status == MESHSYNC_OK) {
-            status =
-                msy_keep_count(txn, space->number, floor.lsn, plan->keep.lsn, &plan->looked_at);
-        }
-        if (status != MESHSYNC_OK) {
-            (void)msy_fail(error, status, "the log cannot be read: %s", meshsync_strerror(status));
-        }
-    }
+    msy_judge_free(judge);
     msy_node_end_read(txn);
     return status;
 }

@@ -53,13 +53,14 @@ static meshsync_status confirm_ask(struct msy_replica *replica, struct msy_space
                                    uint64_t bytes, uint64_t end)
 {
     const struct msy_checkpoints in = confirm_in(replica, space);
-    struct msy_checkpoint last = {.lsn = 0};
-    struct msy_floor floor;
+    struct msy_floor floor = {.lsn = 0};
+    uint64_t last = 0;
+    uint64_t asked = 0;
     meshsync_status status = msy_floor_read(replica->txn, space->number, &floor);
     if (status == MESHSYNC_OK) {
-        status = msy_checkpoint_last(&in, &last);
+        status = msy_checkpoint_last(&in, &last, &asked);
     }
-    uint64_t waits = last.until > floor.lsn ? last.until : floor.lsn;
+    uint64_t waits = asked > floor.lsn ? asked : floor.lsn;
     if (status == MESHSYNC_OK) {
         status = msy_checkpoint_weigh(&in, end, bytes, &waits);
     }
@@ -102,20 +103,19 @@ static meshsync_status confirm_answer(struct msy_replica *replica, struct msy_sp
 {
     const struct msy_checkpoints in = confirm_in(replica, space);
     const uint8_t *self = msy_identity_public(replica->identity);
-    struct msy_checkpoint last = {.lsn = 0};
+    uint64_t last = 0;
     struct msy_access own;
     uint64_t until = 0;
     meshsync_status status = confirm_own(replica, space, &own);
     if (status != MESHSYNC_OK || own.level >= MSY_FOLD_LEVELS) {
         return status;
     }
-    status = msy_checkpoint_last(&in, &last);
-    if (status == MESHSYNC_OK && last.lsn != 0) {
+    status = msy_checkpoint_last(&in, &last, NULL);
+    if (status == MESHSYNC_OK && last != 0) {
         status = msy_checkpoint_signed(&in, self, &until);
     }
     /* A record names all but itself: so this device's own checkpoint needs no answer. */
-    return status == MESHSYNC_OK && until < last.lsn ? confirm_sign(replica, space, "seen")
-                                                     : status;
+    return status == MESHSYNC_OK && until < last ? confirm_sign(replica, space, "seen") : status;
 }
 
 meshsync_status msy_confirm_pass(struct msy_replica *replica)

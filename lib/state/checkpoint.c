@@ -36,6 +36,17 @@ meshsync_status msy_checkpoint_write(const struct msy_checkpoints *in, uint64_t 
     return status == MESHSYNC_OK ? msy_cut_write(in->txn, in->space, last, array) : status;
 }
 
+bool msy_checkpoint_read(meshsync_bytes array, struct msy_decision_list *tips)
+{
+    struct msy_cursor cursor;
+    uint64_t version = 0;
+    uint32_t count = 0;
+    msy_cursor_init(&cursor, array);
+    return msy_mp_array(&cursor, &count) && count >= CHECKPOINT_ELEMENTS &&
+           msy_mp_uint(&cursor, &version) && version == CHECKPOINT_VERSION &&
+           msy_cut_take(&cursor, tips);
+}
+
 /* The leaf at the path of a word and a device; empty where nothing was ever written. */
 static meshsync_status checkpoint_leaf(const struct msy_checkpoints *in, const char *word,
                                        const uint8_t device[32], struct msy_leaf *leaf)
@@ -55,27 +66,21 @@ static meshsync_status checkpoint_entry(const struct msy_checkpoints *in,
                                         const uint8_t device[32], uint64_t *until)
 {
     struct msy_decision_list tips;
-    struct msy_cursor cursor;
     meshsync_bytes payload;
     meshsync_bytes array;
     uint8_t author[32];
     uint64_t at_ms = 0;
-    uint64_t version = 0;
-    uint32_t count = 0;
     *until = 0;
     meshsync_status status = msy_control_payload(in->txn, entry, &payload);
     if (status == MESHSYNC_OK) {
         status = msy_access_author(in->txn, in->space, entry->lsn, author, &at_ms);
     }
     if (status != MESHSYNC_OK || entry->kind != MSY_CONTROL_KIND_VALUE ||
-        memcmp(author, device, sizeof author) != 0 || !msy_control_array(payload, &array)) {
+        memcmp(author, device, sizeof author) != 0 || !msy_control_array(payload, &array) ||
+        !msy_checkpoint_read(array, &tips)) {
         return status;
     }
-    msy_cursor_init(&cursor, array);
-    const bool good = msy_mp_array(&cursor, &count) && count >= CHECKPOINT_ELEMENTS &&
-                      msy_mp_uint(&cursor, &version) && version == CHECKPOINT_VERSION &&
-                      msy_cut_take(&cursor, &tips);
-    return good ? msy_cut_first_beyond(in->txn, in->alloc, in->space, &tips, until) : MESHSYNC_OK;
+    return msy_cut_first_beyond(in->txn, in->alloc, in->space, &tips, until);
 }
 
 /* Where copies of a device have each signed, the one counts that holds the least. */
@@ -135,19 +140,19 @@ static meshsync_status checkpoint_heed_decisions(const struct msy_checkpoints *i
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in,
-                                    struct msy_checkpoint *checkpoint)
+meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in, uint64_t *lsn,
+                                    uint64_t *until)
 {
     struct msy_leaf leaf;
     uint8_t device[32] = {0};
     uint8_t last[32] = {0};
-    *checkpoint = (struct msy_checkpoint){.lsn = 0};
+    *lsn = 0;
     msy_leaf_init(&leaf, in->alloc);
     meshsync_status status = msy_ruling_next(in->txn, in->space, "checkpoint", device);
     while (status == MESHSYNC_OK) {
         status = checkpoint_leaf(in, "checkpoint", device, &leaf);
-        if (leaf.entries_count > 0 && leaf.entries[leaf.entries_count - 1].lsn > checkpoint->lsn) {
-            checkpoint->lsn = leaf.entries[leaf.entries_count - 1].lsn;
+        if (leaf.entries_count > 0 && leaf.entries[leaf.entries_count - 1].lsn > *lsn) {
+            *lsn = leaf.entries[leaf.entries_count - 1].lsn;
             memcpy(last, device, sizeof last);
         }
         if (status == MESHSYNC_OK) {
@@ -155,11 +160,11 @@ meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in,
         }
     }
     msy_leaf_fini(&leaf);
-    if (status != MESHSYNC_E_END || checkpoint->lsn == 0) {
+    if (status != MESHSYNC_E_END || until == NULL) {
         return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
-    status = checkpoint_record(in, "checkpoint", last, &checkpoint->until);
-    return status == MESHSYNC_OK ? checkpoint_heed_decisions(in, &checkpoint->until) : status;
+    status = checkpoint_record(in, "checkpoint", last, until);
+    return status == MESHSYNC_OK ? checkpoint_heed_decisions(in, until) : status;
 }
 
 /* The recovery key is no node, and signs for nothing. */

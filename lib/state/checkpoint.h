@@ -12,6 +12,7 @@
 #define MSY_STATE_CHECKPOINT_H
 
 #include "base/buf.h"
+#include "state/decision.h"
 #include "state/judge.h"
 
 /* Where the functions below look. */
@@ -31,18 +32,17 @@ bool msy_checkpoint_is(meshsync_bytes path);
 /* Appends the array of either record: all that the log has up to an LSN. */
 meshsync_status msy_checkpoint_write(const struct msy_checkpoints *in, uint64_t last,
                                      struct msy_buf *array);
+/* Reads such an array; the tips point into it. False: it is none. */
+bool msy_checkpoint_read(meshsync_bytes array, struct msy_decision_list *tips);
 
 /* The first LSN that a device has not signed for; 0: it has signed nothing. */
 meshsync_status msy_checkpoint_signed(const struct msy_checkpoints *in, const uint8_t device[32],
                                       uint64_t *until);
 
-/* The checkpoint that came last, of whichever member. All is 0 when there is none. */
-struct msy_checkpoint {
-    uint64_t lsn;
-    uint64_t until; /* The first LSN that it does not name; 0: it lacks a decision. */
-};
-meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in,
-                                    struct msy_checkpoint *checkpoint);
+/* Finds the checkpoint that came last, of whichever member; *lsn is 0 when there is none. until:
+ * NULL, or gets the first LSN that it does not name, and 0 if it lacks a decision. */
+meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in, uint64_t *lsn,
+                                    uint64_t *until);
 
 struct msy_final {
     uint64_t until;     /* Changes before this LSN are final; UINT64_MAX: nobody is waited for. */

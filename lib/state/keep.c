@@ -181,6 +181,9 @@ static meshsync_status keep_peer(struct keep_look *look, meshsync_bytes key, mes
         return MESHSYNC_OK; /* A damaged row tells nothing. */
     }
     const uint8_t *device = key.data + 4;
+    if (wish->judge != NULL && !msy_judge_now(wish->judge, device).member) {
+        return MESHSYNC_OK; /* It gets nothing any more. */
+    }
     const uint64_t until = look->keep->lsn;
     uint64_t from = msy_get_be64(value.data) + 1;
     struct keep_found lacks;
@@ -194,7 +197,11 @@ static meshsync_status keep_peer(struct keep_look *look, meshsync_bytes key, mes
         lacks.ms + MSY_KEEP_PEER_MS < wish->now_ms) {
         return status;
     }
-    keep_hold(look->keep, MESHSYNC_HELD_BY_PEER, lacks.lsn, lacks.ms);
+    /* Who waits 14 days for an administrator waits in vain. */
+    const bool rules =
+        wish->judge != NULL && msy_judge_now(wish->judge, device).level < MSY_FOLD_LEVELS;
+    keep_hold(look->keep, rules ? MESHSYNC_HELD_BY_ADMINISTRATOR : MESHSYNC_HELD_BY_PEER, lacks.lsn,
+              lacks.ms);
     memcpy(look->keep->device, device, sizeof look->keep->device);
     return msy_device_name(look->txn, look->space, device, look->keep->name);
 }

@@ -18,6 +18,7 @@ struct msy_keep_wish {
     /* How many changes a peer lacks that is in session, UINT64_MAX when it is not. May be NULL. */
     uint64_t (*lag)(void *user, const uint8_t device[MESHSYNC_NODE_ID_BYTES]);
     void *user;
+    const struct msy_judge *judge; /* Of a space of version 2; NULL: it has version 1. */
 };
 
 struct msy_keep {

@@ -112,8 +112,7 @@ def removal(checks, place, nodes):
         writes(checks, place, thief, f"nonsense {i} of")
     together(checks, nodes[1:], "the others have what a thief wrote")
     told = member.json("space", "compact", "home").one()
-    checks.equal((told.get("changes"), told.get("held_by") in ("administrator", "peer"),
-                  told.get("device")), (0, True, founder.json("id").one().get("id")), "it holds")
+    checks.that(told.get("held_by"), "that is held", told)
     checks.equal(thief.stop(), 0, "the thief goes")
     answer = founder.run("access", "revoke", "home", thief.json("id").one().get("id", ""))
     checks.equal(answer.code, 0, f"and is removed: {answer}")
@@ -123,9 +122,8 @@ def removal(checks, place, nodes):
     checks.equal(content(member), lives, "what the thief had replaced is back")
     member.run("put", "home", "notes", "k0", "again")
     together(checks, nodes, "and the others write on")
-    told = member.json("space", "compact", "home").one()
-    checks.that(told.get("looked_at") and told.get("held_by") != "administrator",
-                "the command waits for the founder's answer", told)
+    checks.that(until(lambda: member.json("space", "compact", "home").one().get("held_by") is None,
+                      30, pause=0.5), "nothing holds any more")
 
 
 def mesh(checks, *options):

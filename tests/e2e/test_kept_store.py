@@ -6,7 +6,8 @@ store-5.json says: a space of version 2 with a removed device, whose later write
 undo, a removed map and a tag. One that forgot changes reads as store-forgot.json says: two devices
 wrote over their values before and after a tag, and the node was compacted; it goes on like that.
 One with due times reads as store-timed.json says, and one that was compacted, upgraded, and lost
-a member then, as store-upgraded.json says."""
+a member then, as store-upgraded.json says. store-final.json is of a member of a compactable space
+that took names, heard of a removal, and compacted what the founder had confirmed."""
 
 import json
 import os
@@ -19,6 +20,7 @@ SECOND = os.path.join(ROOT, "tests", "vectors", "store-5")
 FORGOT = os.path.join(ROOT, "tests", "vectors", "store-forgot")
 TIMED = os.path.join(ROOT, "tests", "vectors", "store-timed")
 UPGRADED = os.path.join(ROOT, "tests", "vectors", "store-upgraded")
+FINAL = os.path.join(ROOT, "tests", "vectors", "store-final")
 CLOCK = "5cf173b15ae71d9edcd9b7cfe5cf4a9b3bb2706ce15f06cb6646d7c925556630"
 DIGEST = "bc82fcc0ba4a76b3f7fb523c17a52a0a711fc4b74ec149278c3778c1be9103a1"
 DEVICE = "b82769ded1a758b2fc4109bd242be1a2d63d84fd3a620764e39b6170faff9143"
@@ -108,7 +110,19 @@ def upgraded(checks):
         checks.equal(node.run("verify", "lab").code, 0, "verify after the write")
 
 
+def final(checks):
+    """A store of format 5 with checkpoints, whose founder has not confirmed the last writes."""
+    with Place("kept-final") as place:
+        node = opened(place, FINAL + ".tar.gz")
+        answers(checks, node, FINAL + ".json")
+        told = node.json("space", "compact", "fleet").one()
+        checks.equal((told["changes"], told.get("name")), (0, "office"), "the founder holds them")
+        checks.equal(node.run("put", "fleet", "r", "often", "new").code, 0, "a new write")
+        checks.equal(node.run("verify", "fleet").code, 0, "verify after the write")
+
+
 def test(checks):
+    final(checks)
     upgraded(checks)
     timed(checks)
     second(checks)

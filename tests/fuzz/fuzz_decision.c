@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that no record "access", "invite" or "name" makes its reader read where it must not, that
- * lists have as many items as they say, and that elements of a later version behind a record change
- * nothing. The first byte of an input says which record the rest is. */
+/* Shows that no record "access", "invite", "name" or "checkpoint", and no terms of a space, make
+ * their reader read where it must not, that lists have as many items as they say, and that elements
+ * of a later version behind a record change nothing. The first byte of an input says which of the
+ * first two the rest is; the other readers get all inputs. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "fuzz/kit.h"
 #include "state/access.h"
+#include "state/checkpoint.h"
 #include "state/decision.h"
 #include "state/device_name.h"
 #include "wire/msgpack_check.h"
@@ -57,6 +59,14 @@ static bool take(meshsync_bytes bytes, bool invite)
         for (size_t i = 0; i < name.len; i++) {
             kit_must(name.data[i] >= ' ');
         }
+    }
+    struct msy_decision_list cut;
+    if (msy_checkpoint_read(bytes, &cut)) {
+        tips(cut);
+    }
+    struct msy_terms terms;
+    if (msy_terms_read(bytes, &terms)) {
+        kit_must(!terms.has_recovery || bytes.len > sizeof terms.recovery);
     }
     if (invite) {
         bool good = msy_decision_read_invite(bytes, &invitation);

@@ -20,7 +20,13 @@
 #include "replica/common.h"
 #include "tries.h"
 
-enum { HISTORIES_DEFAULT = 100, SEED_BASE = 60000, ACTIONS = 140, OTHERS = MSY_FOLD_LEVEL_OTHERS };
+enum {
+    HISTORIES_DEFAULT = 100,
+    SEED_BASE = 60000,
+    ACTIONS = 140,
+    STARVED_HISTORIES = 3,
+    OTHERS = MSY_FOLD_LEVEL_OTHERS
+};
 
 enum final_rule {
     FINAL_ALL = 0,
@@ -30,6 +36,7 @@ enum final_rule {
 };
 
 static struct lab lab;
+static struct fail_memory memory;
 static enum final_rule left_out;
 static bool asleep[LAB_REPLICAS_MAX];
 static bool was_admin[LAB_REPLICAS_MAX];
@@ -426,6 +433,24 @@ static void test_each_rule_is_needed(void **state)
     }
 }
 
+/* A step that finds no memory says so, and leaves the store as it was: the lab sees to that. */
+static void test_without_memory(void **state)
+{
+    const uint64_t base = number_of("MESHSYNC_SEED", SEED_BASE);
+    (void)state;
+    lab.fail_percent = 30;
+    lab.fail_ops_max = 200;
+    for (uint64_t i = 0; i < STARVED_HISTORIES; i++) {
+        const char *wrong = play(base + i);
+        if (wrong != NULL) {
+            lab_fail(&lab, "%s", wrong);
+        }
+        lab_end(&lab);
+    }
+    lab.fail_percent = 0;
+    assert_true(lab.reached.failed_steps > 0);
+}
+
 static int setup(void **state)
 {
     (void)state;
@@ -442,11 +467,17 @@ static int setup_upgraded(void **state)
     return 0;
 }
 
+static int setup_starved(void **state)
+{
+    lab.memory = &memory;
+    return setup(state);
+}
+
 static int teardown(void **state)
 {
     (void)state;
     lab_close(&lab);
-    return 0;
+    return memory.blocks == 0 ? 0 : 1;
 }
 
 int main(void)
@@ -454,6 +485,8 @@ int main(void)
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_end_equal),
                                        cmocka_unit_test(test_each_rule_is_needed)};
     const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_all_end_equal)};
-    return cmocka_run_group_tests(tests, setup, teardown) +
-           cmocka_run_group_tests(upgraded, setup_upgraded, teardown);
+    const struct CMUnitTest starved[] = {cmocka_unit_test(test_without_memory)};
+    int failed = cmocka_run_group_tests(tests, setup, teardown);
+    failed += cmocka_run_group_tests(upgraded, setup_upgraded, teardown);
+    return failed + cmocka_run_group_tests(starved, setup_starved, teardown);
 }

@@ -141,6 +141,19 @@ uint32_t club_newcomer(uint32_t through, uint32_t ticket_version)
     return made;
 }
 
+void club_days_pass(uint64_t days)
+{
+    meshsync_error error = {0};
+    for (uint32_t i = 0; i < NODES; i++) {
+        assert_int_equal(meshsync_sim_crash(club, i, MESHSYNC_SIM_KILL), MESHSYNC_OK);
+    }
+    club_run(days * 24 * 60 * MINUTE_MS);
+    for (uint32_t i = 0; i < NODES; i++) {
+        assert_int_equal(meshsync_sim_restart(club, i, &error), MESHSYNC_OK);
+    }
+    club_run(2 * MINUTE_MS);
+}
+
 uint32_t club_took_names(void)
 {
     uint32_t count = 0;

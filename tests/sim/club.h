@@ -38,6 +38,8 @@ meshsync_space *club_space(uint32_t at);
 void club_write_over(uint32_t node, const char *key);
 /* A further node joins, which reaches just one other. Returns its number. */
 uint32_t club_newcomer(uint32_t through, uint32_t ticket_version);
+/* The nodes are off but for the last minutes, which spares the simulation their signs of life. */
+void club_days_pass(uint64_t days);
 /* How many nodes have taken names of forgotten changes. */
 uint32_t club_took_names(void);
 const uint8_t *club_key_of(uint32_t node);

@@ -17,8 +17,6 @@
 #include "sim/club.h"
 #include "tries.h"
 
-enum { DAY_MS = 24 * 60 * MINUTE_MS };
-
 static meshsync_error error;
 static uint32_t told_lost; /* Nodes that said that a decision met compacted history, as bits. */
 static uint32_t told_else; /* And something else than that they were removed. */
@@ -71,19 +69,6 @@ static void put_out(uint32_t by, uint32_t node)
         MESHSYNC_OK);
 }
 
-/* The nodes are off but for the last minutes, which spares the simulation their signs of life. */
-static void days_pass(uint64_t days)
-{
-    for (uint32_t i = 0; i < NODES; i++) {
-        assert_int_equal(meshsync_sim_crash(club, i, MESHSYNC_SIM_KILL), MESHSYNC_OK);
-    }
-    club_run(days * DAY_MS);
-    for (uint32_t i = 0; i < NODES; i++) {
-        assert_int_equal(meshsync_sim_restart(club, i, &error), MESHSYNC_OK);
-    }
-    club_run(2 * MINUTE_MS);
-}
-
 static uint64_t log_length(uint32_t node)
 {
     return club->nodes[node]->replica->lsn_last;
@@ -100,7 +85,7 @@ static void test_a_member_waits_for_each_administrator(void **state)
     club_run(MINUTE_MS);
     club_link_groups(BIT_A, BIT_ALL, false);
     club_write_over(B, "key");
-    days_pass(15); /* No mere peer holds anything now. */
+    club_days_pass(15); /* No mere peer holds anything now. */
     assert_int_equal(compact_twice(B), 0);
     const meshsync_compact_report report = compact(B);
     assert_int_equal(report.held_by, MESHSYNC_HELD_BY_ADMINISTRATOR);
@@ -116,6 +101,21 @@ static void test_a_member_waits_for_each_administrator(void **state)
     end(BIT_ALL & ~BIT_A);
 }
 
+static void test_a_removed_peer_holds_nothing(void **state)
+{
+    (void)state;
+    begin();
+    club_link_groups(BIT_D, BIT_ALL, false);
+    club_write_over(B, "key");
+    club_run(5 * MINUTE_MS);
+    assert_int_equal(compact_twice(B), 0);
+    assert_int_equal(compact(B).held_by, MESHSYNC_HELD_BY_PEER);
+    put_out(F, D);
+    club_run(MINUTE_MS);
+    assert_true(compact_twice(B) >= 3);
+    end(BIT_ALL & ~BIT_D);
+}
+
 /* B tries to compact what D wrote, while the founder removes D. */
 static void test_what_a_thief_replaced_comes_back(void **state)
 {
@@ -129,7 +129,7 @@ static void test_what_a_thief_replaced_comes_back(void **state)
     club_write_over(D, "key");
     assert_int_equal(meshsync_delete(club_space(D), "reg", meshsync_bytes_of("key"), NULL, &error),
                      MESHSYNC_OK);
-    days_pass(15);
+    club_days_pass(15);
     assert_int_equal(compact_twice(B), 0);
     put_out(F, D);
     club_link_groups(BIT_B, BIT_ALL, true);
@@ -172,7 +172,7 @@ static void test_an_idle_mesh_writes_nothing(void **state)
     assert_true(compact_twice(C) > 0);
     const uint64_t length = log_length(F);
     for (uint32_t day = 0; day < 30; day++) {
-        days_pass(1);
+        club_days_pass(1);
         for (uint32_t i = 0; i < NODES; i++) {
             assert_int_equal(compact(i).held_by, MESHSYNC_HELD_BY_NOTHING);
         }
@@ -225,6 +225,60 @@ static void test_a_decision_from_before_an_answer_is_refused(void **state)
     end(BIT_ALL);
 }
 
+/* B signs in the place of the founder, who is away, and writes a checkpoint without sense. */
+static void test_nobody_confirms_for_another(void **state)
+{
+    static const uint8_t none[] = {0x92, 1, 0x90};
+    struct msy_checkpoints in = {.txn = NULL};
+    struct msy_buf array;
+    (void)state;
+    begin();
+    club_link_groups(BIT_F, BIT_ALL, false);
+    club_write_over(A, "key");
+    club_run(MINUTE_MS);
+    in.alloc = &club->alloc;
+    in.space = club->nodes[B]->space;
+    msy_buf_init(&array, &club->alloc, 4096);
+    assert_int_equal(msy_store_begin(club->nodes[B]->store, MSY_TXN_READ, &in.txn), MESHSYNC_OK);
+    assert_int_equal(msy_checkpoint_write(&in, log_length(B), &array), MESHSYNC_OK);
+    msy_store_abort(in.txn);
+    assert_int_equal(club_commit_record(B, "seen", club_key_of(F), &array), MESHSYNC_OK);
+    msy_buf_reset(&array);
+    assert_int_equal(msy_buf_append(&array, none, sizeof none), MESHSYNC_OK);
+    assert_int_equal(club_commit_record(B, "checkpoint", club_key_of(B), &array), MESHSYNC_OK);
+    msy_buf_fini(&array);
+    club_days_pass(15);
+    assert_int_equal(compact_twice(C), 0);
+    club_link_groups(BIT_F, BIT_ALL, true);
+    club_run(MINUTE_MS);
+    assert_true(compact_twice(C) >= 3);
+    end(BIT_ALL);
+}
+
+/* R holds the recovery key, and takes the right to delete from C, who has not heard of that. R then
+ * takes no names from C, but from B. */
+static void test_names_are_taken_from_who_may_delete(void **state)
+{
+    (void)state;
+    begin();
+    club_link_groups(BIT_R, BIT_ALL, false);
+    club_write_over(B, "key");
+    club_days_pass(15);
+    assert_true(compact_twice(C) >= 3 && compact(B).changes >= 3);
+    club_decide(R, C, MESHSYNC_ROLE_READER, OTHERS);
+    club_link_groups(BIT_R, BIT_C, true);
+    club_run(5 * MINUTE_MS);
+    assert_int_equal(club_took_names(), 0);
+    assert_false(club_has(R, "key"));
+    club_link_groups(BIT_R, BIT_B, true);
+    club_run(5 * MINUTE_MS);
+    assert_int_equal(club_took_names(), 1);
+    assert_true(club_has(R, "key"));
+    club_link_groups(BIT_R, BIT_ALL, true);
+    club_run(5 * MINUTE_MS);
+    end(BIT_ALL);
+}
+
 /* ---- Drawn meshes ---- */
 
 enum { MESHES_DEFAULT = 20, MESHES_SEED = 900, MESH_STEPS = 150, MESH_QUIET_MINUTES = 15 };
@@ -264,11 +318,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_member_waits_for_each_administrator),
+        cmocka_unit_test(test_a_removed_peer_holds_nothing),
         cmocka_unit_test(test_what_a_thief_replaced_comes_back),
         cmocka_unit_test(test_a_newcomer_while_a_removal_is_on_its_way),
         cmocka_unit_test(test_an_idle_mesh_writes_nothing),
         cmocka_unit_test(test_an_administrator_that_forgot_what_it_signed),
         cmocka_unit_test(test_a_decision_from_before_an_answer_is_refused),
+        cmocka_unit_test(test_nobody_confirms_for_another),
+        cmocka_unit_test(test_names_are_taken_from_who_may_delete),
         cmocka_unit_test_teardown(test_drawn_meshes, club_tell_seed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

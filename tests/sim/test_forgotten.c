@@ -5,7 +5,7 @@
  * an earlier program that knows no names of forgotten changes, and is updated in the end. One comes
  * when most is forgotten, and the state of one is damaged. Then all show what lives by the model of
  * all changes that there ever were, with equal digests. In every other course the founder upgrades
- * the space on the way, after which nobody forgets any more.
+ * the space on the way, after which nodes forget what it has confirmed.
  *
  * MESHSYNC_FORGOTTEN says how many courses, MESHSYNC_SEED the first.
  */
@@ -37,7 +37,6 @@ enum {
 
 static struct world world;
 static uint64_t damaged, old_ones;
-static bool upgraded;
 
 static uint32_t draw(uint32_t bound)
 {
@@ -114,9 +113,7 @@ static void step(uint32_t absent)
             (void)world_act(&world, node);
         }
     } else if (what < 85) {
-        const meshsync_status status = world_forget(&world, node);
-        world_must(&world, upgraded && status == MESHSYNC_E_UNSUPPORTED ? MESHSYNC_OK : status,
-                   "forgetting");
+        world_must(&world, world_forget(&world, node), "forgetting");
     } else if (what < 88 && node != absent) {
         stop(node);
         restart(node);
@@ -152,7 +149,6 @@ static void upgrade(void)
     world_must(&world, meshsync_space_at(node, 0, &space), "the space");
     world_must(&world, meshsync_space_upgrade(space, MESHSYNC_UPGRADE_IF_READY, &error),
                error.message);
-    upgraded = true;
 }
 
 static void play(uint64_t seed)
@@ -167,7 +163,6 @@ static void play(uint64_t seed)
     const uint32_t gone_at = draw(STEPS / 2);
     const uint32_t back_at = gone_at + draw(STEPS / 2);
     const uint32_t upgrade_at = seed % 2 == 0 ? STEPS / 2 + draw(STEPS / 2) : STEPS;
-    upgraded = false;
     if (old != UINT32_MAX) {
         install(old, MSY_FEATURE_NAMES);
         old_ones += 1;

@@ -49,14 +49,13 @@ def test_compacting_waits_for_administrators(mesh, fleet):
     ben = mesh("ben").join(home.invite(), wait=20)
     for number in range(5):
         ben.wait(ben.table("notes").put("key", number), peers=1, timeout=20)
-    assert until(lambda: ben.compact().changes > 0)
+    assert until(lambda: ben.compact().readable_since is not None)
     founder = office.id
     office.close()
     ben.table("notes")["key"] = 5
     ben.table("notes")["key"] = 6
     told = ben.compact()
-    assert told.held_by in ("administrator", "peer")
-    assert (told.device, told.name) == (founder, "office")
+    assert (told.held_by, told.device, told.name) == ("administrator", founder, "office")
 
 
 def test_an_upgraded_space_has_an_administrator(mesh):
