@@ -268,8 +268,7 @@ static meshsync_status decide_record(struct decide *decide, const struct decide_
                                     .actions = wish->actions,
                                     .level = wish->level,
                                     .own = ruling->own,
-                                    .has_invite = ruling->has_invite,
-                                    .name = msy_key_name(ruling->name)};
+                                    .has_invite = ruling->has_invite};
     memcpy(decision.invite, ruling->invite, sizeof decision.invite);
     msy_buf_reset(&decide->array);
     msy_buf_reset(&decide->payload);

@@ -4,6 +4,7 @@
 #include "base/error.h"
 #include "replica/commit.h"
 #include "replica/common.h"
+#include "replica/judging.h"
 #include "replica/standing.h"
 #include "state/state.h"
 
@@ -30,9 +31,10 @@ static meshsync_status door_owner(struct msy_replica *replica, uint32_t space, u
             break;
         }
         status = msy_ruling_invite(replica->txn, space, ruling.invite, &invite);
-        if (status == MESHSYNC_OK) {
-            memcpy(device, invite.author, sizeof invite.author);
+        if (status != MESHSYNC_OK || !invite.own) {
+            break;
         }
+        memcpy(device, invite.author, sizeof invite.author);
     }
     msy_ruling_fini(&ruling);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -78,8 +80,7 @@ static meshsync_status door_judge(struct msy_replica *replica, struct msy_space_
         status = msy_standing_now(replica, space, self, &own);
     }
     if (status == MESHSYNC_OK) {
-        status =
-            msy_ruling_used(replica->alloc, replica->txn, space->number, guest->key, invite, &used);
+        used = msy_judge_used(msy_judging_latest(space), guest->key);
     }
     if (status == MESHSYNC_OK && invite->own) {
         status = door_same_owner(replica, space->number, self, invite->author, &same);
@@ -100,7 +101,7 @@ static meshsync_status door_look_at(struct msy_replica *replica, struct msy_spac
     struct msy_access access;
     *guest = (struct door_guest){.device = device};
     meshsync_status status = msy_standing_now(replica, space, device, &access);
-    if (status != MESHSYNC_OK || access.member) {
+    if (status != MESHSYNC_OK || access.member || access.why == MSY_ACCESS_REMOVED) {
         return status;
     }
     msy_ruling_init(&ruling, replica->alloc);

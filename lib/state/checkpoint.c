@@ -131,9 +131,9 @@ static meshsync_status checkpoint_heed_decisions(const struct msy_checkpoints *i
             status = checkpoint_leaf(in, "access", device, &leaf);
         }
         if (status == MESHSYNC_OK && leaf.last_lsn >= *until) {
-            status = checkpoint_leaf(in, "member", device, &leaf);
-            const bool late = leaf.entries_count > 0 && leaf.entries[0].lsn >= *until;
-            *until = late ? *until : 0;
+            uint64_t joined = 0;
+            status = msy_ruling_first_seen(in->txn, in->space, device, &joined);
+            *until = joined >= *until ? *until : 0;
         }
     }
     msy_leaf_fini(&leaf);

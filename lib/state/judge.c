@@ -633,6 +633,12 @@ const uint8_t *msy_judge_device(const struct msy_judge *judge, uint32_t index)
     return index < judge->devices_count ? judge->devices[index] : NULL;
 }
 
+uint64_t msy_judge_used(const struct msy_judge *judge, const uint8_t invite[32])
+{
+    const struct judge_ticket *ticket = judge_ticket(judge, invite);
+    return ticket != NULL ? ticket->used : 0;
+}
+
 bool msy_judge_overuse(const struct msy_judge *judge, const uint8_t device[32],
                        struct msy_judge_overuse *over)
 {

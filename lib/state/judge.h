@@ -41,6 +41,8 @@ const uint8_t *msy_judge_device(const struct msy_judge *judge, uint32_t index);
 /* Would a device come in by an invitation that had not expired at at_ms? */
 bool msy_judge_opens(const struct msy_judge *judge, const uint8_t device[32],
                      const uint8_t invite[32], uint64_t at_ms);
+/* Counts the devices of which a decision says that they came by an invitation. */
+uint64_t msy_judge_used(const struct msy_judge *judge, const uint8_t invite[32]);
 
 struct msy_judge_overuse {
     const uint8_t *opener; /* Device that let this one in; lent by the judge. */

@@ -151,38 +151,7 @@ meshsync_status msy_ruling_from(struct msy_ruling *ruling, struct msy_store_txn 
     return status;
 }
 
-/* ---- Earlier decisions ---- */
-
-static void ruling_take(struct msy_ruling *ruling, const struct msy_decision *decision)
-{
-    ruling->decisions_count += 1;
-    ruling->own = ruling->own || decision->own;
-    if (decision->has_invite) {
-        ruling->has_invite = true;
-        memcpy(ruling->invite, decision->invite, sizeof ruling->invite);
-    }
-    if (decision->name.len > 0) {
-        memcpy(ruling->name, decision->name.data, decision->name.len);
-        ruling->name[decision->name.len] = '\0';
-    }
-}
-
-static meshsync_status ruling_leaf(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                   const struct msy_leaf *leaf)
-{
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < leaf->entries_count && status == MESHSYNC_OK; i++) {
-        struct msy_decision decision;
-        meshsync_bytes payload;
-        meshsync_bytes array;
-        status = msy_control_payload(txn, &leaf->entries[i], &payload);
-        if (status == MESHSYNC_OK && leaf->entries[i].kind == MSY_CONTROL_KIND_VALUE &&
-            msy_control_array(payload, &array) && msy_decision_read(array, &decision)) {
-            ruling_take(ruling, &decision);
-        }
-    }
-    return status;
-}
+/* ---- All that was ever written at a path ---- */
 
 /* The path of a control record: a word and a key. */
 struct ruling_path {
@@ -197,78 +166,6 @@ static meshsync_bytes ruling_path(struct ruling_path *path, const char *word, co
     (void)msy_path_append(path->bytes, &path->len, sizeof path->bytes, msy_bytes(key, 32));
     return msy_bytes(path->bytes, path->len);
 }
-
-static meshsync_status ruling_decisions(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                        uint32_t space, const uint8_t device[32])
-{
-    struct ruling_path path;
-    struct msy_leaf leaf;
-    msy_leaf_init(&leaf, ruling->alloc);
-    meshsync_status status =
-        msy_control_leaf(txn, space, ruling_path(&path, "access", device), &leaf);
-    if (status == MESHSYNC_OK) {
-        status = ruling_leaf(ruling, txn, &leaf);
-    }
-    msy_leaf_fini(&leaf);
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
-/* What the device's member record says. */
-struct ruling_member {
-    uint8_t invite[32];
-    uint64_t lsn; /* 0: there is none with a good proof. */
-};
-
-static meshsync_status ruling_member(struct msy_alloc *alloc, struct msy_store_txn *txn,
-                                     uint32_t space, const uint8_t device[32],
-                                     struct ruling_member *member)
-{
-    struct ruling_path path;
-    struct msy_leaf leaf;
-    struct msy_space_row_descriptor row;
-    memset(member, 0, sizeof *member);
-    msy_leaf_init(&leaf, alloc);
-    meshsync_status status = msy_access_row(txn, space, &row);
-    if (status == MESHSYNC_OK) {
-        status = msy_control_leaf(txn, space, ruling_path(&path, "member", device), &leaf);
-    }
-    for (uint32_t i = 0; i < leaf.entries_count && status == MESHSYNC_OK && member->lsn == 0; i++) {
-        uint8_t proof[64];
-        meshsync_bytes payload;
-        meshsync_bytes array;
-        status = msy_control_payload(txn, &leaf.entries[i], &payload);
-        if (status == MESHSYNC_OK && msy_control_array(payload, &array) &&
-            msy_access_read_member(array, member->invite, proof) &&
-            msy_ticket_check(row.id, member->invite, device, proof)) {
-            member->lsn = leaf.entries[i].lsn;
-        }
-    }
-    msy_wipe(&row, sizeof row);
-    msy_leaf_fini(&leaf);
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
-static meshsync_status ruling_read_decisions(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                             uint32_t space, const uint8_t device[32])
-{
-    msy_ruling_fini(ruling);
-    return ruling_decisions(ruling, txn, space, device);
-}
-
-meshsync_status msy_ruling_read(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                uint32_t space, const uint8_t device[32])
-{
-    meshsync_status status = ruling_read_decisions(ruling, txn, space, device);
-    if (status == MESHSYNC_OK && !ruling->has_invite) { /* So it stays known who let it in. */
-        struct ruling_member member;
-        status = ruling_member(ruling->alloc, txn, space, device, &member);
-        ruling->has_invite = status == MESHSYNC_OK && member.lsn != 0;
-        memcpy(ruling->invite, member.invite, sizeof ruling->invite);
-    }
-    return status;
-}
-
-/* ---- All that was ever written at a path ---- */
 
 /* Is told of each op that has a value, the newest first. */
 typedef meshsync_status (*ruling_fn)(void *user, const struct msy_back_change *change,
@@ -443,34 +340,161 @@ meshsync_status msy_ruling_invite(struct msy_store_txn *txn, uint32_t space, con
     return status == MESHSYNC_OK && invite->lsn == 0 ? MESHSYNC_E_NOT_FOUND : status;
 }
 
+/* ---- How a device came in ---- */
+
+/* Any member can write over these records, or delete them. So all count that were ever written. */
+
+struct ruling_decisions {
+    struct msy_ruling *ruling;
+    const uint8_t *key; /* NULL, or of an invitation: */
+    bool names_key;     /* one of them names it. */
+};
+
+/* The oldest comes last, and says by which invitation. */
+static meshsync_status ruling_see_decision(void *user, const struct msy_back_change *change,
+                                           const struct msy_back_op *op, meshsync_bytes payload)
+{
+    struct ruling_decisions *look = (struct ruling_decisions *)user;
+    struct msy_ruling *ruling = look->ruling;
+    struct msy_decision decision;
+    meshsync_bytes array;
+    (void)change;
+    (void)op;
+    if (!msy_control_array(payload, &array) || !msy_decision_read(array, &decision)) {
+        return MESHSYNC_OK;
+    }
+    ruling->decisions_count += 1;
+    if (decision.has_invite) {
+        ruling->has_invite = true;
+        ruling->own = decision.own;
+        memcpy(ruling->invite, decision.invite, sizeof ruling->invite);
+        look->names_key =
+            look->names_key ||
+            (look->key != NULL && memcmp(decision.invite, look->key, sizeof decision.invite) == 0);
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status ruling_decisions(struct ruling_decisions *look, struct msy_store_txn *txn,
+                                        uint32_t space, const uint8_t device[32])
+{
+    struct ruling_path path;
+    msy_ruling_fini(look->ruling);
+    look->names_key = false;
+    meshsync_status status =
+        ruling_each(txn, space, ruling_path(&path, "access", device), ruling_see_decision, look);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* The last member record that a device wrote itself, with a good proof. */
+struct ruling_member {
+    struct msy_store_txn *txn;
+    uint32_t space;
+    const uint8_t *device;
+    const uint8_t *wanted; /* NULL, or an invitation: a record under it goes before all others. */
+    uint8_t id[MESHSYNC_SPACE_ID_BYTES];
+    uint8_t invite[32];
+    uint64_t at_ms;
+    bool found;
+};
+
+static meshsync_status ruling_see_member(void *user, const struct msy_back_change *change,
+                                         const struct msy_back_op *op, meshsync_bytes payload)
+{
+    struct ruling_member *member = (struct ruling_member *)user;
+    uint8_t invite[32];
+    uint8_t author[32];
+    uint8_t proof[64];
+    uint64_t at_ms = 0;
+    meshsync_bytes array;
+    (void)op;
+    if (!msy_control_array(payload, &array) || !msy_access_read_member(array, invite, proof) ||
+        (member->found &&
+         (member->wanted == NULL || memcmp(invite, member->wanted, sizeof invite) != 0))) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_access_author(member->txn, member->space, change->lsn, author, &at_ms);
+    if (status == MESHSYNC_OK && memcmp(author, member->device, sizeof author) == 0 &&
+        msy_ticket_check(member->id, invite, author, proof)) {
+        memcpy(member->invite, invite, sizeof member->invite);
+        member->at_ms = at_ms;
+        member->found = true;
+    }
+    return status;
+}
+
+static meshsync_status ruling_member(struct ruling_member *member)
+{
+    struct ruling_path path;
+    struct msy_space_row_descriptor row;
+    meshsync_status status = msy_access_row(member->txn, member->space, &row);
+    if (status == MESHSYNC_OK) {
+        memcpy(member->id, row.id, sizeof member->id);
+        status =
+            ruling_each(member->txn, member->space, ruling_path(&path, "member", member->device),
+                        ruling_see_member, member);
+    }
+    msy_wipe(&row, sizeof row);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* A decision is believed about the invitation only if the device has proved that it had it. */
+meshsync_status msy_ruling_read(struct msy_ruling *ruling, struct msy_store_txn *txn,
+                                uint32_t space, const uint8_t device[32])
+{
+    struct ruling_decisions look = {.ruling = ruling};
+    struct ruling_member member = {.txn = txn, .space = space, .device = device};
+    meshsync_status status = ruling_decisions(&look, txn, space, device);
+    member.wanted = ruling->has_invite ? ruling->invite : NULL;
+    if (status == MESHSYNC_OK) {
+        status = ruling_member(&member);
+    }
+    ruling->own = ruling->own && memcmp(ruling->invite, member.invite, sizeof member.invite) == 0;
+    ruling->has_invite = status == MESHSYNC_OK && member.found;
+    ruling->joined_ms = member.at_ms;
+    memcpy(ruling->invite, member.invite, sizeof ruling->invite);
+    return status;
+}
+
 meshsync_status msy_ruling_coming(struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], struct msy_ruling_coming *coming)
 {
     struct msy_alloc alloc;
     struct msy_ruling ruling;
-    struct ruling_member member;
     struct msy_ruling_invite invite;
-    uint8_t author[32];
     memset(coming, 0, sizeof *coming);
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_ruling_init(&ruling, &alloc);
-    meshsync_status status = ruling_read_decisions(&ruling, txn, space, device);
-    if (status == MESHSYNC_OK) {
-        status = ruling_member(&alloc, txn, space, device, &member);
+    meshsync_status status = msy_ruling_read(&ruling, txn, space, device);
+    coming->joined_ms = ruling.joined_ms;
+    if (ruling.has_invite) {
+        status = msy_ruling_invite(txn, space, ruling.invite, &invite);
     }
-    const bool has = status == MESHSYNC_OK && (ruling.has_invite || member.lsn != 0);
-    if (has && member.lsn != 0) {
-        status = msy_access_author(txn, space, member.lsn, author, &coming->joined_ms);
-    }
-    if (has && status == MESHSYNC_OK) {
-        status = msy_ruling_invite(txn, space, ruling.has_invite ? ruling.invite : member.invite,
-                                   &invite);
-    }
-    if (has && status == MESHSYNC_OK) {
+    if (ruling.has_invite && status == MESHSYNC_OK) {
         memcpy(coming->inviter, invite.author, sizeof coming->inviter);
         coming->invited_ms = invite.made_ms;
     }
     msy_ruling_fini(&ruling);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_status ruling_see_place(void *user, const struct msy_back_change *change,
+                                        const struct msy_back_op *op, meshsync_bytes payload)
+{
+    (void)op;
+    (void)payload;
+    *(uint64_t *)user = change->lsn;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_ruling_first_seen(struct msy_store_txn *txn, uint32_t space,
+                                      const uint8_t device[32], uint64_t *lsn)
+{
+    struct ruling_path path;
+    *lsn = 0;
+    meshsync_status status =
+        ruling_each(txn, space, ruling_path(&path, "member", device), ruling_see_place, lsn);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
@@ -520,12 +544,14 @@ meshsync_status msy_ruling_used(struct msy_alloc *alloc, struct msy_store_txn *t
     while (status == MESHSYNC_OK) {
         bool by = false;
         if (invite->uses == 0) {
-            struct ruling_member member;
-            status = ruling_member(alloc, txn, space, device, &member);
-            by = member.lsn != 0 && memcmp(member.invite, key, sizeof member.invite) == 0;
+            struct ruling_member member = {
+                .txn = txn, .space = space, .device = device, .wanted = key};
+            status = ruling_member(&member);
+            by = member.found && memcmp(member.invite, key, sizeof member.invite) == 0;
         } else {
-            status = ruling_read_decisions(&ruling, txn, space, device);
-            by = ruling.has_invite && memcmp(ruling.invite, key, sizeof ruling.invite) == 0;
+            struct ruling_decisions look = {.ruling = &ruling, .key = key};
+            status = ruling_decisions(&look, txn, space, device);
+            by = look.names_key;
         }
         *used += by ? 1 : 0;
         if (status == MESHSYNC_OK) {

@@ -12,12 +12,12 @@
 #include "wire/change.h"
 
 struct msy_ruling {
-    uint32_t decisions_count; /* That nobody wrote over or deleted. */
-    bool own;                 /* As in struct msy_decision, of any of them. */
-    bool has_invite;
+    uint32_t decisions_count; /* That were ever written, by whomever. */
+    bool own;                 /* It came as a device of its inviter's own. */
+    bool has_invite;          /* It has proved that it had this invitation, */
     uint8_t invite[32];
-    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Zero-terminated. */
-    struct msy_tip *from;                   /* Owned; see msy_ruling_from(). */
+    uint64_t joined_ms;   /* at this time by its own clock. */
+    struct msy_tip *from; /* Owned; see msy_ruling_from(). */
     uint32_t from_count, from_cap;
     struct msy_alloc *alloc;
 };
@@ -73,6 +73,9 @@ struct msy_ruling_coming {
 };
 meshsync_status msy_ruling_coming(struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], struct msy_ruling_coming *coming);
+/* The LSN of the first member record of a device; 0: there is none. */
+meshsync_status msy_ruling_first_seen(struct msy_store_txn *txn, uint32_t space,
+                                      const uint8_t device[32], uint64_t *lsn);
 /* How many devices an invitation let in: of one for any number those that joined by it, of others
  * those that a member let in for it. */
 meshsync_status msy_ruling_used(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,

@@ -90,7 +90,7 @@ def test(checks):
             values(checks, node)
             checks.equal(node.run("verify", "notes").code, 0, "verify")
         withdraw(mesh, founder, before)
-        checks.equal(founder.run("space", "compact", "notes").code, 5, "it is not compacted")
+        checks.equal(founder.run("space", "compact", "notes").code, 0, "it can be compacted")
 
 
 if __name__ == "__main__":

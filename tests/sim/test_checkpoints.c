@@ -161,6 +161,25 @@ static void test_a_newcomer_while_a_removal_is_on_its_way(void **state)
     end(BIT_ALL & ~BIT_D);
 }
 
+/* Else a space that is joined all the time would need its administrators all the time. */
+static void test_a_decision_about_a_newcomer_holds_nothing(void **state)
+{
+    (void)state;
+    for (uint32_t about_newcomer = 0; about_newcomer < 2; about_newcomer++) {
+        begin();
+        club_decide(F, A, ALL, 2);
+        club_write_over(B, "key");
+        club_run(MINUTE_MS);
+        assert_true(compact_twice(B) >= 3);
+        club_link_groups(BIT_F, BIT_ALL, false);
+        const uint32_t late = club_newcomer(B, 2);
+        club_decide(A, about_newcomer == 1 ? late : D, MESHSYNC_ROLE_READER, OTHERS);
+        club_days_pass(15);
+        assert_int_equal(compact(C).changes > 0, about_newcomer);
+        meshsync_sim_free(club);
+    }
+}
+
 /* All compact each day of a month. */
 static void test_an_idle_mesh_writes_nothing(void **state)
 {
@@ -321,6 +340,7 @@ int main(void)
         cmocka_unit_test(test_a_removed_peer_holds_nothing),
         cmocka_unit_test(test_what_a_thief_replaced_comes_back),
         cmocka_unit_test(test_a_newcomer_while_a_removal_is_on_its_way),
+        cmocka_unit_test(test_a_decision_about_a_newcomer_holds_nothing),
         cmocka_unit_test(test_an_idle_mesh_writes_nothing),
         cmocka_unit_test(test_an_administrator_that_forgot_what_it_signed),
         cmocka_unit_test(test_a_decision_from_before_an_answer_is_refused),

@@ -120,7 +120,8 @@ struct msy_replica_effect kit_put(struct kit *kit, const char *collection, meshs
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
     struct msy_request request;
-    struct msy_intent intent = {.type = MSY_INTENT_PUT, .collection = msy_key_name(collection)};
+    struct msy_intent intent = {.type = payload.len > 0 ? MSY_INTENT_PUT : MSY_INTENT_DELETE,
+                                .collection = msy_key_name(collection)};
     struct msy_replica_event event = {
         .type = MSY_REPLICA_COMMIT, .space = kit->space, .request = &request};
     assert_true(msy_path_append(path, &len, sizeof path, first));
@@ -134,6 +135,12 @@ struct msy_replica_effect kit_put(struct kit *kit, const char *collection, meshs
     struct msy_replica_effect done = kit_step(kit, &event);
     msy_request_fini(&request);
     return done;
+}
+
+struct msy_replica_effect kit_delete(struct kit *kit, const char *collection, meshsync_bytes first,
+                                     meshsync_bytes second)
+{
+    return kit_put(kit, collection, first, second, msy_bytes(NULL, 0));
 }
 
 static struct msy_replica_effect kit_record(struct kit *kit, const char *word, meshsync_bytes name,

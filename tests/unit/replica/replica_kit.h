@@ -36,6 +36,9 @@ struct msy_replica_effect kit_create_second(struct kit *kit, meshsync_bytes name
  * the control collection. */
 struct msy_replica_effect kit_put(struct kit *kit, const char *collection, meshsync_bytes first,
                                   meshsync_bytes second, meshsync_bytes payload);
+/* Deletes such a path. */
+struct msy_replica_effect kit_delete(struct kit *kit, const char *collection, meshsync_bytes first,
+                                     meshsync_bytes second);
 /* A schema record [1, type, view, merge, merge version, 0]. */
 struct msy_replica_effect kit_schema(struct kit *kit, const char *name, uint64_t type,
                                      uint64_t view);

@@ -213,6 +213,104 @@ static void test_a_ticket_that_is_over(void **state)
     assert_false(access_of(&kits[0], &kits[2]).member);
 }
 
+/* ---- Any member can write over decisions, or delete them. That must open no door. ---- */
+
+static void overwrite(struct kit *by, const char *word, const struct kit *about,
+                      const struct msy_decision *decision)
+{
+    struct msy_buf array;
+    struct msy_buf payload;
+    msy_buf_init(&array, &by->alloc, 512);
+    msy_buf_init(&payload, &by->alloc, 512);
+    assert_int_equal(decision != NULL ? msy_decision_write(decision, &array)
+                                      : msy_buf_append_u8(&array, 0x90),
+                     MESHSYNC_OK);
+    const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = msy_buf_bytes(&array)};
+    assert_int_equal(msy_value_encode(&value, &payload, NULL), MESHSYNC_OK);
+    assert_int_equal(kit_put(by, "", msy_key_name(word),
+                             msy_bytes(msy_identity_public(about->identity), 32),
+                             msy_buf_bytes(&payload))
+                         .status,
+                     MESHSYNC_OK);
+    msy_buf_fini(&payload);
+    msy_buf_fini(&array);
+}
+
+static void meet(struct kit *one, struct kit *other)
+{
+    assert_int_equal(kit_bring(one, other).status, MESHSYNC_OK);
+    assert_int_equal(kit_bring(other, one).status, MESHSYNC_OK);
+}
+
+static void test_a_used_ticket_stays_used(void **state)
+{
+    const struct msy_decision_invite one = {.uses = 1, .actions = MSY_ACTIONS_ALL};
+    const struct msy_decision reader = {.actions = MSY_ACTION_READ, .level = MSY_FOLD_LEVEL_OTHERS};
+    struct msy_ticket ticket;
+    (void)state;
+    make_ticket(&kits[0], &one, &ticket);
+    join(&kits[1], &ticket);
+    meet(&kits[0], &kits[1]);
+    overwrite(&kits[0], "access", &kits[1], &reader);
+    meet(&kits[0], &kits[1]);
+    overwrite(&kits[1], "access", &kits[1], NULL);
+    join(&kits[2], &ticket);
+    meet(&kits[1], &kits[2]);
+    meet(&kits[0], &kits[1]);
+    assert_int_equal(access_of(&kits[0], &kits[1]).actions, MSY_ACTION_READ);
+    assert_false(access_of(&kits[0], &kits[2]).member);
+}
+
+static void test_a_removed_device_is_not_let_in_again(void **state)
+{
+    const struct msy_decision_invite some = {.uses = 5, .actions = MSY_ACTIONS_ALL};
+    const struct msy_decision out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
+    struct msy_ticket ticket;
+    (void)state;
+    make_ticket(&kits[0], &some, &ticket);
+    for (int i = 1; i <= 2; i++) {
+        join(&kits[i], &ticket);
+        meet(&kits[0], &kits[i]);
+    }
+    overwrite(&kits[0], "access", &kits[1], &out);
+    meet(&kits[0], &kits[2]);
+    const uint8_t *removed = msy_identity_public(kits[1].identity);
+    assert_int_equal(
+        kit_delete(&kits[2], "", msy_key_name("access"), msy_bytes(removed, 32)).status,
+        MESHSYNC_OK);
+    meet(&kits[0], &kits[2]);
+    tick(&kits[0], PATIENCE_MS);
+    assert_int_equal(access_of(&kits[0], &kits[1]).why, MSY_ACCESS_REMOVED);
+}
+
+/* Else who is removed with all that it invited could take others along. */
+static void test_nobody_claims_to_have_invited_a_device(void **state)
+{
+    const struct msy_decision_invite all = {.actions = MSY_ACTIONS_ALL};
+    struct msy_decision claim = {
+        .has_invite = true, .actions = MSY_ACTIONS_ALL, .level = MSY_FOLD_LEVEL_OTHERS};
+    struct msy_ruling_coming coming;
+    struct msy_store_txn *txn = NULL;
+    struct msy_ticket ticket;
+    (void)state;
+    make_ticket(&kits[0], &all, &ticket);
+    for (int i = 1; i <= 2; i++) {
+        join(&kits[i], &ticket);
+        meet(&kits[0], &kits[i]);
+    }
+    make_ticket(&kits[2], &all, &ticket);
+    msy_sign_public(claim.invite, ticket.invite_seed);
+    overwrite(&kits[2], "access", &kits[1], &claim);
+    overwrite(&kits[2], "member", &kits[1], NULL);
+    meet(&kits[0], &kits[2]);
+    assert_int_equal(msy_store_begin(kits[0].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(
+        msy_ruling_coming(txn, kits[0].space, msy_identity_public(kits[1].identity), &coming),
+        MESHSYNC_OK);
+    msy_store_abort(txn);
+    assert_memory_equal(coming.inviter, msy_identity_public(kits[0].identity), 32);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -225,6 +323,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_ticket_used_on_both_sides_of_a_partition, open_kits,
                                         close_kits),
         cmocka_unit_test_setup_teardown(test_a_ticket_that_is_over, open_kits, close_kits),
+        cmocka_unit_test_setup_teardown(test_a_used_ticket_stays_used, open_kits, close_kits),
+        cmocka_unit_test_setup_teardown(test_a_removed_device_is_not_let_in_again, open_kits,
+                                        close_kits),
+        cmocka_unit_test_setup_teardown(test_nobody_claims_to_have_invited_a_device, open_kits,
+                                        close_kits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
