@@ -187,6 +187,11 @@ static meshsync_status decide_came_by(const struct decide *decide, const uint8_t
             return status;
         }
         status = msy_ruling_coming(decide->txn, space->number, at, &coming);
+        if (status == MESHSYNC_OK && coming.invited_ms == 0 && access.why == MSY_ACCESS_LET_IN) {
+            /* It had no ticket, but somebody's word. */
+            status = msy_access_author(decide->txn, space->number, access.decision_lsn,
+                                       coming.inviter, &coming.invited_ms);
+        }
         if (status != MESHSYNC_OK) {
             return status;
         }

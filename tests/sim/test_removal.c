@@ -161,6 +161,24 @@ static void test_a_removal_without_force_cuts_nothing_off(void **state)
     }
 }
 
+/* A changed program can let a device in by a decision alone. */
+static void test_a_device_without_a_ticket_goes_with_who_let_it_in(void **state)
+{
+    meshsync_error error = {0};
+    uint32_t made = 0;
+    (void)state;
+    club_begin(2);
+    assert_int_equal(meshsync_sim_node_add(club, &made, &error), MESHSYNC_OK);
+    assert_int_equal(club_decide_from(D, made, ALL, OTHERS, NULL, 0), MESHSYNC_OK);
+    club_run(MINUTE_MS);
+    assert_true(club_access_at(F, made).member);
+    assert_int_equal(
+        meshsync_access_revoke(club_space(F), club_key_of(D), MESHSYNC_REVOKE_INVITED, &error),
+        MESHSYNC_OK);
+    assert_false(club_access_at(F, made).member);
+    meshsync_sim_free(club);
+}
+
 /* Two administrators remove D, each with what it has. Taking D back lets all count again. */
 static void test_taken_back_after_two_removals(void **state)
 {
@@ -406,6 +424,7 @@ int main(void)
         cmocka_unit_test(test_removed_while_away),
         cmocka_unit_test(test_taken_back),
         cmocka_unit_test(test_a_removal_without_force_cuts_nothing_off),
+        cmocka_unit_test(test_a_device_without_a_ticket_goes_with_who_let_it_in),
         cmocka_unit_test(test_taken_back_after_two_removals),
         cmocka_unit_test(test_equals_and_the_recovery_key),
         cmocka_unit_test(test_a_fork_behind_the_cut),
