@@ -14,6 +14,7 @@ struct fold_record {
     int32_t next_under; /* Member record under the same invitation. */
     bool applies;       /* The look at hand is not covered by its `from`. */
     bool barred;        /* The device had been put out when it wrote this member record. */
+    bool seen;          /* This member record lies before all decisions about its device. */
     bool opens;         /* The author of this invitation may invite. */
 };
 
@@ -210,14 +211,16 @@ static void fold_let_in(struct msy_fold *fold, uint32_t device, uint32_t actions
     }
 }
 
-static void fold_invitation(struct msy_fold *fold, uint32_t number, uint32_t actions)
+/* An invitation ends with its author's right to invite, but not for what a decision about a guest
+ * has left as it was. */
+static void fold_invitation(struct msy_fold *fold, uint32_t number, uint32_t actions, bool opens)
 {
     const struct msy_fold_record *invitation = &fold->input.records[number];
-    fold->records[number].opens = true;
+    fold->records[number].opens = opens;
     for (int32_t i = fold->under[invitation->subject]; i != MSY_FOLD_NONE && !invitation->counted;
          i = fold->records[i].next_under) {
         const struct msy_fold_record *member = &fold->input.records[i];
-        if (!fold->records[i].barred &&
+        if (!fold->records[i].barred && (opens || fold->records[i].seen) &&
             (invitation->time_ms == 0 || member->time_ms <= invitation->time_ms)) {
             fold_let_in(fold, fold_author(fold, member), actions & invitation->actions, (uint32_t)i,
                         (int32_t)number);
@@ -234,9 +237,7 @@ static void fold_records_by(struct msy_fold *fold, uint32_t device)
         bool lets = record->type == MSY_FOLD_DECISION && fold->records[i].force == FOLD_NO_FORCE &&
                     !record->out && record->level == MSY_FOLD_LEVEL_OTHERS &&
                     record->from_count == 0;
-        bool invites = record->type == MSY_FOLD_INVITATION && now.member &&
-                       (record->own || (now.actions & MSY_ACTION_INVITE) != 0);
-        if (!lets && !invites) {
+        if (!lets && record->type != MSY_FOLD_INVITATION) {
             continue;
         }
         const struct msy_fold_answer there = msy_fold_may(fold, device, &record->at);
@@ -247,7 +248,8 @@ static void fold_records_by(struct msy_fold *fold, uint32_t device)
             fold_let_in(fold, record->subject, record->actions & there.actions, (uint32_t)i,
                         MSY_FOLD_NONE);
         } else {
-            fold_invitation(fold, (uint32_t)i, there.actions);
+            fold_invitation(fold, (uint32_t)i, there.actions,
+                            now.member && (record->own || (now.actions & MSY_ACTION_INVITE) != 0));
         }
     }
 }
@@ -257,8 +259,11 @@ static void fold_joins(struct msy_fold *fold)
     for (uint32_t i = 0; i < fold->input.records_count; i++) {
         const struct msy_fold_record *record = &fold->input.records[i];
         if (record->type == MSY_FOLD_MEMBER) {
-            fold->records[i].barred =
-                fold_look(fold, fold_author(fold, record), &record->at, MSY_FOLD_LEVELS).out;
+            const uint32_t device = fold_author(fold, record);
+            const struct fold_view there = fold_look(fold, device, &record->at, MSY_FOLD_LEVELS);
+            fold->records[i].barred = there.out;
+            fold->records[i].seen =
+                !there.decided && fold_look(fold, device, NULL, MSY_FOLD_LEVELS).decided;
         }
     }
     for (uint32_t i = 0; i < fold->input.devices_count; i++) {

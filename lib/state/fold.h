@@ -19,7 +19,9 @@
  *
  * Two things let a device in: a decision without force that gives no level and cuts nothing off, by
  * somebody who may invite or who says that it is a device of its own; and a member record under an
- * invitation whose author may do the same, there and now. Neither gives more than its author has.
+ * invitation whose author may do the same, there and now. "Now" is not asked where there are
+ * decisions about the device, all of which leave the record as it was. Neither gives more than its
+ * author has.
  *
  * This version looks at no parts, labels or times of decisions.
  */

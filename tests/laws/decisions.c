@@ -207,10 +207,10 @@ static bool oracle_members(struct oracle *oracle, int invite)
 {
     const struct world_change *invitation = &oracle->world->changes[invite];
     bool more = false;
-    if (!oracle_invites(oracle, invitation->device, invite) ||
-        !oracle_invites(oracle, invitation->device, WORLD_NOW)) {
+    if (!oracle_invites(oracle, invitation->device, invite)) {
         return false;
     }
+    const bool opens = oracle_invites(oracle, invitation->device, WORLD_NOW);
     uint32_t actions = oracle_may(oracle, invitation->device, invite).actions;
     for (int i = 0; i < oracle->world->count; i++) {
         const struct world_change *change = &oracle->world->changes[i];
@@ -219,7 +219,10 @@ static bool oracle_members(struct oracle *oracle, int invite)
             continue;
         }
         struct world_set decided = oracle_decided(oracle, change->device, i, MSY_FOLD_LEVELS);
-        if (oracle->without == WORLD_OUT_MAY_JOIN || oracle_all(oracle, &decided).member) {
+        struct world_set now = oracle_decided(oracle, change->device, WORLD_NOW, MSY_FOLD_LEVELS);
+        const bool seen = set_count(&decided) == 0 && set_count(&now) > 0;
+        if ((opens || seen) &&
+            (oracle->without == WORLD_OUT_MAY_JOIN || oracle_all(oracle, &decided).member)) {
             more = oracle_let_in(oracle, change->device, actions) || more;
         }
     }

@@ -292,15 +292,14 @@ static void test_a_fork_behind_the_cut(void **state)
     meshsync_sim_free(club);
 }
 
-/* C joined by an invitation of A. When A is removed C is out, too, until somebody lets it in. */
-static void test_a_removed_inviter(void **state)
+/* C comes in by a ticket of A, and writes. */
+static void begin_with_a_guest(void)
 {
     static const uint8_t invitation[] = {0x94, 1, 0, 0, 0};
     meshsync_sim_options options;
     meshsync_error error = {0};
     struct msy_buf array;
     uint8_t invite[32];
-    (void)state;
     meshsync_sim_options_init(&options, sizeof options);
     options.nodes_count = C + 1;
     assert_int_equal(meshsync_sim_new(&options, &club, &error), MESHSYNC_OK);
@@ -326,6 +325,37 @@ static void test_a_removed_inviter(void **state)
     club_put(C, "guest");
     club_run(MINUTE_MS);
     assert_true(club_has(B, "guest"));
+}
+
+/* The ticket ends with A's right to invite. What C wrote before a decision about it stays. */
+static void test_a_decision_keeps_what_a_guest_had_written(void **state)
+{
+    enum { WITH_INVITED, NARROWED, REMOVED, INVITER_NARROWED, CASES };
+    meshsync_error error = {0};
+    (void)state;
+    for (uint32_t i = 0; i < CASES; i++) {
+        begin_with_a_guest();
+        if (i != WITH_INVITED) {
+            club_decide(F, C, i == REMOVED ? OUT : MESHSYNC_ROLE_WRITER, OTHERS);
+        }
+        const meshsync_revoke who =
+            i == WITH_INVITED ? MESHSYNC_REVOKE_INVITED : MESHSYNC_REVOKE_DEVICE;
+        assert_int_equal(i == INVITER_NARROWED
+                             ? grant(A, MESHSYNC_ROLE_WRITER)
+                             : meshsync_access_revoke(club_space(F), club_key_of(A), who, &error),
+                         MESHSYNC_OK);
+        club_run(MINUTE_MS);
+        assert_int_equal(club_access_at(B, C).member, i == NARROWED || i == INVITER_NARROWED);
+        assert_true(club_has(F, "guest") && club_has(B, "guest"));
+        meshsync_sim_free(club);
+    }
+}
+
+/* C joined by an invitation of A. When A is removed C is out, too, until somebody lets it in. */
+static void test_a_removed_inviter(void **state)
+{
+    (void)state;
+    begin_with_a_guest();
     club_decide(F, A, OUT, OTHERS);
     club_run(MINUTE_MS);
     assert_false(club_has(B, "guest"));
@@ -429,6 +459,7 @@ int main(void)
         cmocka_unit_test(test_equals_and_the_recovery_key),
         cmocka_unit_test(test_a_fork_behind_the_cut),
         cmocka_unit_test(test_a_removed_inviter),
+        cmocka_unit_test(test_a_decision_keeps_what_a_guest_had_written),
         cmocka_unit_test_teardown(test_drawn_meshes, club_tell_seed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
