@@ -65,10 +65,22 @@ static bool cut_counts(const void *user, uint64_t lsn, bool holds)
 meshsync_status msy_cut_kept(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space)
 {
     struct msy_floor floor;
+    struct msy_marked marked = {.at = 0};
     meshsync_status status = msy_floor_read(txn, space, &floor);
+    if (status == MESHSYNC_OK && cut->proven != 0) {
+        status = msy_history_marked(txn, space, &marked);
+    }
     const bool kept =
-        cut->from >= floor.lsn && (cut->last + 1 >= floor.past || cut->proven == floor.past);
+        cut->from >= floor.lsn && (cut->last + 1 >= floor.past || cut->proven == marked.at + 1);
     return status == MESHSYNC_OK && !kept ? MESHSYNC_E_FORGOTTEN : status;
+}
+
+meshsync_status msy_cut_trust(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space)
+{
+    struct msy_marked marked = {.at = 0};
+    meshsync_status status = msy_history_marked(txn, space, &marked);
+    cut->proven = status == MESHSYNC_OK ? marked.at + 1 : 0;
+    return status;
 }
 
 void msy_cut_apply(const struct msy_cut *cut, struct msy_without *without)

@@ -13,9 +13,9 @@
 #include "store/store.h"
 
 struct msy_cut {
-    uint64_t from;   /* Every change of the space before this LSN is in the cut. */
-    uint64_t last;   /* No change after this LSN is. */
-    uint64_t proven; /* The digest of its tag showed that it can be read with this floor.past. */
+    uint64_t from;       /* Every change of the space before this LSN is in the cut. */
+    uint64_t last;       /* No change after this LSN is. */
+    uint64_t proven;     /* 0, or what msy_cut_trust() has noted. */
     struct msy_buf gaps; /* Owned. A bit for each LSN from `from` on: the cut lacks the change. */
     /* Owned. Bits by the hashes of the paths that those changes wrote; empty: of too many. */
     struct msy_buf touched;
@@ -31,6 +31,9 @@ meshsync_status msy_cut_copy(struct msy_cut *to, const struct msy_cut *from);
 bool msy_cut_has(const struct msy_cut *cut, uint64_t lsn);
 /* Does this node still have all that a cut shows? Ask in each transaction. E_FORGOTTEN. */
 meshsync_status msy_cut_kept(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space);
+/* A node that took names after the cut may have all that it shows; the digest of a tag tells. From
+ * now on the cut counts as kept, until a roll call or a decision takes a value away. */
+meshsync_status msy_cut_trust(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space);
 /* Makes reads without some changes show only those of the cut, which is lent to them. */
 void msy_cut_apply(const struct msy_cut *cut, struct msy_without *without);
 /* The same before the read of one state key: where nothing that the cut lacks has written, only

@@ -263,15 +263,13 @@ meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const
 static meshsync_status tag_prove(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_tag *tag, struct msy_cut *cut)
 {
-    struct msy_floor floor;
     uint8_t digest[MESHSYNC_DIGEST_BYTES];
     uint64_t entries = 0;
     meshsync_status status = msy_cut_kept(cut, txn, space);
     if (status != MESHSYNC_E_FORGOTTEN) {
         return status;
     }
-    status = msy_floor_read(txn, space, &floor);
-    cut->proven = floor.past;
+    status = msy_cut_trust(cut, txn, space);
     if (status == MESHSYNC_OK) {
         status = msy_cut_digest(cut, txn, space, digest, &entries);
     }

@@ -433,6 +433,44 @@ static void test_each_rule_is_needed(void **state)
     }
 }
 
+static meshsync_status kept_at(uint32_t at, struct msy_cut *cut, bool trusts)
+{
+    struct msy_store_txn *txn = NULL;
+    assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(trusts ? msy_cut_trust(cut, txn, lab.replicas[at].space) : MESHSYNC_OK,
+                     MESHSYNC_OK);
+    const meshsync_status status = msy_cut_kept(cut, txn, lab.replicas[at].space);
+    msy_store_abort(txn);
+    return status;
+}
+
+/* A tag is proved in one transaction, and read in later ones. A roll call may come in between. */
+static void test_a_proof_of_a_cut_lasts_until_a_value_goes(void **state)
+{
+    struct msy_cut cut;
+    (void)state;
+    lab_begin(&lab, 1, PEOPLE);
+    msy_cut_init(&cut, &lab.alloc);
+    put(FOUNDER, "ak");
+    pull(LATE, FOUNDER);
+    msy_cut_until(&cut, lab.replicas[LATE].machine->lsn_last);
+    for (uint32_t round = 0; round < 2; round++) {
+        const char *key = round == 0 ? "k" : "new";
+        put(FOUNDER, key);
+        put(FOUNDER, key);
+        forget_everything(&lab, FOUNDER);
+        pull(LATE, FOUNDER);
+        assert_int_equal(kept_at(LATE, &cut, true), MESHSYNC_OK);
+        put(FOUNDER, "z");
+        pull(LATE, FOUNDER);
+        assert_true(forget_call(&lab, LATE, FOUNDER));
+        assert_int_equal(kept_at(LATE, &cut, false),
+                         round == 0 ? MESHSYNC_E_FORGOTTEN : MESHSYNC_OK);
+    }
+    msy_cut_fini(&cut);
+    lab_end(&lab);
+}
+
 /* A step that finds no memory says so, and leaves the store as it was: the lab sees to that. */
 static void test_without_memory(void **state)
 {
@@ -482,8 +520,9 @@ static int teardown(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_end_equal),
-                                       cmocka_unit_test(test_each_rule_is_needed)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_all_end_equal), cmocka_unit_test(test_each_rule_is_needed),
+        cmocka_unit_test(test_a_proof_of_a_cut_lasts_until_a_value_goes)};
     const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_all_end_equal)};
     const struct CMUnitTest starved[] = {cmocka_unit_test(test_without_memory)};
     int failed = cmocka_run_group_tests(tests, setup, teardown);
