@@ -173,12 +173,12 @@ static meshsync_status invites_show(meshsync_node *node, struct msy_store_txn *t
     const struct msy_clock *clock = node->simulation != NULL ? &node->simulation->clock : NULL;
     struct msy_ruling_invite found;
     struct msy_access maker;
-    uint64_t used = 0;
+    struct msy_ruling_use use;
     meshsync_status status = msy_ruling_invite(txn, space, invite->id, &found);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_ruling_used(&node->alloc, txn, space, invite->id, &found, &used);
+    status = msy_ruling_used(&node->alloc, txn, space, invite->id, &found, &use);
     if (status == MESHSYNC_OK) {
         status = msy_spaces_may(node, txn, space, found.author, &maker);
     }
@@ -188,11 +188,11 @@ static meshsync_status invites_show(meshsync_node *node, struct msy_store_txn *t
     invite->made_ms = found.made_ms;
     invite->expires_ms = found.expires_ms;
     invite->uses = found.uses;
-    invite->used = used;
+    invite->used = use.devices;
     invite->rights = found.actions & maker.actions;
     invite->own = found.own ? 1 : 0;
     invite->open = (found.expires_ms == 0 || msy_clock_unix_of(clock) <= found.expires_ms) &&
-                   (found.uses == 0 || used < found.uses) && maker.actions != 0 &&
+                   (found.uses == 0 || use.devices < found.uses) && maker.actions != 0 &&
                    (found.own || (maker.actions & MSY_ACTION_INVITE) != 0);
     memcpy(invite->inviter, found.author, sizeof invite->inviter);
     return MESHSYNC_OK;
@@ -245,7 +245,11 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
                         "\"%s\" is a space of version 1: tickets cannot be withdrawn there",
                         space->name);
     }
+    struct msy_ruling_use use = {.last_ms = 0};
     status = msy_ruling_invite(txn, space->number, id, &found);
+    if (status == MESHSYNC_OK) {
+        status = msy_ruling_used(&node->alloc, txn, space->number, id, &found, &use);
+    }
     msy_node_end_read(txn);
     meshsync_hex_format(id, 8, text);
     if (status != MESHSYNC_OK) {
@@ -256,8 +260,9 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "%s made this ticket, and only that device can withdraw it", text);
     }
-    /* It is valid to the end of the millisecond that it names. */
-    const struct msy_invite_wish wish = {.expires_ms = msy_clock_unix_of(clock) - 1,
+    /* It is valid to the end of the millisecond that it names. A guest's clock may be ahead. */
+    const uint64_t ago_ms = msy_clock_unix_of(clock) - 1;
+    const struct msy_invite_wish wish = {.expires_ms = use.last_ms > ago_ms ? use.last_ms : ago_ms,
                                          .uses = found.uses,
                                          .actions = found.actions,
                                          .own = found.own};

@@ -11,7 +11,7 @@ struct fold_record {
     uint32_t killed;    /* The look that found it killed. */
     int32_t next_about; /* Decision with force about the same device. */
     int32_t next_by;    /* Record of the same author. */
-    int32_t next_under; /* Member record under the same invitation. */
+    int32_t next_under; /* Record of the same invitation, or member record under it. */
     bool applies;       /* The look at hand is not covered by its `from`. */
     bool barred;        /* The device had been put out when it wrote this member record. */
     bool seen;          /* This member record lies before all decisions about its device. */
@@ -35,7 +35,7 @@ struct msy_fold {
     struct msy_fold_input input;
     struct fold_record *records; /* Owned, as all below. */
     struct fold_device *devices;
-    int32_t *under; /* First member record of each invitation's key. */
+    int32_t *under; /* First record with each invitation's key. */
     uint32_t looks;
     int32_t queue; /* First device in it. */
 };
@@ -211,17 +211,36 @@ static void fold_let_in(struct msy_fold *fold, uint32_t device, uint32_t actions
     }
 }
 
+/* An earlier end puts out who is stamped later, and anybody can name any time. So only that of an
+ * administrator counts here; the others close the door, but put nobody out. */
+static uint64_t fold_end(struct msy_fold *fold, const struct msy_fold_record *invitation)
+{
+    const uint32_t author = fold_author(fold, invitation);
+    uint64_t end_ms = invitation->time_ms != 0 ? invitation->time_ms : UINT64_MAX;
+    for (int32_t i = fold->under[invitation->subject]; i != MSY_FOLD_NONE;
+         i = fold->records[i].next_under) {
+        const struct msy_fold_record *other = &fold->input.records[i];
+        if (other->type == MSY_FOLD_INVITATION && other->time_ms != 0 && other->time_ms < end_ms &&
+            fold_author(fold, other) == author &&
+            fold_look(fold, author, &other->at, MSY_FOLD_LEVELS).level < MSY_FOLD_LEVELS) {
+            end_ms = other->time_ms;
+        }
+    }
+    return end_ms;
+}
+
 /* An invitation ends with its author's right to invite, but not for what a decision about a guest
  * has left as it was. */
 static void fold_invitation(struct msy_fold *fold, uint32_t number, uint32_t actions, bool opens)
 {
     const struct msy_fold_record *invitation = &fold->input.records[number];
+    const uint64_t end_ms = fold_end(fold, invitation);
     fold->records[number].opens = opens;
     for (int32_t i = fold->under[invitation->subject]; i != MSY_FOLD_NONE && !invitation->counted;
          i = fold->records[i].next_under) {
         const struct msy_fold_record *member = &fold->input.records[i];
-        if (!fold->records[i].barred && (opens || fold->records[i].seen) &&
-            (invitation->time_ms == 0 || member->time_ms <= invitation->time_ms)) {
+        if (member->type == MSY_FOLD_MEMBER && !fold->records[i].barred &&
+            (opens || fold->records[i].seen) && member->time_ms <= end_ms) {
             fold_let_in(fold, fold_author(fold, member), actions & invitation->actions, (uint32_t)i,
                         (int32_t)number);
         }
@@ -366,7 +385,7 @@ static void fold_link(struct msy_fold *fold)
         struct fold_device *author = &fold->devices[fold_author(fold, record)];
         fold->records[i] = (struct fold_record){.force = FOLD_NO_FORCE, .next_by = author->by};
         author->by = (int32_t)i;
-        if (record->type == MSY_FOLD_MEMBER) {
+        if (record->type != MSY_FOLD_DECISION) {
             fold->records[i].next_under = fold->under[record->subject];
             fold->under[record->subject] = (int32_t)i;
         }

@@ -243,10 +243,10 @@ static void gather_end(const struct gather_at *at, uint32_t first)
         for (uint32_t k = first; k < gather->records_count && ours; k++) {
             const struct msy_gather_record *other = &gather->records[k];
             if (other->type == MSY_FOLD_INVITATION && other->time_ms != 0 &&
-                (record->time_ms == 0 || other->time_ms < record->time_ms) &&
+                (record->open_ms == 0 || other->time_ms < record->open_ms) &&
                 memcmp(other->subject, at->key, sizeof at->key) == 0 &&
                 memcmp(other->author, record->author, sizeof record->author) == 0) {
-                record->time_ms = other->time_ms;
+                record->open_ms = other->time_ms;
             }
         }
     }

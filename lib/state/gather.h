@@ -30,6 +30,7 @@ struct msy_gather_record {
     uint64_t uses;       /* Devices that an invitation lets in; 0: any number. */
     uint64_t lsn;
     uint64_t time_ms;    /* As in struct msy_fold_record. */
+    uint64_t open_ms;    /* The earliest end that the author of an invitation has named; 0: none. */
     uint32_t from_first; /* Into tips. */
     uint32_t from_count;
     uint32_t kills_first; /* Into kills. */

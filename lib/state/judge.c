@@ -670,7 +670,7 @@ bool msy_judge_opens(const struct msy_judge *judge, const uint8_t device[32],
     for (uint32_t i = 0; i < judge->gather.records_count; i++) {
         const struct msy_gather_record *record = &judge->gather.records[i];
         if (record->type == MSY_FOLD_INVITATION && msy_fold_opens(judge->fold, i) &&
-            (record->time_ms == 0 || at_ms <= record->time_ms) &&
+            (record->open_ms == 0 || at_ms <= record->open_ms) &&
             memcmp(record->subject, invite, sizeof record->subject) == 0 &&
             (record->uses == 0 || judge->tickets[judge->records[i].subject].used < record->uses)) {
             return true;

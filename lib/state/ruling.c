@@ -533,13 +533,13 @@ meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const
 
 meshsync_status msy_ruling_used(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
                                 const uint8_t key[32], const struct msy_ruling_invite *invite,
-                                uint64_t *used)
+                                struct msy_ruling_use *use)
 {
     const char *word = invite->uses == 0 ? "member" : "access";
     uint8_t device[32] = {0};
     struct msy_ruling ruling;
     meshsync_status status = msy_ruling_next(txn, space, word, device);
-    *used = 0;
+    *use = (struct msy_ruling_use){.devices = 0};
     msy_ruling_init(&ruling, alloc);
     while (status == MESHSYNC_OK) {
         bool by = false;
@@ -548,12 +548,13 @@ meshsync_status msy_ruling_used(struct msy_alloc *alloc, struct msy_store_txn *t
                 .txn = txn, .space = space, .device = device, .wanted = key};
             status = ruling_member(&member);
             by = member.found && memcmp(member.invite, key, sizeof member.invite) == 0;
+            use->last_ms = by && member.at_ms > use->last_ms ? member.at_ms : use->last_ms;
         } else {
             struct ruling_decisions look = {.ruling = &ruling, .key = key};
             status = ruling_decisions(&look, txn, space, device);
             by = look.names_key;
         }
-        *used += by ? 1 : 0;
+        use->devices += by ? 1 : 0;
         if (status == MESHSYNC_OK) {
             status = msy_ruling_next(txn, space, word, device);
         }

@@ -76,11 +76,15 @@ meshsync_status msy_ruling_coming(struct msy_store_txn *txn, uint32_t space,
 /* The LSN of the first member record of a device; 0: there is none. */
 meshsync_status msy_ruling_first_seen(struct msy_store_txn *txn, uint32_t space,
                                       const uint8_t device[32], uint64_t *lsn);
-/* How many devices an invitation let in: of one for any number those that joined by it, of others
+struct msy_ruling_use {
+    uint64_t devices;
+    uint64_t last_ms; /* Of one for any number: the latest stamp of their member records. */
+};
+/* Which devices an invitation let in: of one for any number those that joined by it, of others
  * those that a member let in for it. */
 meshsync_status msy_ruling_used(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
                                 const uint8_t key[32], const struct msy_ruling_invite *invite,
-                                uint64_t *used);
+                                struct msy_ruling_use *use);
 /* Replaces a key by the next one that has records behind a word, such as "invite" or "access".
  * Begin with zeros. E_END. */
 meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const char *word,

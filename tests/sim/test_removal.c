@@ -327,6 +327,48 @@ static void begin_with_a_guest(void)
     assert_true(club_has(B, "guest"));
 }
 
+/* A is no administrator. It ends its ticket, and says that this was before C came. */
+static void test_an_inviter_puts_no_guest_out(void **state)
+{
+    const struct msy_decision_invite ended = {.expires_ms = 1, .actions = ALL};
+    struct msy_buf array;
+    uint8_t invite[32];
+    (void)state;
+    begin_with_a_guest();
+    msy_sign_public(invite, club->tickets[0].invite_seed);
+    msy_buf_init(&array, &club->alloc, 256);
+    assert_int_equal(msy_decision_write_invite(&ended, &array), MESHSYNC_OK);
+    assert_int_equal(club_commit_record(A, "invite", invite, &array), MESHSYNC_OK);
+    msy_buf_fini(&array);
+    club_run(MINUTE_MS);
+    assert_true(club_access_at(F, C).member && club_has(F, "guest"));
+    const uint32_t late = club_newcomer(B, 2);
+    assert_false(club_access_at(F, late).member); /* The ticket has ended all the same. */
+    meshsync_sim_free(club);
+}
+
+/* The clock of the guest is some seconds ahead, so its record is stamped after the withdrawal. */
+static void test_a_ticket_is_withdrawn_right_after_its_use(void **state)
+{
+    meshsync_invite invite = {.size = sizeof invite};
+    meshsync_error error = {0};
+    uint32_t made = 0;
+    (void)state;
+    club_begin(2);
+    assert_int_equal(meshsync_sim_node_add(club, &made, &error), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_clock_jump(club, made, 30000), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_space_join(club, made, &error), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_dial(club, (meshsync_sim_pair){made, F}), MESHSYNC_OK);
+    club_run(5000);
+    assert_true(club_access_at(F, made).member);
+    assert_int_equal(meshsync_invite_next(club_space(F), &invite, &error), MESHSYNC_OK);
+    assert_int_equal(meshsync_invite_withdraw(club_space(F), invite.id, &error), MESHSYNC_OK);
+    club_run(MINUTE_MS);
+    assert_true(club_access_at(F, made).member);
+    assert_false(club_access_at(F, club_newcomer(B, 2)).member);
+    meshsync_sim_free(club);
+}
+
 /* The ticket ends with A's right to invite. What C wrote before a decision about it stays. */
 static void test_a_decision_keeps_what_a_guest_had_written(void **state)
 {
@@ -459,6 +501,8 @@ int main(void)
         cmocka_unit_test(test_equals_and_the_recovery_key),
         cmocka_unit_test(test_a_fork_behind_the_cut),
         cmocka_unit_test(test_a_removed_inviter),
+        cmocka_unit_test(test_an_inviter_puts_no_guest_out),
+        cmocka_unit_test(test_a_ticket_is_withdrawn_right_after_its_use),
         cmocka_unit_test(test_a_decision_keeps_what_a_guest_had_written),
         cmocka_unit_test_teardown(test_drawn_meshes, club_tell_seed),
     };
