@@ -67,6 +67,7 @@ TESTS := \
     tests/sim/test_priority.c \
     tests/sim/test_shared.c \
     tests/sim/test_repaired.c \
+    tests/sim/test_rulings.c \
     tests/sim/test_scenarios.c \
     tests/sim/test_sim.c \
     tests/sim/test_starved.c \

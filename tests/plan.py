@@ -57,7 +57,7 @@ DRAWN = ("fault/test_alloc_api", "fault/test_alloc_replica", "fault/test_damage"
          "laws/test_dead", "laws/test_decisions", "laws/test_diff", "laws/test_exclude",
          "laws/test_forget", "laws/test_forks", "laws/test_past", "laws/test_removal",
          "laws/test_repair", "laws/test_routes", "laws/test_schedules", "laws/test_undo",
-         "sim/test_checkpoints",
+         "sim/test_checkpoints", "sim/test_rulings",
          "sim/test_expiry", "sim/test_forgotten", "sim/test_histories", "sim/test_malicious",
          "sim/test_meetings", "sim/test_upgrade", "unit/sync/test_compare_since",
          "unit/sync/test_forgetful")

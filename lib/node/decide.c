@@ -326,6 +326,10 @@ static meshsync_status decide_put(struct decide *decide, const uint8_t device[32
 static meshsync_status decide_about(struct decide *decide, const uint8_t device[32],
                                     const struct decide_wish *wish)
 {
+    struct decide_device *found = decide_find(decide, device);
+    if (found != NULL && (wish->actions & MSY_ACTION_INVITE) == 0) {
+        found->goes = true;
+    }
     meshsync_status status = decide_check(decide, device, wish);
     return status == MESHSYNC_OK ? decide_put(decide, device, wish) : status;
 }
@@ -346,16 +350,6 @@ static meshsync_status decide_keep(struct decide *decide)
         }
     }
     return status;
-}
-
-/* The same for one device that loses the right to invite. */
-static meshsync_status decide_keep_of(struct decide *decide, const uint8_t device[32])
-{
-    struct decide_device *found = decide_find(decide, device);
-    if (found != NULL) {
-        found->goes = true;
-    }
-    return decide_keep(decide);
 }
 
 static meshsync_status decide_commit(struct decide *decide)
@@ -392,8 +386,8 @@ static meshsync_status decide_try_grant(meshsync_space *space, const uint8_t dev
     if (status == MESHSYNC_OK) {
         status = decide_about(&decide, device, &wish);
     }
-    if (status == MESHSYNC_OK && (actions & MSY_ACTION_INVITE) == 0) {
-        status = decide_keep_of(&decide, device);
+    if (status == MESHSYNC_OK) {
+        status = decide_keep(&decide);
     }
     if (status == MESHSYNC_OK) {
         status = decide_commit(&decide);
@@ -463,7 +457,7 @@ static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t f
         status = decide_about(&decide, from, &out);
     }
     if (status == MESHSYNC_OK) {
-        status = decide_keep_of(&decide, from);
+        status = decide_keep(&decide);
     }
     if (status == MESHSYNC_OK) {
         status = decide_commit(&decide);
@@ -526,8 +520,8 @@ static meshsync_status decide_recover(struct decide *decide, const uint8_t seed[
     if (status == MESHSYNC_OK && instead != NULL) {
         status = decide_about(decide, instead, &out);
     }
-    if (status == MESHSYNC_OK && instead != NULL) {
-        status = decide_keep_of(decide, instead);
+    if (status == MESHSYNC_OK) {
+        status = decide_keep(decide);
     }
     if (status != MESHSYNC_OK) {
         return status;
