@@ -177,8 +177,8 @@ typedef enum meshsync_upgrade {
 /**
  * Raise a space of version 1 to version 2, at every node and for good. The founder does that, and
  * is its administrator from then on. All data, members, rights and tickets stay. The space gets no
- * recovery key. A node whose library is too old gets no more data
- * until it is updated; what it writes still comes in.
+ * recovery key. A node whose library is too old gets no more data until it is updated; what it
+ * writes still comes in.
  *
  * Let the members sync once before the first device is removed; docs/access.md says why.
  *
