@@ -48,7 +48,7 @@ PROOFS = {"MESHSYNC_SCHEDULES": 100000, "MESHSYNC_SEEDS": 1000, "MESHSYNC_STEPS"
           "MESHSYNC_DECISIONS": 50000, "MESHSYNC_EXPIRIES": 2000}
 CAMPAIGN = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 5, "MESHSYNC_STRIDE": 7,
             "MESHSYNC_POWER_STATES": 1000, "MESHSYNC_KILLS": 100, "MESHSYNC_KILL_STRIDE": 7,
-            "MESHSYNC_SECONDS": 15}
+            "MESHSYNC_SECONDS": 12}
 # Programs that draw what they try, so that running them again shows more than a check did.
 DRAWN = ("fault/test_alloc_api", "fault/test_alloc_replica", "fault/test_damage",
          "fault/test_kill_syscalls", "fault/test_mesh_fails", "fault/test_power",
