@@ -294,8 +294,8 @@ static meshsync_status standing_tell_overuse(struct standing_look *look)
 }
 
 /* A decision takes out a change that seemed final, or was compacted before an upgrade was known.
- * What the change had replaced may be gone. While names are being taken, so are decisions that
- * later ones cancel: their sender had all. */
+ * What the change had replaced may be gone. A node that is still owed names holds its alarm back:
+ * a decision yet to come may cancel this one. */
 static meshsync_status standing_tell_lost(struct standing_look *look)
 {
     struct msy_store_txn *txn = look->replica->txn;
