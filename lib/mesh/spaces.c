@@ -260,12 +260,13 @@ static meshsync_status spaces_lets_in(struct msy_mesh *mesh, struct msy_store_tx
 
 static meshsync_status spaces_put_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                        const struct msy_channel *channel,
-                                       const struct msy_mesh_space *space, bool grant)
+                                       const struct msy_mesh_space *space, struct msy_open open)
 {
     uint8_t id[MSY_BLIND_BYTES];
     uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
     uint8_t proof[MSY_SIGN_BYTES];
-    struct msy_open open = {.channel = channel->ours, .grant = grant, .id = id};
+    open.channel = channel->ours;
+    open.id = id;
     spaces_blind(link, space, !link->accepted, id);
     if (space->joining) {
         struct msy_ticket ticket;
@@ -296,11 +297,12 @@ static uint64_t spaces_removal(const struct msy_mesh *mesh, struct msy_store_txn
 
 /* What the peer says is heard when it lets us in. But of a newcomer that is not let in, whose
  * invitation may be over, no record is taken, whatever time it bears; and nothing of a device that
- * was put out. */
+ * was put out, unless it objects. */
 static void spaces_hear(struct msy_mesh *mesh, struct msy_mesh_link *link,
                         struct msy_channel *channel, bool may, bool out)
 {
-    bool unheard = (channel->has_invite && !may) || out;
+    channel->objects = channel->objects && !may;
+    bool unheard = (channel->has_invite && !may) || (out && !channel->objects);
     bool hears = channel->grants && !unheard;
     if (channel->unheard && hears) {
         /* It has told, and would not tell again in this session. */
@@ -346,9 +348,17 @@ static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn 
                           link->number, space->number);
         }
     }
-    if (status != MESHSYNC_OK || link->state != MSY_LINK_LIVE ||
-        (may == was && channel->has_ours && !again)) {
+    if (status != MESHSYNC_OK || link->state != MSY_LINK_LIVE) {
         return status;
+    }
+    msy_introduce_let_in(channel, may, channel->grants);
+    const bool objects = may && msy_introduce_objects(mesh, txn, channel);
+    if (objects && was) { /* It has not heard what we told, so we begin again. */
+        msy_channel_close_out(mesh, channel);
+        was = false;
+    }
+    if (may == was && channel->has_ours && !again) {
+        return MESHSYNC_OK;
     }
     if (!channel->has_ours) {
         channel->has_ours = true;
@@ -362,7 +372,8 @@ static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn 
          * an answer to nothing. */
         channel->fence = msy_session_fence(mesh, link);
     }
-    status = spaces_put_open(mesh, link, channel, space, may);
+    status = spaces_put_open(mesh, link, channel, space,
+                             (struct msy_open){.grant = may, .objects = objects});
     if (status == MESHSYNC_OK && removal != 0 && spaces_speak(link, space)) {
         status = msy_introduce_removal(mesh, txn, link, channel, removal);
     }
@@ -537,6 +548,10 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
     }
     link->opened = true;
     channel->grants = open.grant;
+    if (open.objects && !channel->has_invite) { /* It tells everything again. */
+        channel->objects = true;
+        channel->unheard = false;
+    }
     status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE) {
         status = spaces_judge(mesh, txn, link, channel, space, false);

@@ -49,6 +49,7 @@ struct msy_channel {
     bool grants;     /* The peer lets us in, by its last OPEN. */
     bool has_invite; /* It is joining, and showed an invitation. */
     bool unheard;    /* That does not let it in: nothing is taken from it. */
+    bool objects;    /* It knows of its removal, and of something that we lack which undoes it. */
     uint8_t invite[32];
     uint8_t proof[64];
     /* For everybody to see. */

@@ -24,7 +24,8 @@ struct msy_serve_channel {
     bool introduced;               /* We have shown the peer how we joined, */
     bool told_removal;             /* or by which decision it was removed. */
     bool heard_introduction;       /* The peer has shown us how it joined, */
-    bool heard_removal;            /* or by which decision we were removed. */
+    struct msy_tip removal;        /* or by which decision we were removed; seq 0: by none. */
+    bool objected;                 /* We have told it that we are in nevertheless. */
     struct msy_serve_parts *parts; /* Owned: what we tell in parts, or NULL. */
     uint64_t heard_want;           /* Serial number of the last WANT received. */
     uint64_t held_again_ms; /* Until then we do not resend changes that the peer must hold back. */

@@ -6,7 +6,8 @@
  * in.
  *
  * In a space of version 2 a member shows a device that was removed the change that says so, if the
- * device has not got it: it is told nothing else.
+ * device has not got it: it is told nothing else, and not heard. A device that holds that change
+ * and is in nevertheless knows more than the member. It objects, and the member hears it.
  */
 #include "sync/serve_introduction.h"
 
@@ -113,6 +114,35 @@ meshsync_status msy_introduce_removal(struct msy_mesh *mesh, struct msy_store_tx
                                                                                 : status;
 }
 
+bool msy_introduce_objects(const struct msy_mesh *mesh, struct msy_store_txn *txn,
+                           struct msy_channel *channel)
+{
+    struct msy_serve_channel *serve = channel->serve;
+    const struct msy_tip *tip = &serve->removal;
+    uint64_t lsn = 0;
+    bool in = false;
+    if (tip->seq == 0 || serve->objected || channel->grants) {
+        return false;
+    }
+    meshsync_status status =
+        msy_history_find(txn, channel->space, &tip->actor, tip->seq, tip->hash, &lsn);
+    if (status == MESHSYNC_OK) {
+        status = mesh->ports.is_member(mesh->ports.user, txn, channel->space, mesh->device, &in);
+    }
+    serve->objected = status == MESHSYNC_OK && in;
+    return serve->objected;
+}
+
+void msy_introduce_let_in(struct msy_channel *channel, bool they, bool we)
+{
+    struct msy_serve_channel *serve = channel->serve;
+    serve->told_removal = serve->told_removal && !they;
+    if (we) {
+        serve->removal.seq = 0;
+        serve->objected = false;
+    }
+}
+
 /* Is the change of an introduction not here yet? */
 static meshsync_status introduce_is_news(const struct msy_mesh *mesh,
                                          const struct msy_mesh_space *space, const uint8_t *hash,
@@ -131,7 +161,7 @@ static meshsync_status introduce_is_news(const struct msy_mesh *mesh,
 }
 
 meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                                 struct msy_channel *channel, const struct msy_mesh_space *space,
+                                 struct msy_channel *channel, struct msy_mesh_space *space,
                                  meshsync_bytes list, bool *news)
 {
     struct msy_change_header *header = &mesh->header;
@@ -149,11 +179,14 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
         return MESHSYNC_E_PROTOCOL;
     }
     if (header->version == 2) { /* It says why we are let in no more. */
-        uint8_t hash[MSY_CHANGE_HASH_BYTES];
-        bool heard = channel->serve->heard_removal || channel->grants;
-        channel->serve->heard_removal = true;
-        msy_change_hash(&msy_hasher_default, header_bytes, signature, hash);
-        return heard ? MESHSYNC_OK : introduce_is_news(mesh, space, hash, news);
+        struct msy_tip *removal = &channel->serve->removal;
+        if (removal->seq != 0 || channel->grants) {
+            return MESHSYNC_OK;
+        }
+        *removal = (struct msy_tip){.actor = header->actor, .seq = header->seq};
+        msy_change_hash(&msy_hasher_default, header_bytes, signature, removal->hash);
+        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms); /* We may have to object. */
+        return introduce_is_news(mesh, space, removal->hash, news);
     }
     if (header->seq != 1 || header->has_predecessor || header->heads_count != 0 ||
         memcmp(header->device, link->device, sizeof link->device) != 0) {

@@ -81,7 +81,7 @@ meshsync_status msy_message_put_open(struct msy_buf *out, const struct msy_open 
     size_t start = msy_message_begin(out, MSY_MESSAGE_OPEN, 5);
     (void)msy_mp_put_uint(out, open->channel);
     message_put_bin(out, open->id, MSY_BLIND_BYTES);
-    (void)msy_mp_put_uint(out, open->grant ? 1 : 0);
+    (void)msy_mp_put_uint(out, open->grant ? (open->objects ? 2 : 1) : 0);
     message_put_opt(out, open->invite, 32);
     message_put_opt(out, open->invite == NULL ? NULL : open->proof, 64);
     return msy_message_finish(out, start);
@@ -307,10 +307,11 @@ bool msy_message_get_open(meshsync_bytes content, struct msy_open *open)
     memset(open, 0, sizeof *open);
     if (!message_open(&cursor, content, 5, &have) || !msy_mp_uint(&cursor, &open->channel) ||
         !message_fixed(&cursor, MSY_BLIND_BYTES, &open->id) || !msy_mp_uint(&cursor, &grant) ||
-        grant > 1) {
+        grant > 2) {
         return false;
     }
-    open->grant = grant == 1;
+    open->grant = grant != 0;
+    open->objects = grant == 2;
     if (msy_mp_nil(&cursor)) {
         if (!msy_mp_nil(&cursor)) {
             return false;

@@ -113,6 +113,7 @@ struct msy_greeting {
 struct msy_open {
     uint64_t channel;
     bool grant;            /* The sender accepts the receiver as a member. */
+    bool objects;          /* With that: it holds the removal that it was shown, and is in. */
     const uint8_t *id;     /* MSY_BLIND_BYTES */
     const uint8_t *invite; /* Public key 32, or NULL. */
     const uint8_t *proof;  /* 64, with invite. */

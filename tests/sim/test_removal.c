@@ -131,6 +131,59 @@ static void test_taken_back(void **state)
     meshsync_sim_free(club);
 }
 
+/* In the session in which D has objected, C tells it of the next removal, and hears it no more. */
+static void remove_again(void)
+{
+    struct msy_tip tips[NODES];
+    struct forge forge;
+    struct forged late;
+    const struct forged *given = &late;
+    club_link_groups(BIT_D, BIT_ALL & ~BIT_C, false);
+    club_decide(F, D, OUT, OTHERS);
+    club_link_groups(BIT_C, BIT_F, true);
+    club_run(5 * MINUTE_MS);
+    assert_int_equal(club_access_at(D, D).why, MSY_ACCESS_REMOVED);
+    const uint32_t count = club_tips_of(C, D, tips);
+    forge_init(&forge, club, D);
+    forge_put(&forge, "reg", "late", "text");
+    forge_finish(&forge, &late);
+    assert_int_equal(forge_deliver(club, D, &given, 1).accepted, 1);
+    club_run(MINUTE_MS);
+    assert_int_equal(club_tips_of(C, D, tips), count);
+    forge_fini(&forge);
+}
+
+/* C knows that D was removed, and then meets nobody but D, which knows better: it was taken back,
+ * or who removed it had lost that right. */
+static void test_news_of_a_return_come_by_who_returned(void **state)
+{
+    enum { TAKEN_BACK, WITHOUT_FORCE, OUT_AGAIN, CASES };
+    (void)state;
+    for (uint32_t i = 0; i < CASES; i++) {
+        club_begin(2);
+        club_decide(F, A, ALL, 2);
+        club_run(MINUTE_MS);
+        club_link_groups(BIT_A | BIT_C, BIT_ALL & ~(BIT_A | BIT_C), i != WITHOUT_FORCE);
+        club_decide(A, D, OUT, OTHERS);
+        club_run(MINUTE_MS);
+        assert_int_equal(club_access_at(C, D).why, MSY_ACCESS_REMOVED);
+        club_link_groups(BIT_C | BIT_A, BIT_ALL, false);
+        club_decide(F, i == WITHOUT_FORCE ? A : D, ALL, OTHERS);
+        club_put(F, "news");
+        club_run(5 * MINUTE_MS);
+        club_link_groups(BIT_C, BIT_D, true);
+        club_run(5 * MINUTE_MS);
+        assert_true(club_access_at(C, D).member && club_has(C, "news"));
+        club_put(C, "answer");
+        club_run(MINUTE_MS);
+        assert_true(club_has(F, "answer"));
+        if (i == OUT_AGAIN) {
+            remove_again();
+        }
+        meshsync_sim_free(club);
+    }
+}
+
 /* By the founder. */
 static meshsync_status grant(uint32_t node, uint64_t rights)
 {
@@ -495,6 +548,7 @@ int main(void)
         cmocka_unit_test(test_removed_while_others_slept),
         cmocka_unit_test(test_removed_while_away),
         cmocka_unit_test(test_taken_back),
+        cmocka_unit_test(test_news_of_a_return_come_by_who_returned),
         cmocka_unit_test(test_a_removal_without_force_cuts_nothing_off),
         cmocka_unit_test(test_a_device_without_a_ticket_goes_with_who_let_it_in),
         cmocka_unit_test(test_taken_back_after_two_removals),
