@@ -82,7 +82,7 @@ void msy_network_committed(struct msy_network *net);
 /* Calls `turn` of the port, and continues whatever waits. */
 void msy_network_again(struct msy_network *net);
 void msy_network_restart(struct msy_network *net);
-/* Restarts the mesh machine because the store is full. */
+/* Restarts the mesh machine because the store is full. It takes nothing in for a while. */
 void msy_network_restart_full(struct msy_network *net);
 
 meshsync_status msy_network_listen(struct msy_network *net, const char *text, char *bound,

@@ -242,13 +242,6 @@ static bool net_round(struct msy_network *net)
         net->fed = true;
         msy_network_feed(net);
     }
-    if (committed && net->anew_full) { /* The store accepts data again. */
-        net->mesh_timer_ms = net->mesh == NULL ? 0 : net->mesh_timer_ms;
-        net->anew_full = false;
-        net->anew_wait_ms = 0;
-        net->anew_until_ms = 0;
-        net->anew_at_ms = 0;
-    }
     if (restart && net->phase == MSY_NET_OPEN) {
         msy_network_renew(net, full);
     }

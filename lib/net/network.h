@@ -75,7 +75,8 @@ struct msy_network {
     uint64_t anew_at_ms;           /* When the mesh machine failed last; 0: never. */
     uint64_t anew_wait_ms;         /* The wait after that failure; 0: none. */
     uint64_t anew_until_ms;        /* Start no new machine before this time. */
-    bool anew_full;                /* Start a new machine only when the store accepts data again. */
+    uint64_t full_wait_ms;         /* How long nothing was taken in when the store was full last, */
+    uint64_t full_until_ms;        /* and until when. */
     bool fed;                      /* The machine knows where the node listens and which peers to
                                       dial. */
     uint8_t *read_buffer;          /* MSY_LINK_READ_BYTES; owned. */

@@ -8,38 +8,49 @@
 static void restart_end(struct msy_network *net)
 {
     msy_link_destroy_all(net);
-    if (msy_network_close_mesh(net) && !net->anew_full) {
+    if (msy_network_close_mesh(net)) {
         net->anew_wait_ms = 0;
     }
 }
 
-/* Waits before the next machine starts; each wait is longer than the last, up to a limit. */
-static void restart_wait(struct msy_network *net, uint64_t wait_ms_max, const char *why)
+/* Each wait is longer than the last, up to a limit. */
+static uint64_t restart_longer(uint64_t last_ms, uint64_t ms_max)
 {
-    uint64_t wait_ms = net->anew_wait_ms == 0 ? MSY_ANEW_MS_MIN : net->anew_wait_ms * 2;
-    net->anew_wait_ms = wait_ms < wait_ms_max ? wait_ms : wait_ms_max;
-    net->anew_until_ms = msy_clock_mono_ms() + net->anew_wait_ms;
-    msy_log_write(net->port.log, MSY_LOG_WARN, "network", "%s: peers again in %llu ms", why,
-                  (unsigned long long)net->anew_wait_ms);
+    return msy_min_u64(last_ms == 0 ? MSY_ANEW_MS_MIN : last_ms * 2, ms_max);
 }
 
 /* Waits if the last failure was recent. A new machine would dial all peers and probably fail
  * again. */
-static void restart_pause(struct msy_network *net, bool full)
+static void restart_pause(struct msy_network *net)
 {
-    uint64_t now_ms = msy_clock_mono_ms();
-    bool soon = net->anew_at_ms != 0 && now_ms - net->anew_at_ms < MSY_ANEW_MS_MAX;
-    if (full) {
-        restart_wait(net, MSY_ANEW_MS_MAX, "the store takes no more");
-    } else if (soon) {
-        /* Nothing tells when memory is back, and meanwhile the node dials nobody. */
-        uint64_t retry_ms = net->port.options->retry_ms_max;
-        restart_wait(net, retry_ms < MSY_ANEW_MS_MAX ? retry_ms : MSY_ANEW_MS_MAX, "failed again");
-    } else {
-        net->anew_wait_ms = 0;
-    }
-    net->anew_full = full;
+    const uint64_t now_ms = msy_clock_mono_ms();
+    const bool soon = net->anew_at_ms != 0 && now_ms - net->anew_at_ms < MSY_ANEW_MS_MAX;
+    /* Nothing tells when memory is back, and meanwhile the node dials nobody. */
+    const uint64_t ms_max = msy_min_u64(net->port.options->retry_ms_max, MSY_ANEW_MS_MAX);
     net->anew_at_ms = now_ms;
+    net->anew_wait_ms = soon ? restart_longer(net->anew_wait_ms, ms_max) : 0;
+    if (soon) {
+        net->anew_until_ms = now_ms + net->anew_wait_ms;
+        msy_log_write(net->port.log, MSY_LOG_WARN, "network",
+                      "failed again: peers again in %llu ms",
+                      (unsigned long long)net->anew_wait_ms);
+    }
+}
+
+/* The next machine takes nothing in for a while. It serves peers all the same: what is only here
+ * must get out, and nothing can be compacted before it has. */
+static void restart_full(struct msy_network *net)
+{
+    const uint64_t now_ms = msy_clock_mono_ms();
+    if (now_ms < net->full_until_ms) {
+        return; /* More of what the last machine had brought. */
+    }
+    const bool soon = now_ms - net->full_until_ms < MSY_ANEW_MS_MAX;
+    net->full_wait_ms = restart_longer(soon ? net->full_wait_ms : 0, MSY_ANEW_MS_MAX);
+    net->full_until_ms = now_ms + net->full_wait_ms;
+    msy_log_write(net->port.log, MSY_LOG_WARN, "network",
+                  "the store takes no more: changes of peers again in %llu ms",
+                  (unsigned long long)net->full_wait_ms);
 }
 
 void msy_network_feed(struct msy_network *net)
@@ -75,11 +86,12 @@ void msy_network_feed(struct msy_network *net)
 void msy_network_renew(struct msy_network *net, bool full)
 {
     meshsync_error error;
-    bool waiting = net->mesh == NULL && msy_clock_mono_ms() < net->anew_until_ms;
     bool failed = net->mesh != NULL;
     restart_end(net); /* This also drops links that came while there was no machine. */
-    if (failed || (full && !waiting)) {
-        restart_pause(net, full);
+    if (full) {
+        restart_full(net);
+    } else if (failed) {
+        restart_pause(net);
     }
     if (msy_clock_mono_ms() < net->anew_until_ms) {
         /* The loop calls this function again at that time. */

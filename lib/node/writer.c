@@ -341,6 +341,8 @@ static void writer_drop_machine(struct msy_writer *writer)
     msy_replica_close(writer->replica);
     writer->replica = NULL;
     (void)pthread_mutex_lock(&writer->lock);
+    writer->stats.changes_pending = 0; /* They were in its memory only. */
+    writer->stats.changes_held = 0;
     writer->base = writer->stats;
     (void)pthread_mutex_unlock(&writer->lock);
 }
@@ -350,8 +352,8 @@ static bool writer_is_full(meshsync_status status)
     return status == MESHSYNC_E_STORE_FULL || status == MESHSYNC_E_DISK_FULL;
 }
 
-/* Runs again the commits of a failed batch that only remove data. A full store accepts these,
- * although it refuses the others. */
+/* Runs again the part of a failed batch that makes room. A full store accepts that, although it
+ * refuses the rest. */
 static void writer_remove(struct msy_writer *writer)
 {
     meshsync_error error;
@@ -370,10 +372,23 @@ static void writer_remove(struct msy_writer *writer)
     }
 }
 
+/* Is something lost that sessions have brought: with the batch, or with the replica machine? */
+static bool writer_loses_intake(const struct msy_writer *writer)
+{
+    /* The counts are those from before the batch. Only the thread that runs it writes them. */
+    bool loses = writer->stats.changes_pending > 0;
+    for (uint32_t i = 0; i < writer->count; i++) {
+        loses = loses || (writer->works[i] != NULL && writer->works[i]->submit_id != 0);
+    }
+    return loses;
+}
+
 /* After a failed step the replica machine is opened again from the store. Peers may have been told
- * of changes that were lost with the step. So all sessions are closed, and peers begin new ones. */
+ * of changes that were lost with the step. So all sessions are closed, and peers begin new ones.
+ * That a full store refuses the node's own commits does not concern them. */
 static void writer_failed(struct msy_writer *writer, meshsync_status status, meshsync_error *error)
 {
+    const bool loses_intake = writer_loses_intake(writer);
     msy_node_say_full(writer->node, status, error);
     msy_log_write(&writer->node->log, MSY_LOG_WARN, "writer",
                   "a batch of %u failed, beginning anew: %s", (unsigned)writer->count,
@@ -385,11 +400,13 @@ static void writer_failed(struct msy_writer *writer, meshsync_status status, mes
         writer_freeze(writer, status);
     }
     writer->refused_full = writer_is_full(status) && writer->count > 0;
-    if (writer_is_full(status)) {
-        msy_network_restart_full(writer->node->network);
-        writer_remove(writer);
-    } else {
+    if (!writer_is_full(status)) {
         msy_network_restart(writer->node->network);
+    } else if (loses_intake) {
+        msy_network_restart_full(writer->node->network);
+    }
+    if (writer_is_full(status)) {
+        writer_remove(writer);
     }
     for (uint32_t i = 0; i < writer->count; i++) {
         if (writer->works[i] != NULL) {

@@ -93,6 +93,7 @@ struct msy_mesh_options {
     uint64_t hours;              /* Bit h: changes may be sent from h:00 UTC on; 0: always. */
     uint64_t compression;        /* enum meshsync_compression, or a level. */
     uint64_t exchange;           /* enum meshsync_exchange. */
+    uint64_t full_until_ms;      /* The store had no room: nothing is taken in before this time. */
     struct msy_mesh_offer offer;
     struct msy_verified *verified; /* May be NULL; lent. */
 };

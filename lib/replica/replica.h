@@ -162,7 +162,8 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
                                  const struct msy_replica_event *events, uint32_t count,
                                  uint64_t now_ms, msy_replica_early_fn early, void *user,
                                  struct msy_replica_effects *effects);
-/* A batch that only takes away may use what a full store or disk keeps for that. */
+/* A batch that only takes away may use what a full store or disk keeps for that. So may what
+ * compacting can wait for: decisions, and control records of others. */
 bool msy_replica_removes(const struct msy_replica_event *events, uint32_t count);
 /*
  * What time the peers have, Unix ms; 0: not known. Holds until it is said anew. Stamps up to

@@ -21,6 +21,7 @@
 #include "replica/repair.h"
 #include "replica/spaces.h"
 #include "replica/standing.h"
+#include "wire/message.h"
 
 /* ---- The tables ---- */
 
@@ -310,18 +311,33 @@ static bool replica_removes(const struct msy_request *request)
     size_t at = 0;
     bool removes = request->intents_count > 0;
     while (removes && msy_request_next(request, &at, &intent)) {
-        removes = intent.type == MSY_INTENT_DELETE || intent.type == MSY_INTENT_SET_REMOVE;
+        removes = intent.type == MSY_INTENT_DELETE || intent.type == MSY_INTENT_SET_REMOVE ||
+                  (intent.collection.len == 0 && msy_control_is(intent.path, "access"));
     }
     return removes;
+}
+
+static bool replica_only_control(meshsync_bytes list)
+{
+    struct msy_cursor cursor;
+    meshsync_bytes change;
+    bool only = true;
+    msy_cursor_init(&cursor, list);
+    while (only && msy_changes_next(&cursor, &change)) {
+        only = !msy_change_has_data(change);
+    }
+    return only;
 }
 
 bool msy_replica_removes(const struct msy_replica_event *events, uint32_t count)
 {
     bool removes = count > 0;
     for (uint32_t i = 0; i < count && removes; i++) {
-        removes = events[i].type == MSY_REPLICA_SWEEP || events[i].type == MSY_REPLICA_FORGET ||
-                  (events[i].type == MSY_REPLICA_LEAVE && events[i].erase != 0) ||
-                  (events[i].type == MSY_REPLICA_COMMIT && replica_removes(events[i].request));
+        removes =
+            events[i].type == MSY_REPLICA_SWEEP || events[i].type == MSY_REPLICA_FORGET ||
+            (events[i].type == MSY_REPLICA_LEAVE && events[i].erase != 0) ||
+            (events[i].type == MSY_REPLICA_CHANGES && replica_only_control(events[i].bytes)) ||
+            (events[i].type == MSY_REPLICA_COMMIT && replica_removes(events[i].request));
     }
     return removes;
 }

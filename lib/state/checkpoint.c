@@ -195,20 +195,6 @@ meshsync_status msy_checkpoint_final(const struct msy_checkpoints *in,
 
 /* ---- What is worth a checkpoint ---- */
 
-/* Has a change an op outside the control collection, whose name is empty? */
-static bool checkpoint_has_data(meshsync_bytes change)
-{
-    struct msy_change_header header;
-    struct msy_cursor cursor;
-    meshsync_bytes bytes;
-    meshsync_bytes body;
-    const uint8_t *signature = NULL;
-    uint32_t count = 0;
-    return msy_change_parse_header(change, &header, &bytes, &signature, &body) == MESHSYNC_OK &&
-           msy_change_names(body, &cursor, &count) && msy_mp_str(&cursor, &bytes) &&
-           (count > 1 || bytes.len > 0);
-}
-
 meshsync_status msy_checkpoint_weigh(const struct msy_checkpoints *in, uint64_t until,
                                      uint64_t bytes, uint64_t *lsn)
 {
@@ -221,7 +207,7 @@ meshsync_status msy_checkpoint_weigh(const struct msy_checkpoints *in, uint64_t 
             return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
         }
         if (record.space == in->space && !msy_record_forgotten(&record) &&
-            checkpoint_has_data(record.change)) {
+            msy_change_has_data(record.change)) {
             sum += record.change.len;
             if (sum >= bytes) {
                 return MESHSYNC_OK;

@@ -101,6 +101,7 @@ struct msy_fetch {
     uint32_t submits_count;
     uint32_t submits_cap;
     uint64_t submit_next;
+    uint64_t full_until_ms; /* Before that time the replica gets nothing, and nothing is fetched. */
     struct msy_mend mends[MSY_STORE_DAMAGED_MAX];
     uint32_t mends_count;
     uint64_t mend_at_ms; /* When to look at the mends; MSY_NEVER: there are none. */

@@ -386,6 +386,6 @@ meshsync_status msy_mend_on_answer(struct msy_mesh *mesh, struct msy_mesh_link *
     const struct msy_submit one = {.count = 1};
     const meshsync_bytes list = {content.data + MSY_CHANGES_HEAD_BYTES,
                                  content.len - MSY_CHANGES_HEAD_BYTES};
-    return msy_submit_is_full(mesh) ? MESHSYNC_E_LIMIT
+    return msy_submit_is_full(mesh) ? MESHSYNC_OK /* We ask again. */
                                     : msy_submit_put(mesh, link, channel, space, &one, list);
 }

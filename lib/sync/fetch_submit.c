@@ -8,7 +8,8 @@
 
 bool msy_submit_is_full(const struct msy_mesh *mesh)
 {
-    return mesh->fetch->submits_count >= MSY_SUBMITS_MAX;
+    return mesh->fetch->submits_count >= MSY_SUBMITS_MAX ||
+           mesh->now_ms < mesh->fetch->full_until_ms;
 }
 
 static const char *const loads[] = {"changes", "names", "dead values", "settled names"};

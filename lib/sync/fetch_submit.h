@@ -5,7 +5,7 @@
 
 #include "sync/fetch.h"
 
-/* Is there no room for another list? */
+/* Is there no room for another list, here or in the store? */
 bool msy_submit_is_full(const struct msy_mesh *mesh);
 /* Hands over a list that has come from a peer just now. submit says what is known of the list. */
 meshsync_status msy_submit_put(struct msy_mesh *mesh, struct msy_mesh_link *link,

@@ -395,8 +395,10 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
     if (status != MESHSYNC_OK || *remove) {
         return status;
     }
-    if (want->later_ms > mesh->now_ms) {
-        want->at_ms = want->later_ms;
+    const uint64_t full_ms = mesh->fetch->full_until_ms;
+    const uint64_t later_ms = want->later_ms > full_ms ? want->later_ms : full_ms;
+    if (later_ms > mesh->now_ms) {
+        want->at_ms = later_ms;
         return MESHSYNC_OK;
     }
     if (space->fetch->parts != NULL) {

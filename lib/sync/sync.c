@@ -70,6 +70,7 @@ static meshsync_status sync_open(struct msy_mesh *mesh, const struct msy_mesh_op
     mesh->pace = &made->pace;
     msy_buf_init(&made->compare.since, mesh->alloc, SYNC_SCRATCH_BYTES_MAX);
     made->fetch.mend_at_ms = MSY_NEVER;
+    made->fetch.full_until_ms = options->full_until_ms;
     msy_buf_init(&made->fetch.whole, mesh->alloc, MSY_SESSION_OUT_BYTES_HARD);
     msy_change_init(&made->serve.served, mesh->alloc);
     msy_buf_init(&made->serve.served_hashes, mesh->alloc,

@@ -165,6 +165,8 @@ bool msy_change_starts(meshsync_bytes change);
 /* Finds the names of collections in a body: msy_mp_str reads *count names at *names. Does not check
  * the rest of the body. */
 bool msy_change_names(meshsync_bytes body, struct msy_cursor *names, uint32_t *count);
+/* Has a change an op outside the control collection, whose name is empty? */
+bool msy_change_has_data(meshsync_bytes change);
 
 /* H(32; header, signature). */
 void msy_change_hash(const struct msy_hasher *hasher, meshsync_bytes header_bytes,

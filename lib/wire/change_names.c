@@ -30,3 +30,16 @@ bool msy_change_names(meshsync_bytes body, struct msy_cursor *names, uint32_t *c
            msy_mp_raw(names, &skipped) && msy_mp_array(names, count) &&
            *count <= MSY_CHANGE_COLLECTIONS_MAX;
 }
+
+bool msy_change_has_data(meshsync_bytes change)
+{
+    struct msy_change_header header;
+    struct msy_cursor cursor;
+    meshsync_bytes bytes;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    uint32_t count = 0;
+    return msy_change_parse_header(change, &header, &bytes, &signature, &body) == MESHSYNC_OK &&
+           msy_change_names(body, &cursor, &count) && msy_mp_str(&cursor, &bytes) &&
+           (count > 1 || bytes.len > 0);
+}

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shows that a node whose store takes no more asks its peers ever more seldom for what it cannot
  * keep, goes on serving reads and removals, and catches up when it is opened with more room.
- * Values that end make room in it. */
+ * It gives peers what it has meanwhile. Values that end make room in it, and so do deletes and
+ * compacting where an administrator has to confirm them. */
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -234,9 +235,173 @@ static void a_store_full_of_values_that_end_gets_room(void **state)
     api_remove(folder);
 }
 
+/* A hub, and a small node that has joined its space. */
+struct pair {
+    char folders[2][API_PATH_BYTES_MAX];
+    meshsync_node *hub, *small;
+    meshsync_space *there, *here;
+};
+
+static void pair_meet(struct pair *pair)
+{
+    meshsync_token token;
+    meshsync_error error = {0};
+    API_OK(meshsync_space_version(pair->there, &token, &error));
+    API_OK(meshsync_wait(pair->here, &token, 0, API_WAIT_MS, &error));
+}
+
+static void pair_open(struct pair *pair, const meshsync_space_plan *plan, uint64_t bytes_per_s)
+{
+    char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
+    char key[MESHSYNC_RECOVERY_KEY_BYTES];
+    meshsync_error error = {0};
+    api_folder(pair->folders[0]);
+    api_folder(pair->folders[1]);
+    meshsync_options options = api_options(pair->folders[1]);
+    options.store_bytes_max = 2 << 20;
+    options.send_bytes_per_s = bytes_per_s;
+    options.send_burst_bytes = bytes_per_s == 0 ? 0 : 4096;
+    pair->hub = open_with(pair->folders[0], 0);
+    API_OK(meshsync_node_open(&options, &pair->small, &error));
+    API_OK(meshsync_node_start(pair->small, &error));
+    API_OK(meshsync_space_create_with(pair->hub, "s", plan, key, &pair->there, &error));
+    api_collections(pair->there);
+    API_OK(meshsync_node_listen(pair->hub, "127.0.0.1:0", NULL, &error));
+    API_OK(meshsync_space_invite(pair->there, 0, ticket, &error));
+    API_OK(meshsync_space_join(pair->small, ticket, NULL, &pair->here, &error));
+    pair_meet(pair);
+}
+
+static void pair_close(struct pair *pair)
+{
+    assert_int_equal(meshsync_node_close(pair->small), MESHSYNC_OK);
+    assert_int_equal(meshsync_node_close(pair->hub), MESHSYNC_OK);
+    api_remove(pair->folders[0]);
+    api_remove(pair->folders[1]);
+}
+
+/* Bytes that cannot be packed. */
+static meshsync_status put_noise(meshsync_space *space, int number)
+{
+    static uint8_t bytes[16 << 10];
+    const meshsync_value value = meshsync_value_bytes(bytes, sizeof bytes);
+    char key[16];
+    uint64_t drawn = (uint64_t)number;
+    for (size_t i = 0; i < sizeof bytes; i++) {
+        drawn = drawn * 6364136223846793005u + 1;
+        bytes[i] = (uint8_t)(drawn >> 56);
+    }
+    (void)snprintf(key, sizeof key, "%d", number);
+    return meshsync_put(space, "r", meshsync_bytes_of(key), &value, NULL, NULL);
+}
+
+/* Returns how many values were taken. */
+static int fill(meshsync_space *space)
+{
+    int count = 0;
+    while (put_noise(space, count) == MESHSYNC_OK) {
+        count += 1;
+    }
+    return count;
+}
+
+/* More than the little room that a full store can find when it comes to rest. */
+static meshsync_status put_much(meshsync_space *space)
+{
+    static const uint8_t bytes[512 << 10];
+    const meshsync_value value = meshsync_value_bytes(bytes, sizeof bytes);
+    return meshsync_put(space, "r", meshsync_bytes_of("much"), &value, NULL, NULL);
+}
+
+static void fill_and_delete(meshsync_space *space)
+{
+    meshsync_error error = {0};
+    char key[16];
+    const int count = fill(space);
+    for (int i = 0; i < count; i++) {
+        (void)snprintf(key, sizeof key, "%d", i);
+        API_OK(meshsync_delete(space, "r", meshsync_bytes_of(key), NULL, &error));
+    }
+    assert_int_equal(put_much(space), MESHSYNC_E_STORE_FULL);
+}
+
+/* Its program keeps trying to write, and its link is slow. The second time the hub has more than
+ * the node can take. */
+static void a_full_node_gives_what_it_has(void **state)
+{
+    meshsync_error error = {0};
+    (void)state;
+    for (int offered = 0; offered <= 4; offered += 4) {
+        struct pair pair;
+        meshsync_token token;
+        meshsync_status status = MESHSYNC_E_TIMEOUT;
+        pair_open(&pair, NULL, 1 << 20);
+        (void)fill(pair.here);
+        API_OK(meshsync_space_version(pair.here, &token, &error));
+        for (int i = 0; i < offered; i++) {
+            put_large(pair.there, i);
+        }
+        for (int waited = 0; status != MESHSYNC_OK && waited < 3 * API_WAIT_MS; waited += 20) {
+            assert_int_equal(put_much(pair.here), MESHSYNC_E_STORE_FULL);
+            status = meshsync_wait(pair.there, &token, 0, 20, &error);
+        }
+        API_OK(status);
+        pair_close(&pair);
+    }
+}
+
+/* The administrator's answer has to get into the full store, and compacting waits for it. */
+static void a_full_member_gets_room_by_compacting(void **state)
+{
+    const meshsync_space_plan plan = {.size = sizeof plan, .version = 2, .compactable = 1};
+    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    struct pair pair;
+    (void)state;
+    pair_open(&pair, &plan, 0);
+    fill_and_delete(pair.here);
+    for (time_t end = time(NULL) + 60; put_much(pair.here) != MESHSYNC_OK;) {
+        assert_true(time(NULL) < end);
+        pause_ms(100);
+        API_OK(meshsync_space_compact(pair.here, NULL, &report, &error));
+    }
+    assert_true(report.changes > 0);
+    pair_close(&pair);
+}
+
+/* A lost administrator would hold the floor for ever. */
+static void a_full_administrator_decides(void **state)
+{
+    const meshsync_space_plan plan = {.size = sizeof plan, .version = 2, .compactable = 1};
+    char folder[API_PATH_BYTES_MAX];
+    char key[MESHSYNC_RECOVERY_KEY_BYTES];
+    uint8_t lost[MESHSYNC_NODE_ID_BYTES] = {1};
+    const meshsync_grant grant = {
+        .size = sizeof grant, .device = lost, .rights = MESHSYNC_ROLE_MEMBER, .level = 2};
+    meshsync_space *space = NULL;
+    meshsync_error error = {0};
+    (void)state;
+    api_folder(folder);
+    meshsync_node *node = open_with(folder, 2 << 20);
+    API_OK(meshsync_space_create_with(node, "s", &plan, key, &space, &error));
+    api_collections(space);
+    API_OK(meshsync_access_grant(space, &grant, &error));
+    fill_and_delete(space);
+    API_OK(meshsync_space_compact(space, NULL, NULL, &error));
+    assert_int_equal(put_much(space), MESHSYNC_E_STORE_FULL);
+    API_OK(meshsync_access_revoke(space, lost, MESHSYNC_REVOKE_DEVICE, &error));
+    API_OK(meshsync_space_compact(space, NULL, NULL, &error));
+    assert_int_equal(put_much(space), MESHSYNC_OK);
+    assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
+    api_remove(folder);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_full_node_is_patient),
+                                       cmocka_unit_test(a_full_node_gives_what_it_has),
+                                       cmocka_unit_test(a_full_member_gets_room_by_compacting),
+                                       cmocka_unit_test(a_full_administrator_decides),
                                        cmocka_unit_test(deletes_are_taken_beside_puts),
                                        cmocka_unit_test(a_store_full_of_values_that_end_gets_room)};
     return cmocka_run_group_tests(tests, NULL, NULL);
