@@ -251,7 +251,7 @@ typedef struct meshsync_sync_report {
  * @retval MESHSYNC_E_STATE        The node is not started, or not metered: then it syncs by itself.
  * @retval MESHSYNC_E_BUSY         Another call syncs the node now.
  * @retval MESHSYNC_E_TIMEOUT      There was no peer that supports this (protocol feature bit 8).
- * @retval MESHSYNC_E_UNREACHABLE  The network restarted meanwhile.
+ * @retval MESHSYNC_E_UNREACHABLE  The network restarted meanwhile, as when the store is full.
  * @threads Any but the network thread. Blocks up to timeout_ms.
  * @since 0.1
  */

@@ -8,17 +8,30 @@
  * machine may be new. */
 enum { ROUND_AGAIN_MS = 200 };
 
+static meshsync_status round_no_room(meshsync_status full, meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the changes of a peer have no room: %s",
+                    full == MESHSYNC_E_DISK_FULL
+                        ? "the disk is full; make room there, and sync again"
+                        : "the store has reached its cap; open it with a greater store_bytes_max");
+}
+
 static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_event *event,
                                   struct msy_pace_round *round, meshsync_error *error)
 {
     /* The machine ends each round in time. This deadline is for a round that never began. */
     uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), event->lsn_last + ROUND_AGAIN_MS);
     bool begun = false;
+    atomic_store(&node->writer.intake_refused, MESHSYNC_OK);
     for (;;) {
         uint64_t version = msy_news_version(&node->news);
         meshsync_status status = msy_network_get_round(node->network, event->id, round);
         if (status == MESHSYNC_OK && round->done) {
             return MESHSYNC_OK;
+        }
+        const meshsync_status full = (meshsync_status)atomic_load(&node->writer.intake_refused);
+        if (full != MESHSYNC_OK) {
+            return round_no_room(full, error);
         }
         if (status != MESHSYNC_OK && begun) {
             return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the network began anew meanwhile");

@@ -403,6 +403,7 @@ static void writer_failed(struct msy_writer *writer, meshsync_status status, mes
     if (!writer_is_full(status)) {
         msy_network_restart(writer->node->network);
     } else if (loses_intake) {
+        atomic_store(&writer->intake_refused, status);
         msy_network_restart_full(writer->node->network);
     }
     if (writer_is_full(status)) {

@@ -31,8 +31,9 @@ struct msy_writer {
     const struct msy_simulation *simulation; /* Does all work instead; lent. NULL: none. */
     pthread_t thread;                        /* Must be joined while running is true. */
     bool running;
-    atomic_bool ended; /* The thread has no more work. */
-    bool checked;      /* The store was opened before, so its content needs no further check. */
+    atomic_bool ended;         /* The thread has no more work. */
+    atomic_int intake_refused; /* Why changes of peers had no room; a reader may clear it. */
+    bool checked; /* The store was opened before, so its content needs no further check. */
     _Atomic(pthread_t) self;         /* The thread that runs the machine, or ran it last; 0: none
                                       yet. */
     struct msy_helper_thread helper; /* The machine uses it. */

@@ -350,6 +350,26 @@ static void a_full_node_gives_what_it_has(void **state)
     }
 }
 
+static void a_sync_names_the_full_store(void **state)
+{
+    meshsync_error error = {0};
+    meshsync_status status = MESHSYNC_OK;
+    struct pair pair;
+    (void)state;
+    pair_open(&pair, NULL, 0);
+    API_OK(meshsync_node_meter(pair.small, MESHSYNC_METERED_NOTES, &error));
+    (void)fill(pair.here);
+    for (int i = 0; i < 4; i++) {
+        put_large(pair.there, i);
+    }
+    for (time_t end = time(NULL) + 120; status != MESHSYNC_E_UNREACHABLE;) {
+        assert_true(time(NULL) < end);
+        status = meshsync_node_sync(pair.small, 0, API_WAIT_MS, NULL, &error);
+    }
+    assert_non_null(strstr(error.message, "its cap"));
+    pair_close(&pair);
+}
+
 /* The administrator's answer has to get into the full store, and compacting waits for it. */
 static void a_full_member_gets_room_by_compacting(void **state)
 {
@@ -400,6 +420,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_full_node_is_patient),
                                        cmocka_unit_test(a_full_node_gives_what_it_has),
+                                       cmocka_unit_test(a_sync_names_the_full_store),
                                        cmocka_unit_test(a_full_member_gets_room_by_compacting),
                                        cmocka_unit_test(a_full_administrator_decides),
                                        cmocka_unit_test(deletes_are_taken_beside_puts),
