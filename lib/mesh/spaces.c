@@ -121,6 +121,7 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
         }
         space->seen = true;
         space->joining = row.joining;
+        space->newcomer = space->newcomer || row.joining;
         space->version = row.version;
         memcpy(space->id, row.id, sizeof space->id);
         memcpy(space->discovery, row.discovery, sizeof space->discovery);

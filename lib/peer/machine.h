@@ -166,7 +166,8 @@ struct msy_mesh_space {
     uint32_t number;
     uint32_t version; /* 2: peers without MSY_FEATURE_SECOND are told nothing of it. */
     bool joining;
-    bool seen; /* While the list is read. */
+    bool newcomer; /* It was joining, and has not caught up since. */
+    bool seen;     /* While the list is read. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     uint8_t discovery[32];
     uint8_t invite_seed[32];

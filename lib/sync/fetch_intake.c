@@ -235,6 +235,18 @@ static meshsync_status intake_put_names(struct msy_mesh *mesh, struct msy_mesh_l
                                  : status;
 }
 
+/* The peer need not know its rights yet, or we do not. So this is no breach. */
+static void intake_refuse_names(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                const struct msy_mesh_space *space)
+{
+    msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
+                  "link %u: the peer has compacted what is missing in space %u, and is not known "
+                  "here as a device that may delete: sync with one that is, or erase the space "
+                  "here and join again",
+                  link->number, space->number);
+    msy_mesh_link_close(mesh, link, MESHSYNC_E_REFUSED, "it sent names, and may not delete");
+}
+
 meshsync_status msy_intake_on_names(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                     meshsync_bytes content)
 {
@@ -258,11 +270,6 @@ meshsync_status msy_intake_on_names(struct msy_mesh *mesh, struct msy_mesh_link 
     }
     if (!channel->fetching || channel->fetch->fetch_credit <= 0) {
         return MESHSYNC_E_PROTOCOL;
-    }
-    if (!msy_space_believes(mesh, NULL, space, link->device)) {
-        /* It need not know that yet, so this is no breach. */
-        msy_mesh_link_close(mesh, link, MESHSYNC_E_REFUSED, "it sent names, and may not delete");
-        return MESHSYNC_OK;
     }
     if (space->fetch->flying_count == 0) {
         msy_vector_reset(&space->fetch->flying);
@@ -291,6 +298,11 @@ meshsync_status msy_intake_on_names(struct msy_mesh *mesh, struct msy_mesh_link 
         channel->fetch->flying += 1;
         msy_want_dealt(mesh, link, channel, list.len);
         return status;
+    }
+    /* An old ticket lets a newcomer in long before it has read who may delete today. */
+    if (!space->newcomer && !msy_space_believes(mesh, NULL, space, link->device)) {
+        intake_refuse_names(mesh, link, space);
+        return MESHSYNC_OK;
     }
     return intake_put_names(mesh, link, channel, space, &submit, list);
 }

@@ -702,6 +702,9 @@ void msy_want_settle(struct msy_mesh *mesh, struct msy_mesh_space *space)
                      !want_told(channel, &space->fetch->wants[i].tip);
         }
         channel->fetch->through = synced;
+        if (synced && !space->joining && space->fetch->wants_count == 0) {
+            space->newcomer = false;
+        }
         if (synced && space->fetch->owes) { /* The peer may be the one that can say more. */
             synced = false;
             if (space->fetch->roll == NULL) {

@@ -298,6 +298,48 @@ static void test_names_are_taken_from_who_may_delete(void **state)
     end(BIT_ALL);
 }
 
+/* B tells D nothing before it knows that D is back. So D also sends names of what B has. */
+static void test_names_that_are_no_news_need_no_belief(void **state)
+{
+    (void)state;
+    begin();
+    club_write_over(F, "key");
+    assert_true(compact_twice(D) >= 3);
+    put_out(F, D);
+    club_run(MINUTE_MS);
+    club_link_groups(BIT_B, BIT_ALL, false);
+    club_decide(F, D, ALL, OTHERS);
+    club_put(F, "news");
+    club_run(5 * MINUTE_MS);
+    club_link_groups(BIT_B, BIT_D, true);
+    club_run(5 * MINUTE_MS);
+    assert_true(club_has(B, "news"));
+    end(BIT_ALL);
+}
+
+/* The ticket is old, so the newcomer is in long before it reads that C may delete. */
+static void test_a_newcomer_believes_until_it_has_caught_up(void **state)
+{
+    static char text[3901];
+    char key[16];
+    (void)state;
+    begin();
+    memset(text, 'x', sizeof text - 1);
+    club_decide(F, C, MESHSYNC_ROLE_READER, OTHERS);
+    for (uint32_t i = 0; i < 800; i++) { /* More than a peer sends at once. */
+        (void)snprintf(key, sizeof key, "%u", i);
+        assert_int_equal(club_try_put(F, key, text), MESHSYNC_OK);
+    }
+    club_write_over(F, "key");
+    club_decide(F, C, ALL, OTHERS);
+    club_run(MINUTE_MS);
+    assert_true(compact_twice(C) >= 3);
+    const uint32_t made = club_newcomer(C, 2);
+    assert_true(club_has(made, "key"));
+    club_same(C, made);
+    end(BIT_ALL);
+}
+
 /* ---- Drawn meshes ---- */
 
 enum { MESHES_DEFAULT = 20, MESHES_SEED = 900, MESH_STEPS = 150, MESH_QUIET_MINUTES = 15 };
@@ -346,6 +388,8 @@ int main(void)
         cmocka_unit_test(test_a_decision_from_before_an_answer_is_refused),
         cmocka_unit_test(test_nobody_confirms_for_another),
         cmocka_unit_test(test_names_are_taken_from_who_may_delete),
+        cmocka_unit_test(test_names_that_are_no_news_need_no_belief),
+        cmocka_unit_test(test_a_newcomer_believes_until_it_has_caught_up),
         cmocka_unit_test_teardown(test_drawn_meshes, club_tell_seed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

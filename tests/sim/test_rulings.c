@@ -33,6 +33,9 @@ static struct {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     uint64_t rights; /* That it should have; 0: it is out. */
     uint64_t level;  /* 0: it is no administrator. */
+    /* Since it was in last: */
+    uint32_t deleters; /* Bit d: device d could delete all the time. */
+    bool passed;       /* Changes were forgotten. */
 } devices[DEVICES];
 static struct {
     uint64_t joined, decided, forgotten;
@@ -66,6 +69,27 @@ static void set(uint32_t device, uint64_t rights, uint64_t level)
 {
     devices[device].rights = rights;
     devices[device].level = level;
+}
+
+/* Who comes back takes names only from a device that it knows may delete. That none is left is a
+ * known limit (docs/compaction.md). */
+static bool can_catch_up(uint32_t device, uint32_t without)
+{
+    return devices[device].rights != 0 || !devices[device].passed ||
+           (devices[device].deleters & ~(1u << without)) != 0;
+}
+
+static void note_deleters(bool forgot)
+{
+    uint32_t deleters = 0;
+    for (uint32_t i = 0; i < DEVICES; i++) {
+        deleters |= may(i, MESHSYNC_ACTION_DELETE) ? 1u << i : 0;
+    }
+    for (uint32_t i = 0; i < DEVICES; i++) {
+        const bool in = devices[i].rights != 0;
+        devices[i].deleters = in ? deleters : devices[i].deleters & deleters;
+        devices[i].passed = !in && (devices[i].passed || forgot);
+    }
 }
 
 /* ---- Steps ---- */
@@ -153,6 +177,9 @@ static void decide(uint32_t by, uint32_t device)
     const uint32_t what = draw(10);
     const uint32_t heir = draw(DEVICES);
     const uint64_t role = draw_role();
+    if (!can_catch_up(device, device)) {
+        return;
+    }
     reached.decided += 1;
     if (what < 5 || devices[device].rights == 0) {
         const bool appoints = role == MESHSYNC_ROLE_MEMBER && draw(2) == 0;
@@ -162,7 +189,7 @@ static void decide(uint32_t by, uint32_t device)
                                       .level = appoints ? devices[by].level + 1 : 0};
         MUST(meshsync_access_grant(devices[by].space, &grant, &error));
         set(device, grant.rights, grant.level);
-    } else if (what == 5 && heir != device && rules(by, heir)) {
+    } else if (what == 5 && heir != device && rules(by, heir) && can_catch_up(heir, device)) {
         MUST(meshsync_access_replace(devices[by].space, devices[device].id, devices[heir].id,
                                      &error));
         set(heir, devices[device].rights, devices[device].level);
@@ -197,6 +224,7 @@ static void step(void)
     } else {
         write_new(by);
     }
+    note_deleters(report.changes > 0);
 }
 
 /* ---- What must hold ---- */
