@@ -354,12 +354,12 @@ static bool writer_is_full(meshsync_status status)
 
 /* Runs again the part of a failed batch that makes room. A full store accepts that, although it
  * refuses the rest. */
-static void writer_remove(struct msy_writer *writer)
+static void writer_make_room(struct msy_writer *writer)
 {
     meshsync_error error;
     uint32_t count = 0;
     for (uint32_t i = 0; i < writer->count; i++) {
-        if (msy_replica_removes(&writer->events[i], 1)) {
+        if (msy_replica_makes_room(&writer->events[i], 1)) {
             writer->events[count++] = writer->events[i];
         }
     }
@@ -407,7 +407,7 @@ static void writer_failed(struct msy_writer *writer, meshsync_status status, mes
         msy_network_restart_full(writer->node->network);
     }
     if (writer_is_full(status)) {
-        writer_remove(writer);
+        writer_make_room(writer);
     }
     for (uint32_t i = 0; i < writer->count; i++) {
         if (writer->works[i] != NULL) {

@@ -164,7 +164,7 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
                                  struct msy_replica_effects *effects);
 /* A batch that only takes away may use what a full store or disk keeps for that. So may what
  * compacting can wait for: decisions, and control records of others. */
-bool msy_replica_removes(const struct msy_replica_event *events, uint32_t count);
+bool msy_replica_makes_room(const struct msy_replica_event *events, uint32_t count);
 /*
  * What time the peers have, Unix ms; 0: not known. Holds until it is said anew. Stamps up to
  * at_least_ms are not of the future; while the own clock is more than clock_ahead_ms_max beyond

@@ -305,7 +305,7 @@ static meshsync_status replica_event(struct msy_replica *replica,
     return MESHSYNC_E_INTERNAL;
 }
 
-static bool replica_removes(const struct msy_request *request)
+static bool replica_commit_makes_room(const struct msy_request *request)
 {
     struct msy_intent intent;
     size_t at = 0;
@@ -329,7 +329,7 @@ static bool replica_only_control(meshsync_bytes list)
     return only;
 }
 
-bool msy_replica_removes(const struct msy_replica_event *events, uint32_t count)
+bool msy_replica_makes_room(const struct msy_replica_event *events, uint32_t count)
 {
     bool removes = count > 0;
     for (uint32_t i = 0; i < count && removes; i++) {
@@ -337,7 +337,7 @@ bool msy_replica_removes(const struct msy_replica_event *events, uint32_t count)
             events[i].type == MSY_REPLICA_SWEEP || events[i].type == MSY_REPLICA_FORGET ||
             (events[i].type == MSY_REPLICA_LEAVE && events[i].erase != 0) ||
             (events[i].type == MSY_REPLICA_CHANGES && replica_only_control(events[i].bytes)) ||
-            (events[i].type == MSY_REPLICA_COMMIT && replica_removes(events[i].request));
+            (events[i].type == MSY_REPLICA_COMMIT && replica_commit_makes_room(events[i].request));
     }
     return removes;
 }
@@ -513,7 +513,7 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (msy_replica_removes(events, count)) {
+    if (msy_replica_makes_room(events, count)) {
         msy_store_use_reserve(replica->txn);
     }
     status = replica_run(replica, events, count, &wrote);
