@@ -11,7 +11,7 @@ struct msy_store_txn;
 meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_link *link, struct msy_channel *channel,
                                    struct msy_mesh_space *space);
-/* Shows a peer that was removed from the space the change that says so. Does so once. */
+/* Shows a peer that was removed from the space the change that says so, once for a removal. */
 meshsync_status msy_introduce_removal(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       struct msy_mesh_link *link, struct msy_channel *channel,
                                       uint64_t lsn);
