@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What compacting gives back: disk after all keys were written over ten times, or deleted, beside
- * writing them once; how fast it is; what others who commit feel of it; and what a newcomer pays
- * for the rest. */
+ * writing them once; how fast it is; what others who commit feel of it; what a newcomer pays for
+ * the rest; and what erasing a key costs. */
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,7 +31,7 @@ static void forget(meshsync_space *space)
     meshsync_error error = {0};
     meshsync_compact_report report = {.size = sizeof report};
     kit_ok(meshsync_space_compact(space, NULL, &report, &error), &error, "compact");
-    if (report.changes == 0) {
+    if (report.changes + report.trimmed == 0) {
         kit_fail("compacting", "forgot nothing");
     }
 }
@@ -110,6 +110,78 @@ static void disk(struct own_store *own, uint64_t keys, uint64_t batch, const cha
     own_reopen(own);
     print_disk(words[3], keys, once, own);
     own_close(own);
+}
+
+/* Each round leaves another tenth of the keys alone, so that no change dies as a whole. */
+static void sparse(struct own_store *own, uint64_t keys, uint64_t batch)
+{
+    own_open(own);
+    write_all(own->space, keys, batch);
+    own_reopen(own);
+    const double once = used_mb(own->node);
+    for (uint64_t round = 1; round < COMPACT_TIMES; round++) {
+        for (uint64_t first = 0; first < keys; first += batch) {
+            meshsync_error error = {0};
+            meshsync_txn *txn = NULL;
+            kit_ok(meshsync_txn_begin(own->space, &txn, &error), &error, "begin");
+            for (uint64_t i = first; i < first + batch && i < keys; i++) {
+                if (i % COMPACT_TIMES >= round) {
+                    own_put(txn, 0, i);
+                }
+            }
+            kit_ok(meshsync_txn_commit(txn, NULL, NULL, &error), &error, "commit");
+        }
+    }
+    own_reopen(own);
+    print_disk("disk, something of each commit lives", keys, once, own);
+    forget(own->space);
+    own_reopen(own);
+    print_disk("disk, trimmed", keys, once, own);
+    own_close(own);
+}
+
+/* ---- Erasing ---- */
+
+/* ms for each of some keys, which were written three times. */
+static void erase_some(struct own_store *own, uint64_t keys, const struct kit_options *options,
+                       struct kit_figures *figures)
+{
+    own_open(own);
+    for (int i = 0; i < 3; i++) {
+        write_all(own->space, keys, options->batch);
+    }
+    own_reopen(own);
+    for (uint64_t round = 0; round < options->rounds; round++) {
+        char key[KIT_KEY_BYTES + 1];
+        kit_key(0, round * keys / options->rounds, key);
+        const meshsync_bytes part = meshsync_bytes_of(key);
+        const meshsync_erasure erasure = {sizeof erasure, "data", &(meshsync_path){&part, 1}, 1,
+                                          NULL};
+        meshsync_erase_report report = {.size = sizeof report};
+        meshsync_error error = {0};
+        const double start_s = kit_now_s();
+        kit_ok(meshsync_erase(own->space, &erasure, &report, &error), &error, "erase");
+        kit_add(figures, (kit_now_s() - start_s) * 1000);
+        if (report.values != 3) {
+            kit_fail("erasing", "missed values");
+        }
+    }
+    own_close(own);
+}
+
+static void erasing(struct compact *compact)
+{
+    struct kit_figures figures[2] = {{.count = 0}, {.count = 0}};
+    erase_some(&compact->own, compact->options.puts, &compact->options, &figures[0]);
+    erase_some(&compact->own, 10 * compact->options.puts, &compact->options, &figures[1]);
+    const struct kit_report report = {.bench = "compact",
+                                      .what = "erasing one key",
+                                      .unit = "ms",
+                                      .against = "among a tenth of the keys",
+                                      .n = 10 * compact->options.puts,
+                                      .bare = &figures[0],
+                                      .meshsync = &figures[1]};
+    kit_print(&report);
 }
 
 /* ---- Commits meanwhile ---- */
@@ -268,6 +340,8 @@ int main(int argc, char **argv)
         .options = {.puts = 10000, .batch = 1000, .single = 2000, .rounds = 5}};
     kit_options(argc, argv, &compact.options);
     disk(&compact.own, compact.options.puts, compact.options.batch, batches);
+    sparse(&compact.own, compact.options.puts, compact.options.batch);
+    erasing(&compact);
     disk(&compact.own, compact.options.single, 1, singles);
     latency(&compact);
     newcomers(&compact.options);

@@ -84,6 +84,7 @@ TESTS := \
     tests/unit/api/test_diff.c \
     tests/unit/api/test_earlier.c \
     tests/unit/api/test_embedding.c \
+    tests/unit/api/test_erase.c \
     tests/unit/api/test_feed.c \
     tests/unit/api/test_fields.c \
     tests/unit/api/test_fork.c \
@@ -146,6 +147,7 @@ TESTS := \
     tests/unit/presence/test_swim.c \
     tests/unit/sync/test_pace_metered.c \
     tests/unit/presence/test_address_gossip.c \
+    tests/unit/sync/test_trimmed.c \
     tests/unit/sync/test_twice.c \
     tests/unit/presence/test_peer_time.c \
     tests/unit/replica/test_cost.c \
@@ -179,6 +181,7 @@ TESTS := \
     tests/unit/store/test_memtable.c \
     tests/unit/wire/test_msgpack.c \
     tests/unit/wire/test_press.c \
+    tests/unit/wire/test_trim.c \
     tests/unit/wire/test_vectors.c
 TEST_SUPPORT := \
     tests/fault/api_cases.c \

@@ -46,6 +46,7 @@ int cmd_space_compact(struct cli_context *ctx, int argc, char **argv); /* compac
 /* Whether the command only reads. */
 bool cmd_space_compact_reads(const struct cli_args *args);
 int cmd_shrink(struct cli_context *ctx, int argc, char **argv);
+int cmd_erase(struct cli_context *ctx, int argc, char **argv); /* erase.c */
 int cmd_collection(struct cli_context *ctx, int argc, char **argv);
 int cmd_digest(struct cli_context *ctx, int argc, char **argv);
 int cmd_verify(struct cli_context *ctx, int argc, char **argv);

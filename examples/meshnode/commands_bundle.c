@@ -81,7 +81,9 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_bundle_info info = {.size = sizeof info};
-    meshsync_status status = meshsync_bundle_apply(ctx->node, argv[0], &info, &error);
+    meshsync_status status = cli_given(&ctx->args, CLI_OPT_TRUST)
+                                 ? meshsync_bundle_apply_trusted(ctx->node, argv[0], &info, &error)
+                                 : meshsync_bundle_apply(ctx->node, argv[0], &info, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }

@@ -22,6 +22,7 @@ static json_t *compact_json(const meshsync_compact_report *report)
     json_t *line = json_object();
     bool good =
         json_put(line, "changes", json_of_u64(report->changes)) &&
+        json_put(line, "trimmed", json_of_u64(report->trimmed)) &&
         json_put(line, "bytes", json_of_u64(report->bytes)) &&
         json_put(line, "looked_at", json_of_u64(report->looked_at)) &&
         json_put(line, "readable_ms",
@@ -95,6 +96,10 @@ static void compact_print(struct cli_context *ctx, const meshsync_compact_report
     } else {
         io_printf(&ctx->io, "forgotten:  %s changes", group_digits(report->changes, number));
         io_printf(&ctx->io, " of %s\n", group_digits(report->looked_at, number));
+        if (report->trimmed > 0) {
+            io_printf(&ctx->io, "trimmed:    %s changes, to what lives of them\n",
+                      group_digits(report->trimmed, number));
+        }
         io_printf(&ctx->io, "free now:   %s bytes, for new data\n",
                   group_digits(report->bytes, number));
     }

@@ -11,6 +11,7 @@ const char *op_word(const struct shown_op *op)
     case MESHSYNC_EVENT_ADD: return "incr";
     case MESHSYNC_EVENT_SET_ADD: return "add";
     case MESHSYNC_EVENT_TOUCH: return "touch";
+    case MESHSYNC_EVENT_ERASED: return "erased";
     case MESHSYNC_EVENT_DELETE:
     case MESHSYNC_EVENT_CLEAR:
         if (!fields) {

@@ -80,6 +80,11 @@ static const char compact_details[] =
     "versions cannot be read any more at this node, but for those of the last SPAN. What peers\n"
     "lack that were here within 14 days stays, too. docs/compaction.md says more.\n";
 
+static const char erase_details[] =
+    "The keys are deleted, and their values leave histories, earlier versions and tags. No undo\n"
+    "brings them back. Keys themselves stay in the history. With SPACE alone it tells whether an\n"
+    "erasure still waits for an administrator: exit code 1. docs/erasure.md says more.\n";
+
 static const char invite_details[] =
     "Without options a ticket lets in any number of devices, for ever. --role, --uses, --mine and\n"
     "--withdraw need a space of version 2.\n";
@@ -245,6 +250,10 @@ static const struct cli_command commands[] = {
          CLI_BIT(CLI_OPT_TO) | CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX) |
          CLI_BIT(CLI_OPT_DRY_RUN) | CLI_BIT(CLI_OPT_WHY),
      CLI_WRITES | CLI_STAYS, 1, 2, cmd_undo},
+    {"erase", "SPACE [COLLECTION KEY...]",
+     "Destroy all values that keys ever had, at all nodes, for good", erase_details,
+     CLI_BIT(CLI_OPT_FIELD) | CLI_BIT(CLI_OPT_WHY), CLI_WRITES | CLI_STAYS | CLI_ANY_ARGS, 1, 1,
+     cmd_erase},
     {"wait", "SPACE", "Wait until a version is here, or at K peers", NULL,
      CLI_BIT(CLI_OPT_VERSION) | CLI_BIT(CLI_OPT_PEERS) | CLI_BIT(CLI_OPT_TIMEOUT), CLI_STAYS, 1, 1,
      cmd_wait},
@@ -259,7 +268,7 @@ static const struct cli_command commands[] = {
     {"bundle request", "SPACE FILE", "Write what this node holds, to make a bundle for it from",
      NULL, 0, CLI_FILE_1, 2, 2, cmd_bundle_request},
     {"bundle apply", "FILE", "Take in the changes of a bundle, checked as from the network", NULL,
-     0, CLI_WRITES | CLI_FILE_0, 1, 1, cmd_bundle_apply},
+     CLI_BIT(CLI_OPT_TRUST), CLI_WRITES | CLI_FILE_0, 1, 1, cmd_bundle_apply},
     {"restore", "FILE", "Make a node from a backup, in an empty or missing data folder", NULL, 0,
      CLI_LOCAL, 1, 1, cmd_restore},
     {"shrink", "", "Give the free room in the store's file back to the disk; no node may run", NULL,

@@ -85,6 +85,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_request(meshsync
  *                                   them.
  * @retval MESHSYNC_E_NOT_FOUND      The file does not exist, or this node does not have the space.
  * @retval MESHSYNC_E_STATE          This node has left the space.
+ * @retval MESHSYNC_E_REFUSED        Values in it were erased: see meshsync_bundle_apply_trusted().
  * @retval MESHSYNC_E_PROTOCOL       Some changes were refused; the others were accepted.
  * @retval MESHSYNC_E_STORE_CORRUPT  The file is damaged or is not a bundle; no change was accepted.
  * @retval MESHSYNC_E_STORE_VERSION  A newer version made the bundle; no change was accepted.
@@ -96,6 +97,17 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_apply(meshsync_n
                                                                       const char *file,
                                                                       meshsync_bundle_info *info,
                                                                       meshsync_error *error);
+
+/**
+ * The same for a bundle in which values may be erased (meshsync/erase.h). No signature says which
+ * ones are, so whoever can alter the file can take any value out of it. Digests would then differ
+ * from those of other nodes.
+ *
+ * @threads Any, but not in a callback. Blocks on the disk.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_apply_trusted(
+    meshsync_node *node, const char *file, meshsync_bundle_info *info, meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

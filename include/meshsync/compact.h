@@ -52,6 +52,7 @@ typedef struct meshsync_compact_report {
     char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The tag that holds them, or the device's name in
                                                  the space; "": it has none. */
     uint8_t reserved[3];                    /**< 0. */
+    uint64_t trimmed; /**< Changes of which only the part that lives is left. */
 } meshsync_compact_report;
 
 /**

@@ -13,6 +13,7 @@
 #include <meshsync/bundle.h>
 #include <meshsync/compact.h>
 #include <meshsync/diff.h>
+#include <meshsync/erase.h>
 #include <meshsync/export.h>
 #include <meshsync/merge.h>
 #include <meshsync/node.h>

@@ -167,7 +167,7 @@ typedef struct meshsync_history_op {
     meshsync_bytes key;   /**< Encoded path; see meshsync_entry_part(). A CLEAR may stand at a path
                                above the one asked for, because it removes all that is below. */
     meshsync_value value; /**< PUT: the value. ADD: the number added, as INT. Else NIL. */
-    int32_t type;         /**< enum meshsync_event_type, from PUT to OTHER. */
+    int32_t type;         /**< enum meshsync_event_type, from PUT to OTHER, or ERASED. */
     int32_t reserved;     /**< 0. */
 } meshsync_history_op;
 

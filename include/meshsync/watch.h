@@ -81,8 +81,9 @@ typedef enum meshsync_event_type {
     MESHSYNC_EVENT_WOKEN = 34,     /**< Queues: meshsync_queue_wake() was called. */
     MESHSYNC_EVENT_REACHED = 35,   /**< Queues: the result of meshsync_wait_queued() or
                                         meshsync_wait_peer_queued(). */
-    MESHSYNC_EVENT_GUARD = 36      /**< Node event: a peer removed more of a collection than its
+    MESHSYNC_EVENT_GUARD = 36,     /**< Node event: a peer removed more of a collection than its
                                         guard allows (meshsync_policy). */
+    MESHSYNC_EVENT_ERASED = 37     /**< Histories only: a value was written, and erased since. */
 } meshsync_event_type;
 
 /**

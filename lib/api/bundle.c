@@ -49,8 +49,8 @@ meshsync_status meshsync_bundle_request(meshsync_space *space, const char *file,
     return bundle_write(space, file, NULL, MSY_BUNDLE_VERSION_ALONE, NULL, error);
 }
 
-meshsync_status meshsync_bundle_apply(meshsync_node *node, const char *file,
-                                      meshsync_bundle_info *info, meshsync_error *error)
+static meshsync_status bundle_apply(meshsync_node *node, const char *file, bool trusted,
+                                    meshsync_bundle_info *info, meshsync_error *error)
 {
     meshsync_error words;
     meshsync_bundle_info full = {.size = sizeof full};
@@ -76,10 +76,22 @@ meshsync_status meshsync_bundle_apply(meshsync_node *node, const char *file,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_bundle_apply(node, file, &full, msy_check_words(&words));
+    status = msy_bundle_apply(node, file, trusted, &full, msy_check_words(&words));
     status = msy_check_said(status, &words, "bundle", error);
     if (info != NULL) {
         (void)msy_check_write_sized(info, &full, sizeof full, "info", NULL); /* Checked above. */
     }
     return status;
+}
+
+meshsync_status meshsync_bundle_apply(meshsync_node *node, const char *file,
+                                      meshsync_bundle_info *info, meshsync_error *error)
+{
+    return bundle_apply(node, file, false, info, error);
+}
+
+meshsync_status meshsync_bundle_apply_trusted(meshsync_node *node, const char *file,
+                                              meshsync_bundle_info *info, meshsync_error *error)
+{
+    return bundle_apply(node, file, true, info, error);
 }

@@ -8,8 +8,7 @@
 #include "system/thread.h"
 
 _Static_assert(sizeof(meshsync_compact_report) ==
-                   offsetof(meshsync_compact_report, reserved) +
-                       sizeof(((meshsync_compact_report *)0)->reserved),
+                   offsetof(meshsync_compact_report, trimmed) + sizeof(uint64_t),
                "no padding at the end");
 
 static meshsync_status compact_check(const meshsync_compact_options *given,

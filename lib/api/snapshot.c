@@ -237,6 +237,32 @@ meshsync_status meshsync_snapshot_ended(meshsync_snapshot *snapshot, const char 
                : status;
 }
 
+static meshsync_status snapshot_erased(meshsync_snapshot *snapshot, meshsync_token *version,
+                                       meshsync_error *error)
+{
+    struct msy_tip tip;
+    meshsync_status status = msy_snapshot_check(snapshot, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_erased_last(snapshot->txn, snapshot->view.alloc, snapshot->view.space, &tip);
+    return status == MESHSYNC_OK ? msy_token_make(&tip, tip.seq > 0 ? 1 : 0, version)
+                                 : msy_fail(error, status, "the erasures cannot be read: %s",
+                                            meshsync_strerror(status));
+}
+
+meshsync_status meshsync_snapshot_erased(meshsync_snapshot *snapshot, meshsync_token *version,
+                                         meshsync_error *error)
+{
+    meshsync_status status = msy_check_given(version, "version", error);
+    if (status == MESHSYNC_OK) {
+        status = msy_read_take(snapshot, &snapshot, error);
+    }
+    return status == MESHSYNC_OK
+               ? msy_read_give(snapshot, snapshot_erased(snapshot, version, error))
+               : status;
+}
+
 static meshsync_status snapshot_count(meshsync_snapshot *snapshot, const char *collection,
                                       uint64_t *keys, meshsync_error *error)
 {

@@ -437,6 +437,6 @@ meshsync_status meshsync_tag_check(meshsync_space *space, const char *name,
                ? status
                : msy_fail(error, MESHSYNC_E_CONFLICT,
                           "what this node shows at the tag \"%s\" is not what its maker had: "
-                          "'verify' says whether its store is damaged",
+                          "values were erased since, or its store is damaged, which 'verify' says",
                           name);
 }

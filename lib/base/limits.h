@@ -13,7 +13,9 @@
 #include <meshsync/types.h>
 
 /* Wire: one change with its header, tables and framing; the transaction cap plus its overhead. */
-#define MSY_CHANGE_BYTES_MAX (MESHSYNC_TXN_BYTES_MAX + (1u << 20))
+#define MSY_CHANGE_FULL_BYTES_MAX (MESHSYNC_TXN_BYTES_MAX + (1u << 20))
+/* Wire: the same when it is trimmed, where each op may carry 50 bytes of salt and hash. */
+#define MSY_CHANGE_BYTES_MAX (MSY_CHANGE_FULL_BYTES_MAX + 50u * MESHSYNC_TXN_OPS_MAX + 16u)
 /* Wire: causes named by one change; above it a merge change comes first. */
 #define MSY_CHANGE_HEADS_MAX 64
 /* Wire: collections touched by one change. */
@@ -72,6 +74,8 @@
 
 /* Network: one message, and what one session may hold of outgoing bytes. */
 #define MSY_MESSAGE_BYTES_MAX (MSY_CHANGE_BYTES_MAX + 64u)
+/* Network: the same for peers that take no trimmed changes. */
+#define MSY_MESSAGE_FULL_BYTES_MAX (MSY_CHANGE_FULL_BYTES_MAX + 64u)
 #define MSY_SESSION_OUT_BYTES_MAX (4u << 20)
 /* Network: sessions, spaces in one session, addresses remembered. */
 #define MSY_SESSIONS_MAX 512

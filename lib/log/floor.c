@@ -305,6 +305,43 @@ meshsync_status msy_floor_take_name(struct msy_store_txn *txn, uint32_t space, u
     return floor_name(txn, space, lsn, tip, 0, true);
 }
 
+static meshsync_bytes floor_trim_key(uint8_t key[MSY_HOLE_KEY_BYTES], uint32_t space, uint64_t lsn)
+{
+    (void)msy_key_hole(key, space, lsn);
+    key[4] = MSY_NAME_ROW_TRIM;
+    return msy_bytes(key, MSY_HOLE_KEY_BYTES);
+}
+
+meshsync_status msy_floor_list_trim(struct msy_store_txn *txn, uint32_t space, uint64_t lsn)
+{
+    static const uint8_t mark[1] = {1};
+    uint8_t key[MSY_HOLE_KEY_BYTES];
+    return msy_store_put(txn, MSY_TABLE_NAMES, floor_trim_key(key, space, lsn),
+                         msy_bytes(mark, sizeof mark), MSY_PUT_ANY);
+}
+
+meshsync_status msy_floor_unlist_trim(struct msy_store_txn *txn, uint32_t space, uint64_t lsn)
+{
+    uint8_t key[MSY_HOLE_KEY_BYTES];
+    meshsync_status status = msy_store_del(txn, MSY_TABLE_NAMES, floor_trim_key(key, space, lsn));
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_history_next_trim(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn)
+{
+    uint8_t key[MSY_HOLE_KEY_BYTES];
+    struct msy_store_each row = {
+        .txn = txn, .table = MSY_TABLE_NAMES, .prefix = floor_trim_key(key, space, 0)};
+    row.prefix.len -= sizeof *lsn;
+    *lsn = 0;
+    while (msy_store_each(&row)) {
+        const bool good = row.key.len == sizeof key;
+        *lsn = good ? msy_get_be64(row.key.data + row.prefix.len) : 0;
+        row.status = good ? MESHSYNC_E_END : MESHSYNC_E_STORE_CORRUPT;
+    }
+    return row.status == MESHSYNC_OK && *lsn == 0 ? MESHSYNC_E_END : row.status;
+}
+
 /* Key of a row that has a number for an actor. */
 static meshsync_bytes floor_actor_key(uint8_t key[MSY_FORK_LINE_KEY_BYTES], uint32_t space,
                                       enum msy_name_row row, const struct msy_actor *actor)

@@ -8,6 +8,9 @@
  * the log passes over these ops, so it still gives the state. Of a space there is one floor: every
  * change before it was looked at. From the floor on the log is whole.
  *
+ * A change of which little lives is trimmed (wire/change_trim.h). Its ops that are gone or blank
+ * are all noted as dead, also those that never were values.
+ *
  * Each function costs one comparison in a store that never forgot anything.
  */
 #ifndef MSY_LOG_FLOOR_H
@@ -55,6 +58,12 @@ meshsync_status msy_floor_put_name(struct msy_store_txn *txn, uint32_t space, ui
 /* The same for a name that a peer told, also where those beside it are damaged. */
 meshsync_status msy_floor_take_name(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                     const struct msy_tip *tip);
+
+/* Changes before the floor wait in a list until they are trimmed: many die as a whole meanwhile. */
+meshsync_status msy_floor_list_trim(struct msy_store_txn *txn, uint32_t space, uint64_t lsn);
+meshsync_status msy_floor_unlist_trim(struct msy_store_txn *txn, uint32_t space, uint64_t lsn);
+/* The first of them. E_END. */
+meshsync_status msy_history_next_trim(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn);
 
 /*
  * The last change of an actor is never forgotten, since its successor will build on it. It is

@@ -16,7 +16,8 @@ enum msy_need {
     MSY_NEED_SPACE = 0, /* Nothing but the format: the store has a space of version 2. */
     MSY_NEED_FORGOTTEN = MSY_META_NEEDS_FORGOTTEN, /* Of some changes only the name is left. */
     MSY_NEED_HOLES = MSY_META_NEEDS_HOLES,         /* Some changes do not count. */
-    MSY_NEED_ALL = MSY_NEED_FORGOTTEN | MSY_NEED_HOLES
+    MSY_NEED_TRIMMED = 16,                         /* Some changes are trimmed. */
+    MSY_NEED_ALL = MSY_NEED_FORGOTTEN | MSY_NEED_HOLES | MSY_NEED_TRIMMED
 };
 
 /* Notes in a write transaction what a library must know from this commit on. Costs two reads when

@@ -65,14 +65,19 @@ enum msy_name_row {
     MSY_NAME_ROW_SPARED = 9,     /* actor -> be64 LSN of a change that was spared (log/floor.h) */
     MSY_NAME_ROW_CALLED = 10,    /* be64 LSN / 32 -> names of forgotten changes (log/called.h) */
     MSY_NAME_ROW_GROUND = 11,    /* actor -> be64 seq (log/floor.h) */
-    MSY_NAME_ROW_DUE = 12        /* be64 Unix ms, be64 LSN -> u8 1 (log/due.h) */
+    MSY_NAME_ROW_DUE = 12,       /* be64 Unix ms, be64 LSN -> u8 1 (log/due.h) */
+    MSY_NAME_ROW_TRIM = 13       /* be64 LSN of a change that is to be trimmed -> u8 1 */
 };
 
 enum msy_record_flag {
     MSY_RECORD_LOCAL = 1, /* Committed by this store. */
     MSY_RECORD_EXACT = 2, /* And its ops kill just what they were meant to take away. */
     MSY_RECORD_STAYS = 4, /* It is not forgotten: something else needs its ops. */
-    MSY_RECORD_HOLE = 8   /* It did not count when the floor passed it: its kills are not noted. */
+    MSY_RECORD_HOLE = 8,  /* It did not count when the floor passed it: its kills are not noted. */
+    MSY_RECORD_TRIMMED = 16, /* The change is not in full form. */
+    MSY_RECORD_PARTIAL =
+        32,                /* And ops of it are gone: their paths' histories break as at a name. */
+    MSY_RECORD_ERASED = 64 /* It is an erasure, and was carried out here. */
 };
 
 /* LOG: be64 LSN. */
@@ -253,6 +258,16 @@ static inline bool msy_record_sealed(const struct msy_record *record)
 static inline bool msy_record_forgotten(const struct msy_record *record)
 {
     return record->all.data[0] > MSY_RECORD_VERSION;
+}
+/* True if nobody can say any more what some ops of the change had killed. */
+static inline bool msy_record_lacks_ops(const struct msy_record *record)
+{
+    return msy_record_forgotten(record) || (record->flags & MSY_RECORD_PARTIAL) != 0;
+}
+/* True if the change is as its author sent it, so that anybody takes it from anybody. */
+static inline bool msy_record_full(const struct msy_record *record)
+{
+    return !msy_record_forgotten(record) && (record->flags & MSY_RECORD_TRIMMED) == 0;
 }
 /* True if the record has no checksum or the right one. */
 bool msy_record_sound(const struct msy_record *record, uint64_t lsn);

@@ -19,7 +19,7 @@ enum {
                          MSY_FEATURE_MEMBERS | MSY_FEATURE_SKETCH | MSY_FEATURE_SINCE |
                          MSY_FEATURE_MEND | MSY_FEATURE_TERMS | MSY_FEATURE_EARLY |
                          MSY_FEATURE_BRIEF | MSY_FEATURE_SHARE | MSY_FEATURE_SHORT |
-                         MSY_FEATURE_SECOND | MSY_FEATURE_NAMES
+                         MSY_FEATURE_SECOND | MSY_FEATURE_NAMES | MSY_FEATURE_TRIMMED
 };
 
 /* What both sides have said in the clear. An unequal preamble ends the link before this matters. */

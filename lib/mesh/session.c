@@ -83,7 +83,7 @@ static void session_rest(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    const uint64_t hello[3] = {mesh->unix_ms, MSY_MESSAGE_BYTES_MAX, 0};
+    const uint64_t hello[3] = {mesh->unix_ms, MSY_MESSAGE_FULL_BYTES_MAX, 0};
     link->live_ms = mesh->now_ms;
     if (msy_presence_open_link(mesh, link) != MESHSYNC_OK ||
         msy_sync_open_link(mesh, link) != MESHSYNC_OK) {
@@ -258,7 +258,7 @@ meshsync_status msy_session_on_hello(struct msy_mesh *mesh, struct msy_mesh_link
         return MESHSYNC_E_PROTOCOL;
     }
     link->hello = true;
-    if (numbers[1] < MSY_MESSAGE_BYTES_MAX) {
+    if (numbers[1] < MSY_MESSAGE_FULL_BYTES_MAX) {
         return MESHSYNC_E_UNSUPPORTED; /* It could not take every change. */
     }
     session_compare_clocks(mesh, link, numbers[0]);

@@ -35,6 +35,7 @@ struct bundle {
     struct msy_change *change; /* Scratch memory, owned: a change that is checked before writing, */
     struct msy_buf hashes;     /* and the hashes of the change's ops. */
     struct msy_alloc *alloc;
+    bool trusted; /* Values in it may be blank. */
     meshsync_error *error;
 };
 
@@ -229,7 +230,7 @@ static meshsync_status bundle_put_some(struct bundle *bundle, struct msy_stream 
     while (status == MESHSYNC_OK && stream->count > 0 &&
            bundle->buf.len < MSY_BUNDLE_MESSAGE_BYTES_GOOD) {
         status = msy_stream_peek(stream, txn, &lsn, &record);
-        if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
+        if (status == MESHSYNC_OK && msy_record_lacks_ops(&record)) {
             return MESHSYNC_E_FORGOTTEN;
         }
         if (status == MESHSYNC_OK) {
@@ -465,6 +466,34 @@ static meshsync_status bundle_submit(struct bundle *bundle, const meshsync_space
                                  : msy_fail(bundle->error, status, "%s", answer.error.message);
 }
 
+/* Whoever had the file in hand could have blanked any value in it, so the user must vouch for it.
+ * Ops that are gone need a roll call, which a file cannot answer. */
+static meshsync_status bundle_look(const struct bundle *bundle, meshsync_bytes list)
+{
+    struct msy_change_header header;
+    struct msy_cursor cursor;
+    meshsync_bytes change;
+    meshsync_bytes header_bytes;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    msy_cursor_init(&cursor, list);
+    while (msy_changes_next(&cursor, &change)) {
+        const enum msy_change_form form = msy_change_parse_header(change, &header, &header_bytes,
+                                                                  &signature, &body) == MESHSYNC_OK
+                                              ? msy_change_form_of(body)
+                                              : MSY_FORM_FULL; /* The replica rejects it. */
+        if (form == MSY_FORM_PARTIAL) {
+            return bundle_malformed(bundle);
+        }
+        if (form == MSY_FORM_BLANKED && !bundle->trusted) {
+            return msy_fail(bundle->error, MESHSYNC_E_REFUSED,
+                            "values in the bundle are marked as erased, which no signature proves: "
+                            "if nobody can have altered the file, apply it as trusted (--trust)");
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 static meshsync_status bundle_gather(struct bundle *bundle, const meshsync_space *space,
                                      struct msy_work **work, meshsync_bytes content)
 {
@@ -473,6 +502,10 @@ static meshsync_status bundle_gather(struct bundle *bundle, const meshsync_space
     meshsync_bytes list;
     if (!msy_message_get_changes(content, &channel, &flags, &list)) {
         return bundle_malformed(bundle);
+    }
+    meshsync_status status = bundle_look(bundle, list);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     if (*work == NULL) {
         *work = msy_work_new(space->node);
@@ -509,12 +542,13 @@ static meshsync_status bundle_read_all(struct bundle *bundle, const meshsync_spa
     return status;
 }
 
-meshsync_status msy_bundle_apply(meshsync_node *node, const char *path, meshsync_bundle_info *info,
-                                 meshsync_error *error)
+meshsync_status msy_bundle_apply(meshsync_node *node, const char *path, bool trusted,
+                                 meshsync_bundle_info *info, meshsync_error *error)
 {
     struct bundle bundle;
     meshsync_space *space = NULL;
     bundle_init(&bundle, &node->alloc, error);
+    bundle.trusted = trusted;
     meshsync_status status = bundle_open(&bundle, path);
     if (status == MESHSYNC_OK) {
         status = bundle_space(&bundle, node, &space);

@@ -17,7 +17,7 @@ enum msy_bundle_content { MSY_BUNDLE_VERSION_ALONE = 0, MSY_BUNDLE_CHANGES = 1 }
 meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const char *base,
                                  enum msy_bundle_content content, meshsync_bundle_info *info,
                                  meshsync_error *error);
-meshsync_status msy_bundle_apply(meshsync_node *node, const char *path, meshsync_bundle_info *info,
-                                 meshsync_error *error);
+meshsync_status msy_bundle_apply(meshsync_node *node, const char *path, bool trusted,
+                                 meshsync_bundle_info *info, meshsync_error *error);
 
 #endif

@@ -21,11 +21,11 @@ struct compact_plan {
     struct msy_keep keep;
     uint64_t wanted;    /* keep.lsn if administrators had signed for all. */
     uint64_t looked_at; /* Changes from the floor up to keep.lsn. */
+    bool trims;         /* An earlier run was stopped before it had trimmed all. */
 };
 
-/* *judge is the caller's to free; it stays NULL in version 1. */
-static meshsync_status compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
-                                       struct msy_judge **judge, meshsync_error *error)
+meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
+                                    struct msy_judge **judge, meshsync_error *error)
 {
     struct msy_space_row_descriptor row;
     bool known = true;
@@ -36,7 +36,7 @@ static meshsync_status compact_allowed(meshsync_space *space, struct msy_store_t
     if (ruled) {
         status = msy_checkpoint_allowed(txn, space->number, &known, &allowed);
     }
-    if (status == MESHSYNC_OK && ruled && allowed) {
+    if (status == MESHSYNC_OK && ruled && allowed && judge != NULL) {
         status = msy_spaces_judge(space->node, txn, space->number, judge);
     }
     if (status != MESHSYNC_OK) {
@@ -75,7 +75,9 @@ static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn
     if (status != MESHSYNC_OK) {
         return status;
     }
+    uint64_t listed = 0;
     plan->wanted = plan->keep.lsn;
+    plan->trims = msy_history_next_trim(txn, space->number, &listed) == MESHSYNC_OK;
     status = msy_floor_read(txn, space->number, &floor);
     if (status == MESHSYNC_OK && wish->judge != NULL) {
         status = msy_keep_final(&in, wish->judge, node->id, &plan->keep);
@@ -99,7 +101,7 @@ static meshsync_status compact_plan(meshsync_space *space, const meshsync_compac
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = compact_allowed(space, txn, &judge, error);
+    status = msy_compact_allowed(space, txn, &judge, error);
     if (status == MESHSYNC_OK) {
         const struct msy_keep_wish wish = {.now_ms = msy_node_unix_ms(node),
                                            .keep_ms = options->keep_ms,
@@ -113,8 +115,8 @@ static meshsync_status compact_plan(meshsync_space *space, const meshsync_compac
     return status;
 }
 
-static meshsync_status compact_step(meshsync_node *node, const struct msy_replica_event *event,
-                                    struct msy_answer *answer, meshsync_error *error)
+meshsync_status msy_compact_step(meshsync_node *node, const struct msy_replica_event *event,
+                                 struct msy_answer *answer, meshsync_error *error)
 {
     struct msy_work *work = msy_work_new(node);
     if (work == NULL) {
@@ -129,7 +131,7 @@ static meshsync_status compact_step(meshsync_node *node, const struct msy_replic
 }
 
 static meshsync_status compact_run(meshsync_space *space, uint64_t limit, uint32_t ask_bytes,
-                                   uint64_t *changes, meshsync_error *error)
+                                   meshsync_compact_report *report, meshsync_error *error)
 {
     struct msy_steps steps;
     struct msy_answer answer = {.space = space->number};
@@ -142,8 +144,9 @@ static meshsync_status compact_run(meshsync_space *space, uint64_t limit, uint32
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && answer.space != 0) {
         msy_steps_begin(&steps);
-        status = compact_step(space->node, &event, &answer, error);
-        *changes += status == MESHSYNC_OK ? answer.received.accepted : 0;
+        status = msy_compact_step(space->node, &event, &answer, error);
+        report->changes += status == MESHSYNC_OK ? answer.received.accepted : 0;
+        report->trimmed += status == MESHSYNC_OK ? answer.received.duplicate : 0;
         msy_steps_end(&steps);
     }
     return status;
@@ -182,19 +185,24 @@ static bool compact_has_peer(meshsync_node *node)
     return false;
 }
 
+/* In a simulation time stands still during a call. */
+bool msy_compact_rest(meshsync_node *node, uint32_t *waited_ms)
+{
+    enum { LOOK_MS = 50 };
+    *waited_ms += LOOK_MS;
+    return *waited_ms <= COMPACT_ANSWERS_MS && node->simulation == NULL && compact_has_peer(node) &&
+           msy_news_rest(&node->news, LOOK_MS);
+}
+
 /* Plans anew while answers to a checkpoint can come. */
 static meshsync_status compact_await(meshsync_space *space, const meshsync_compact_options *options,
                                      struct compact_plan *plan, meshsync_error *error)
 {
-    enum { LOOK_MS = 50 };
-    meshsync_node *node = space->node;
+    uint32_t waited_ms = 0;
     meshsync_status status = MESHSYNC_OK;
     const uint64_t wanted = plan->wanted; /* What is written meanwhile is not waited for. */
-    for (uint32_t ms = 0;
-         status == MESHSYNC_OK && ms < COMPACT_ANSWERS_MS &&
-         plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR && plan->keep.lsn < wanted &&
-         compact_has_peer(node) && msy_news_rest(&node->news, LOOK_MS);
-         ms += LOOK_MS) {
+    while (status == MESHSYNC_OK && plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR &&
+           plan->keep.lsn < wanted && msy_compact_rest(space->node, &waited_ms)) {
         status = compact_plan(space, options, plan, error);
     }
     return status;
@@ -206,13 +214,15 @@ static meshsync_status compact_round(meshsync_space *space, const struct compact
                                      meshsync_error *error)
 {
     report->looked_at += plan->looked_at;
-    if (plan->looked_at == 0 && plan->keep.held_by != MESHSYNC_HELD_BY_ADMINISTRATOR) {
+    if (plan->looked_at == 0 && !plan->trims &&
+        plan->keep.held_by != MESHSYNC_HELD_BY_ADMINISTRATOR) {
         return MESHSYNC_OK;
     }
-    const uint64_t changes = report->changes;
+    const uint64_t changes = report->changes + report->trimmed;
     const uint64_t before = compact_used(space->node);
-    meshsync_status status = compact_run(space, plan->wanted, ask_bytes, &report->changes, error);
-    const uint64_t after = report->changes > changes ? compact_used(space->node) : before;
+    meshsync_status status = compact_run(space, plan->wanted, ask_bytes, report, error);
+    const uint64_t after =
+        report->changes + report->trimmed > changes ? compact_used(space->node) : before;
     report->bytes += after < before ? before - after : 0;
     return status;
 }
@@ -227,9 +237,7 @@ static meshsync_status compact_space(meshsync_space *space, const meshsync_compa
         report->looked_at = plan.looked_at;
     } else if (status == MESHSYNC_OK) {
         status = compact_round(space, &plan, waits ? 1 : COMPACT_ASK_BYTES, report, error);
-        /* In a simulation time stands still during a call. */
-        if (status == MESHSYNC_OK && waits && space->node->simulation == NULL &&
-            plan.keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR) {
+        if (status == MESHSYNC_OK && waits && plan.keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR) {
             plan.looked_at = 0;
             status = compact_await(space, options, &plan, error);
             if (status == MESHSYNC_OK && plan.looked_at > 0) {
@@ -273,11 +281,12 @@ static void compact_all(meshsync_node *node)
             status != MESHSYNC_E_CANCELLED) {
             msy_log_write(&node->log, MSY_LOG_WARN, "forget", "space %u: %s, tried again later",
                           (unsigned)space->number, meshsync_strerror(status));
-        } else if (report.changes > 0) {
-            msy_log_write(&node->log, MSY_LOG_INFO, "forget",
-                          "space %u: %llu changes forgotten, %llu bytes free for new data",
-                          (unsigned)space->number, (unsigned long long)report.changes,
-                          (unsigned long long)report.bytes);
+        } else if (report.changes + report.trimmed > 0) {
+            msy_log_write(
+                &node->log, MSY_LOG_INFO, "forget",
+                "space %u: %llu changes forgotten, %llu trimmed, %llu bytes free for new data",
+                (unsigned)space->number, (unsigned long long)report.changes,
+                (unsigned long long)report.trimmed, (unsigned long long)report.bytes);
         }
     }
 }

@@ -12,6 +12,16 @@
 meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_options *options,
                                   meshsync_compact_report *report, meshsync_error *error);
 
+/* What erasing shares with it. E_UNSUPPORTED, with words: the space keeps all history. judge: NULL,
+ * or gets one that the caller frees; it stays NULL in version 1. */
+meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
+                                    struct msy_judge **judge, meshsync_error *error);
+/* One event for the writer, and its answer. */
+meshsync_status msy_compact_step(meshsync_node *node, const struct msy_replica_event *event,
+                                 struct msy_answer *answer, meshsync_error *error);
+/* Rests while answers of administrators can come. False: that was long enough, or in vain. */
+bool msy_compact_rest(meshsync_node *node, uint32_t *waited_ms);
+
 /* Starts the thread that keeps only so much history as the option history_ms says. Nothing happens
  * if that is 0, or if it runs. */
 meshsync_status msy_compact_start(meshsync_node *node, meshsync_error *error);

@@ -13,6 +13,7 @@
 #include "node/common.h"    /* The node itself: checks, the application's objects, reading. */
 #include "node/compact.h"   /* Forgetting old changes. */
 #include "node/decide.h"    /* Decisions about devices. */
+#include "node/erasure.h"   /* Destroying values for good. */
 #include "node/exclusive.h" /* One thread at a time. */
 #include "node/fields.h"    /* Columns of collections. */
 #include "node/invites.h"   /* Tickets, and what is on record of them. */

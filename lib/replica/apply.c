@@ -74,7 +74,8 @@ static meshsync_status apply_write_record(struct msy_replica *replica, uint32_t 
     struct msy_buf *record = &replica->record;
     uint8_t head[MSY_RECORD_HEAD_BYTES];
     head[0] = MSY_RECORD_VERSION;
-    head[1] = (uint8_t)flags;
+    head[1] = (uint8_t)(flags | (change->form != MSY_FORM_FULL ? MSY_RECORD_TRIMMED : 0U) |
+                        (change->form == MSY_FORM_PARTIAL ? MSY_RECORD_PARTIAL : 0U));
     msy_put_be32(head + 2, space);
     memcpy(head + 6, hash, MSY_CHANGE_HASH_BYTES);
     msy_put_be32(head + 6 + MSY_CHANGE_HASH_BYTES, (uint32_t)change->bytes.len);
@@ -106,6 +107,28 @@ meshsync_status msy_apply_put_log(struct msy_replica *replica, uint32_t space, u
     return msy_store_put(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn),
                          msy_buf_bytes(&replica->record),
                          lsn > replica->lsn_last ? MSY_PUT_APPEND : MSY_PUT_ANY);
+}
+
+meshsync_status msy_apply_flag(struct msy_replica *replica, uint64_t lsn, uint32_t flags)
+{
+    uint8_t key[8];
+    struct msy_record record;
+    struct msy_buf *value = &replica->record;
+    meshsync_status status = msy_history_record(replica->txn, lsn, &record);
+    if (status != MESHSYNC_OK || (record.flags & flags) == flags) {
+        return status;
+    }
+    const size_t seal = msy_record_sealed(&record) ? MSY_RECORD_SEAL_BYTES : 0;
+    msy_buf_reset(value);
+    status = msy_buf_append(value, record.all.data, record.all.len - seal);
+    if (status == MESHSYNC_OK) {
+        value->data[0] = MSY_RECORD_VERSION;
+        value->data[1] = (uint8_t)(record.flags | flags);
+        status = msy_record_seal(value, lsn);
+    }
+    return status == MESHSYNC_OK ? msy_store_put(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn),
+                                                 msy_buf_bytes(value), MSY_PUT_ANY)
+                                 : status;
 }
 
 static void apply_head_gone(struct msy_space_state *space, const struct msy_actor *path,
@@ -588,9 +611,22 @@ static meshsync_status apply_effect(const struct apply_op *at, struct msy_ws_lea
     return status;
 }
 
+/* It has no place in any path's history. */
+static meshsync_status apply_gone(const struct apply_op *at)
+{
+    meshsync_status status = msy_apply_room(at->replica, at->index + 1);
+    if (status == MESHSYNC_OK) {
+        at->replica->previous[at->index] = 0;
+    }
+    return status;
+}
+
 static meshsync_status apply_op(const struct apply_op *at)
 {
     struct msy_ws_leaf *leaf = NULL;
+    if (at->op->form == MSY_OP_GONE) {
+        return apply_gone(at);
+    }
     meshsync_status status = msy_writeset_leaf(&at->replica->set, at->space->number, at->collection,
                                                at->op->path, &leaf);
     if (status != MESHSYNC_OK) {

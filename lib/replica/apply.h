@@ -38,4 +38,7 @@ int64_t msy_apply_delta(meshsync_bytes payload);
 /* Adds a RESET's payload to a leaf. */
 meshsync_status msy_apply_reset(struct msy_leaf *leaf, meshsync_bytes payload);
 
+/* Sets flags in the record at an LSN. */
+meshsync_status msy_apply_flag(struct msy_replica *replica, uint64_t lsn, uint32_t flags);
+
 #endif

@@ -163,6 +163,10 @@ static bool dead_read_op(const struct msy_replica *replica, struct msy_cursor *c
     uint64_t collection = 0;
     uint64_t kind = 0;
     uint32_t parts = 0;
+    if (msy_change_at_gone(cursor)) {
+        replica->dead->ops[index] = (struct dead_op){.index = index};
+        return msy_mp_uint(cursor, &collection);
+    }
     if (!msy_mp_array(cursor, &parts) || !msy_mp_uint(cursor, &collection) ||
         collection >= MSY_CHANGE_COLLECTIONS_MAX || !msy_mp_uint(cursor, &kind) ||
         !msy_mp_bin(cursor, &path) || !msy_mp_raw(cursor, &payload)) {
@@ -175,7 +179,8 @@ static bool dead_read_op(const struct msy_replica *replica, struct msy_cursor *c
                          .puts = kind != MSY_OP_ERASE && kind != MSY_OP_CLEAR && !adds,
                          .takes = kind != MSY_OP_MARKER && !adds,
                          .clears = kind == MSY_OP_CLEAR};
-    return dead_read_kills(cursor, replica->dead->ops, index);
+    return dead_read_kills(cursor, replica->dead->ops, index) &&
+           (parts == MSY_OP_ELEMENTS || msy_mp_raw(cursor, &payload)); /* Its salts. */
 }
 
 /* Lists the ops of a record in dead->ops. The change was checked when it was accepted, so only what

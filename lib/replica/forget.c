@@ -2,13 +2,16 @@
 /*
  * The floor of a space moves in the order of the log, one change at a time. What a change killed is
  * noted as dead at its victims. Of a change of which nothing lives any more only the name is left.
+ * One of which little lives is trimmed, once the floor has come to its end.
  */
 #include "replica/forget.h"
 
 #include "base/error.h"
 #include "base/path.h"
+#include "replica/apply.h"
 #include "replica/common.h"
 #include "replica/confirm.h"
+#include "replica/trim.h"
 #include "replica/victims.h"
 
 /* What one step looks at, at the most, whatever its brake says. */
@@ -34,10 +37,12 @@ struct forget_step {
     struct msy_floor floor;
     uint64_t end;       /* Where the floor is to stop. */
     uint32_t forgotten; /* Changes. */
+    uint32_t trimmed;
+    bool trims; /* More are to be trimmed. */
     uint32_t ops;
 };
 
-void msy_forget_free(struct msy_forget *forget)
+static void forget_free(struct msy_forget *forget)
 {
     if (forget == NULL) {
         return;
@@ -49,6 +54,12 @@ void msy_forget_free(struct msy_forget *forget)
     msy_buf_fini(&forget->leaves);
     msy_leaf_fini(&forget->leaf);
     msy_free(forget->alloc, forget, sizeof *forget);
+}
+
+void msy_forget_drop(struct msy_replica *replica)
+{
+    forget_free(replica->forget);
+    replica->forget = NULL;
 }
 
 static meshsync_status forget_new(struct msy_replica *replica)
@@ -70,7 +81,7 @@ static meshsync_status forget_new(struct msy_replica *replica)
     msy_leaf_init(&made->leaf, alloc);
     made->victims = msy_victims_new(replica);
     if (made->victims == NULL) {
-        msy_forget_free(made);
+        forget_free(made);
         return MESHSYNC_E_NO_MEMORY;
     }
     replica->forget = made;
@@ -150,34 +161,10 @@ static meshsync_status forget_proven(const struct forget_step *at, const struct 
     return status;
 }
 
-/* Notes in a record that it stays. */
-static meshsync_status forget_keep(const struct forget_step *at, uint64_t lsn, uint32_t flags)
-{
-    uint8_t key[8];
-    struct msy_record record;
-    struct msy_buf *value = &at->own->record;
-    meshsync_status status = msy_history_record(at->replica->txn, lsn, &record);
-    if (status != MESHSYNC_OK || (record.flags & flags) == flags) {
-        return status;
-    }
-    const size_t seal = msy_record_sealed(&record) ? MSY_RECORD_SEAL_BYTES : 0;
-    msy_buf_reset(value);
-    status = msy_buf_append(value, record.all.data, record.all.len - seal);
-    if (status == MESHSYNC_OK) {
-        value->data[0] = MSY_RECORD_VERSION;
-        value->data[1] = (uint8_t)(record.flags | flags);
-        status = msy_record_seal(value, lsn);
-    }
-    return status == MESHSYNC_OK
-               ? msy_store_put(at->replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn),
-                               msy_buf_bytes(value), MSY_PUT_ANY)
-               : status;
-}
-
 /* ---- Names ---- */
 
 /* Leaves only the name of a change of which nothing lives, unless it must stay for now. */
-static meshsync_status forget_spent(struct forget_step *at, struct msy_victim *victim)
+static meshsync_status forget_name(struct forget_step *at, struct msy_victim *victim)
 {
     struct msy_store_txn *txn = at->replica->txn;
     const uint32_t space = at->space->number;
@@ -217,6 +204,17 @@ static meshsync_status forget_spent(struct forget_step *at, struct msy_victim *v
     return status;
 }
 
+/* Looks at a change that the floor has passed, or is passing, after ops of it died. */
+static meshsync_status forget_spent(struct forget_step *at, struct msy_victim *victim)
+{
+    meshsync_status status = msy_victim_spent(victim) ? forget_name(at, victim) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || victim->listed || !msy_victim_sparse(victim)) {
+        return status;
+    }
+    victim->listed = true;
+    return msy_floor_list_trim(at->replica->txn, at->space->number, victim->lsn);
+}
+
 /* The change before the one at hand was the last of its chain when nothing of it lived any more. */
 static meshsync_status forget_before(struct forget_step *at)
 {
@@ -232,7 +230,7 @@ static meshsync_status forget_before(struct forget_step *at)
     if (status == MESHSYNC_OK) {
         status = msy_victims_get(at->own->victims, lsn, &victim);
     }
-    return status == MESHSYNC_OK && msy_victim_spent(victim) ? forget_spent(at, victim) : status;
+    return status == MESHSYNC_OK ? forget_spent(at, victim) : status;
 }
 
 /* ---- The change that the floor passes ---- */
@@ -333,9 +331,7 @@ static meshsync_status forget_kill(struct forget_step *at, const struct msy_kill
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     status = msy_victims_kill(at->own->victims, op, &victim);
-    return status == MESHSYNC_OK && op->lsn < at->floor.lsn && msy_victim_spent(victim)
-               ? forget_spent(at, victim)
-               : status;
+    return status == MESHSYNC_OK && op->lsn < at->floor.lsn ? forget_spent(at, victim) : status;
 }
 
 /* What the ops killed. *keeps: something will need these ops. */
@@ -348,7 +344,7 @@ static meshsync_status forget_ops(struct forget_step *at, bool *keeps)
         const struct msy_op *op = &change->ops[i];
         const meshsync_bytes name = change->collections[op->collection];
         bool kept = name.len == 0;
-        if (kept) {
+        if (kept || op->form == MSY_OP_GONE) {
             continue; /* Control records stay, all of them. */
         }
         status = msy_replica_collection(at->replica, at->space, name, false, &collection);
@@ -387,8 +383,9 @@ static meshsync_status forget_pass(struct forget_step *at)
     }
     if (status == MESHSYNC_OK && keeps && (!victim->stays || !counts)) {
         victim->stays = true;
-        status = forget_keep(at, at->floor.lsn, MSY_RECORD_STAYS | (counts ? 0u : MSY_RECORD_HOLE));
-    } else if (status == MESHSYNC_OK && msy_victim_spent(victim)) {
+        status = msy_apply_flag(at->replica, at->floor.lsn,
+                                MSY_RECORD_STAYS | (counts ? 0u : MSY_RECORD_HOLE));
+    } else if (status == MESHSYNC_OK) {
         status = forget_spent(at, victim);
     }
     if (status == MESHSYNC_OK && own->change.header.hlc > at->floor.hlc) {
@@ -418,6 +415,61 @@ static meshsync_status forget_change(struct forget_step *at, const struct msy_re
     return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
+static uint64_t forget_ops_max(const struct forget_step *at)
+{
+    const uint64_t fit = msy_store_spare(at->replica->txn) / FORGET_OP_BYTES;
+    return fit < FORGET_OPS_MAX ? fit : FORGET_OPS_MAX;
+}
+
+/* ---- Trimming ---- */
+
+/* All that the floor has passed goes: what it killed is noted. */
+static meshsync_status forget_choose(const struct msy_trim_op *op, enum msy_op_form *form)
+{
+    *form = op->dead || op->op->kind == MSY_OP_ERASE ? MSY_OP_GONE : MSY_OP_WHOLE;
+    return MESHSYNC_OK;
+}
+
+/* A damaged change stays as it is, and so does one for whose new form there is no room. */
+static meshsync_status forget_trim(struct forget_step *at, uint64_t lsn)
+{
+    struct msy_record record;
+    struct msy_trim trim = {.lsn = lsn, .choose = forget_choose, .only_smaller = true};
+    meshsync_status status = msy_history_record_raw(at->replica->txn, lsn, &record);
+    if (status == MESHSYNC_OK && !msy_record_forgotten(&record) && lsn < at->floor.lsn &&
+        (record.flags & MSY_RECORD_STAYS) == 0) {
+        status = msy_trim(at->replica, at->space, &trim);
+    }
+    at->trimmed += trim.ops > 0 ? 1 : 0;
+    at->ops += trim.work;
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT && status != MESHSYNC_E_BUSY) {
+        return status;
+    }
+    const meshsync_status done = msy_floor_unlist_trim(at->replica->txn, at->space->number, lsn);
+    return done == MESHSYNC_OK && status == MESHSYNC_E_STORE_CORRUPT ? status : done;
+}
+
+static meshsync_status forget_trim_some(struct forget_step *at, struct msy_replica_brake *brake,
+                                        meshsync_error *error)
+{
+    uint64_t lsn = 0;
+    bool enough = at->ops > 0; /* The step has moved the floor. */
+    meshsync_status status = msy_history_next_trim(at->replica->txn, at->space->number, &lsn);
+    while (status == MESHSYNC_OK && !enough) {
+        at->replica->forgot = true;
+        status = forget_trim(at, lsn);
+        if (status == MESHSYNC_OK) {
+            status = msy_history_next_trim(at->replica->txn, at->space->number, &lsn);
+        }
+        enough = brake->enough(brake) || at->ops >= forget_ops_max(at);
+    }
+    at->trims = status == MESHSYNC_OK;
+    if (status == MESHSYNC_E_STORE_CORRUPT) {
+        (void)msy_fail(error, status, "a change cannot be read, and is not trimmed: compact again");
+    }
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}
+
 /* ---- The step ---- */
 
 /* Goes on from the floor. What ends it too early is said, and what was done before that holds. */
@@ -425,8 +477,7 @@ static meshsync_status forget_go_on(struct forget_step *at, uint64_t end,
                                     struct msy_replica_brake *brake)
 {
     struct msy_record record;
-    const uint64_t fit = msy_store_spare(at->replica->txn) / FORGET_OP_BYTES;
-    const uint64_t ops_max = fit < FORGET_OPS_MAX ? fit : FORGET_OPS_MAX;
+    const uint64_t ops_max = forget_ops_max(at);
     uint32_t records = 0;
     bool enough = false;
     while (at->floor.lsn < end && !enough) {
@@ -540,20 +591,24 @@ meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *
     if (status == MESHSYNC_OK && error.status == MESHSYNC_OK) {
         status = forget_step(&at, event, &error);
     }
+    const bool moved = !later && at.floor.lsn >= at.end;
+    if (moved || error.status != MESHSYNC_OK) { /* What it knows of changes takes memory. */
+        msy_forget_drop(replica);
+    }
+    if (status == MESHSYNC_OK && moved && error.status == MESHSYNC_OK) {
+        status = forget_trim_some(&at, event->brake, &error);
+    }
     if (status != MESHSYNC_OK && !later) {
         return status;
     }
-    const bool done = !later && at.floor.lsn >= at.end;
-    if (done || error.status != MESHSYNC_OK) { /* What it knows of changes takes memory. */
-        msy_forget_free(replica->forget);
-        replica->forget = NULL;
-    }
+    const bool done = moved && !at.trims;
     status = msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, done ? 0 : space->number,
                                 NULL, &error);
     if (status == MESHSYNC_OK) {
         struct msy_replica_effect *effect = &replica->effects->items[replica->effects->count - 1];
         effect->lsn_first = at.floor.lsn;
         effect->accepted = at.forgotten;
+        effect->duplicate = at.trimmed;
     }
     return status;
 }

@@ -5,8 +5,8 @@
 
 #include "replica/machine.h"
 
-/* NULL allowed. */
-void msy_forget_free(struct msy_forget *forget);
+/* Frees what is known of changes between two steps. Whoever writes a record anew calls this. */
+void msy_forget_drop(struct msy_replica *replica);
 /* The event FORGET: goes on from the space's floor, in the order of the log. */
 meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *space,
                            const struct msy_replica_event *event);

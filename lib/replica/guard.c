@@ -631,7 +631,7 @@ static bool guard_item_of_op(struct msy_replica *replica, struct msy_space_state
         item->what = GUARD_ERASES;
         item->kills = op->kills_count;
     }
-    return item->guard != NULL;
+    return item->guard != NULL && op->form == MSY_OP_WHOLE;
 }
 
 meshsync_status msy_guard_look(struct msy_replica *replica, struct msy_space_state *space,

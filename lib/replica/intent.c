@@ -162,7 +162,7 @@ const uint8_t msy_commit_nil[1] = {0xc0};
 struct commit_below {
     struct msy_commit *at;
     size_t path_len;         /* Of the path whose subtree is visited. */
-    bool others;             /* Dots of earlier changes live below. */
+    bool others;             /* Dots of earlier changes live below, or are to be covered. */
     struct msy_buf own;      /* Paths below with dots to be killed by name: be16 length, path. */
     struct msy_buf counters; /* Paths below with a counter that is not empty. */
     struct msy_buf vector;   /* Payload of the CLEAR. */
@@ -381,9 +381,11 @@ static meshsync_status commit_clear_below(struct commit_below *below, meshsync_b
 
 /* One op that kills everything seen at and below a path; what its vector cannot name is erased by
  * name before it, and counters below are reset one by one. */
-static meshsync_status commit_clear(struct msy_commit *at, meshsync_bytes path)
+static meshsync_status commit_clear(struct msy_commit *at, const struct msy_intent *intent)
 {
-    struct commit_below below = {.at = at, .path_len = path.len};
+    const meshsync_bytes path = intent->path;
+    struct commit_below below = {
+        .at = at, .path_len = path.len, .others = intent->type == MSY_INTENT_CLEAR};
     msy_buf_init(&below.own, at->replica->alloc, (size_t)64 << 20);
     msy_buf_init(&below.counters, at->replica->alloc, (size_t)64 << 20);
     msy_buf_init(&below.vector, at->replica->alloc, MESHSYNC_VALUE_BYTES_MAX);
@@ -410,14 +412,17 @@ static meshsync_status commit_delete(struct msy_commit *at, const struct msy_int
 {
     if (at->collection->type == MESHSYNC_SET || at->collection->type == MESHSYNC_MAP) {
         if (intent->condition != MESHSYNC_WITH_CONTEXT) {
-            meshsync_status cleared = commit_clear(at, intent->path);
+            meshsync_status cleared = commit_clear(at, intent);
             return cleared == MESHSYNC_OK ? commit_reset(at, intent->path) : cleared;
         }
     }
     if (at->collection->type == MESHSYNC_COUNTER) {
         return commit_reset(at, intent->path);
     }
-    return commit_erase(at, intent);
+    /* Who watches a register expects a delete. */
+    meshsync_status status = commit_erase(at, intent);
+    return status == MESHSYNC_OK && intent->type == MSY_INTENT_CLEAR ? commit_clear(at, intent)
+                                                                     : status;
 }
 
 /* ---- Writing ---- */
@@ -492,7 +497,7 @@ static meshsync_status commit_make_room(struct msy_commit *at, const struct msy_
         return status;
     }
     if (below) {
-        status = commit_clear(at, path);
+        status = commit_clear(at, intent);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -576,6 +581,7 @@ meshsync_status msy_commit_intent(struct msy_commit *at, const struct msy_intent
     at->exact = at->exact || intent->exact;
     switch (intent->type) {
     case MSY_INTENT_PUT: return commit_put(at, intent);
+    case MSY_INTENT_CLEAR:
     case MSY_INTENT_DELETE: return commit_delete(at, intent);
     case MSY_INTENT_ADD: return commit_add(at, intent);
     case MSY_INTENT_SET_ADD: return commit_presence(at, intent, MSY_OP_MEMBER);

@@ -31,7 +31,7 @@ uint32_t msy_judging_needs(meshsync_bytes collection, meshsync_bytes path, bool 
     if (collection.len == 0 && (msy_control_is(path, "name") || msy_checkpoint_is(path))) {
         return MSY_ACTION_READ;
     }
-    if (collection.len == 0 && msy_control_is(path, "policy")) {
+    if (collection.len == 0 && (msy_control_is(path, "policy") || msy_control_is(path, "erased"))) {
         return MSY_POWER_POLICY;
     }
     return removes ? MSY_ACTION_DELETE : MSY_ACTION_WRITE;

@@ -81,9 +81,12 @@ struct msy_space_state {
     bool control_changed; /* Control records changed in this batch. */
     bool members_changed; /* And it is to be said. */
     uint64_t controls;    /* From 1 on, raised when a control record may have changed. */
-    uint64_t guards_controls; /* The same when the guards were read; 0: they were not. */
-    bool guarded;             /* Some collection has a guard. */
-    uint64_t door_controls;   /* Those by which it was last looked who waits at the door. */
+    uint64_t guards_controls;  /* The same when the guards were read; 0: they were not. */
+    bool guarded;              /* Some collection has a guard. */
+    uint64_t door_controls;    /* Those by which it was last looked who waits at the door. */
+    uint64_t erasure_controls; /* The same for erasures (replica/erasure.h). */
+    uint64_t erasure_lsn;      /* The last of them that is not carried out; 0: none. */
+    uint64_t erasure_since_ms; /* A tick found it open first; 0: none did. */
     /* Of version 2 (replica/confirm.h), since the opening: */
     uint64_t confirm_controls; /* Those by which it was last looked for checkpoints. */
     uint64_t signed_lsn;       /* The last checkpoint of this device, or answer to one. */
@@ -260,9 +263,11 @@ struct msy_replica {
     bool swept;  /* Something of it was done in this batch, or something expired. */
     bool forgot; /* Something was forgotten in this batch, or learned of what others forgot. */
     bool mended; /* A record of the log, or of the state, was written anew in this batch. */
-    struct msy_forget *forget; /* Owned: what a space that is forgetting knows; else NULL. */
-    struct msy_repair *repair; /* Owned: of a space whose state is doubted; else NULL. */
-    uint32_t repair_pass_max;  /* As above; tests take less. */
+    struct msy_forget *forget;   /* Owned: what a space that is forgetting knows; else NULL. */
+    struct msy_erasure *erasure; /* Owned: of erasures that are under way; else NULL. */
+    uint32_t erased;             /* Values, since the opening. */
+    struct msy_repair *repair;   /* Owned: of a space whose state is doubted; else NULL. */
+    uint32_t repair_pass_max;    /* As above; tests take less. */
     uint32_t repair_turn_max;
     struct msy_forked forked[MSY_FORKED_MAX]; /* Found in this batch (replica/forked.h). */
     uint32_t forked_count;

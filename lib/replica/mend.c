@@ -10,6 +10,9 @@
 #include "base/path.h"
 #include "replica/apply.h"
 #include "replica/common.h"
+#include "replica/erasure.h"
+#include "replica/forget.h"
+#include "replica/trim.h"
 #include "state/state.h"
 
 /* A store with more records before the damaged one is left as it is: the writer would stand still
@@ -202,14 +205,16 @@ static meshsync_status mend_is_it(struct msy_replica *replica, uint32_t space,
 }
 
 /* What says whether this store committed it: of the damaged record, and only of our own chains. One
- * that the floor has passed stays from now on: whether something needs its ops is not known. */
+ * that the floor has passed stays from now on: whether something needs its ops is not known. So
+ * does one with notes, which may be of ops that were trimmed and are no values. */
 static meshsync_status mend_flags(struct msy_replica *replica, uint32_t space, uint64_t lsn,
                                   uint32_t *flags)
 {
     uint8_t key[8];
     uint8_t device[32];
     meshsync_bytes value;
-    struct msy_floor floor;
+    struct msy_floor floor = {.lsn = 0};
+    uint32_t dead = 0;
     meshsync_status status =
         msy_store_get(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn), &value);
     const uint32_t own = status == MESHSYNC_OK && value.len > 1
@@ -218,7 +223,10 @@ static meshsync_status mend_flags(struct msy_replica *replica, uint32_t space, u
     *flags = own;
     if (status == MESHSYNC_OK) {
         status = msy_floor_read(replica->txn, space, &floor);
-        *flags |= status == MESHSYNC_OK && lsn < floor.lsn ? MSY_RECORD_STAYS : 0;
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_history_dead_count(replica->txn, space, lsn, &dead);
+        *flags |= lsn < floor.lsn || dead > 0 ? MSY_RECORD_STAYS : 0;
     }
     if (status != MESHSYNC_OK || own == 0) {
         return status;
@@ -232,6 +240,50 @@ static meshsync_status mend_flags(struct msy_replica *replica, uint32_t space, u
         *flags -= own;
     }
     return status;
+}
+
+/* Is each op that the peer has trimmed known to be dead here? */
+static meshsync_status mend_all_dead(struct msy_replica *replica, uint32_t space, uint64_t lsn,
+                                     bool *dead)
+{
+    meshsync_status status = MESHSYNC_OK;
+    *dead = true;
+    for (uint32_t i = 0; i < replica->change.ops_count && *dead && status == MESHSYNC_OK; i++) {
+        if (replica->change.ops[i].form != MSY_OP_WHOLE) {
+            status = msy_history_dead(replica->txn, space, lsn, i, dead);
+        }
+    }
+    return status;
+}
+
+/* The peer's form of the change may be another one than the record had. Where it has less, the
+ * state is made anew from the log. The kills of ops that are gone are noted only before the
+ * floor. */
+static meshsync_status mend_follow(struct msy_replica *replica, struct msy_space_state *space,
+                                   uint64_t lsn)
+{
+    const enum msy_change_form form = replica->change.form;
+    struct msy_floor floor = {.lsn = 0};
+    bool dead = true;
+    if (form == MSY_FORM_FULL && !msy_store_forgot(replica->txn)) {
+        return MESHSYNC_OK;
+    }
+    msy_forget_drop(replica);
+    meshsync_status status = msy_floor_read(replica->txn, space->number, &floor);
+    if (status == MESHSYNC_OK) {
+        status = mend_all_dead(replica, space->number, lsn, &dead);
+    }
+    const bool owes = form == MSY_FORM_PARTIAL && (!dead || lsn >= floor.lsn);
+    if (status == MESHSYNC_OK && form != MSY_FORM_FULL) {
+        status = msy_trim_taken(replica, space->number, lsn, owes);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_trim_move(replica, space->number, lsn);
+    }
+    if (owes || !dead || status == MESHSYNC_E_STORE_CORRUPT) {
+        msy_store_doubt(replica->store, space->number);
+    }
+    return status == MESHSYNC_OK ? msy_erasure_again(replica, space, lsn) : status;
 }
 
 static meshsync_status mend_write(struct msy_replica *replica, uint32_t space, uint64_t lsn,
@@ -332,7 +384,7 @@ meshsync_status msy_mend_name(struct msy_replica *replica, const struct msy_spac
     return status;
 }
 
-meshsync_status msy_mend_record(struct msy_replica *replica, const struct msy_space_state *space,
+meshsync_status msy_mend_record(struct msy_replica *replica, struct msy_space_state *space,
                                 uint64_t lsn, const struct msy_tip *tip, meshsync_bytes bytes)
 {
     bool name = false;
@@ -355,12 +407,16 @@ meshsync_status msy_mend_record(struct msy_replica *replica, const struct msy_sp
     if (status == MESHSYNC_OK) {
         status = mend_is_it(replica, space->number, tip, &good);
     }
+    if (status == MESHSYNC_OK && good && replica->change.form != MSY_FORM_FULL) {
+        status = msy_trim_allowed(replica, space, &good);
+    }
     if (status == MESHSYNC_OK && good) {
         /* What had killed its ops may be forgotten, so that they would live again. */
         status = name ? msy_floor_take_name(replica->txn, space->number, lsn, tip)
                       : mend_write(replica, space->number, lsn, tip->hash);
         if (status == MESHSYNC_OK) {
             mend_done(replica, lsn);
+            status = name ? MESHSYNC_OK : mend_follow(replica, space, lsn);
         }
     }
     return mend_end(status);

@@ -5,6 +5,7 @@
 #include "replica/apply.h"
 #include "replica/common.h"
 #include "replica/receive.h"
+#include "replica/trim.h"
 #include "state/state.h"
 
 enum { NAMES_HASH_BYTES = MSY_CHANGE_HASH_BYTES, NAMES_SETTLED_BYTES = 24 };
@@ -108,31 +109,6 @@ static meshsync_status names_run(struct msy_replica *replica, struct msy_space_s
                : status;
 }
 
-/* Versions from before now cannot be read any more: what the changes behind the names had done,
- * nobody tells. The roll call finds only what they killed of what lives. */
-static meshsync_status names_raise(struct msy_replica *replica, uint32_t space)
-{
-    struct msy_floor floor;
-    meshsync_status status = msy_floor_read(replica->txn, space, &floor);
-    floor.past = replica->lsn_last + 1;
-    floor.hlc = replica->hlc.last;
-    return status == MESHSYNC_OK ? msy_floor_write(replica->txn, space, &floor) : status;
-}
-
-/* E_PROTOCOL: the space can have no forgotten changes. *known is false at a newcomer that lacks the
- * record which says so. */
-static meshsync_status names_allowed(struct msy_replica *replica,
-                                     const struct msy_space_state *space, bool *known)
-{
-    bool allowed = true;
-    *known = true;
-    meshsync_status status =
-        space->row.version == 1
-            ? MESHSYNC_OK
-            : msy_checkpoint_allowed(replica->txn, space->number, known, &allowed);
-    return status == MESHSYNC_OK && !allowed ? MESHSYNC_E_PROTOCOL : status;
-}
-
 meshsync_status msy_names_receive(struct msy_replica *replica, struct msy_space_state *space,
                                   const struct msy_replica_event *event)
 {
@@ -140,7 +116,7 @@ meshsync_status msy_names_receive(struct msy_replica *replica, struct msy_space_
     struct msy_cursor cursor;
     bool known = false;
     msy_cursor_init(&cursor, event->bytes);
-    meshsync_status status = names_allowed(replica, space, &known);
+    meshsync_status status = msy_trim_allowed(replica, space, &known);
     while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0) {
         struct msy_tip tip;
         meshsync_bytes hashes = {NULL, 0};
@@ -166,7 +142,7 @@ meshsync_status msy_names_receive(struct msy_replica *replica, struct msy_space_
         }
     }
     if (status == MESHSYNC_OK && counts.accepted > 0) {
-        status = names_raise(replica, space->number);
+        status = msy_trim_raise(replica, space->number);
     }
     replica->stats.changes_duplicate += counts.duplicate;
     return names_answer(replica, event, status, &counts);
@@ -206,7 +182,7 @@ meshsync_status msy_names_dead(struct msy_replica *replica, struct msy_space_sta
     struct msy_cursor cursor;
     uint64_t first = UINT64_MAX;
     bool known = false;
-    meshsync_status status = names_allowed(replica, space, &known);
+    meshsync_status status = msy_trim_allowed(replica, space, &known);
     msy_cursor_init(&cursor, event->bytes);
     while (status == MESHSYNC_OK && known && msy_cursor_left(&cursor) > 0) {
         uint64_t lsn = 0;
@@ -245,7 +221,7 @@ meshsync_status msy_names_settled(struct msy_replica *replica, struct msy_space_
                                   msy_get_be64(event->bytes.data + at + sizeof actor.id));
     }
     if (status == MESHSYNC_OK && event->bytes.len > 0) {
-        status = names_raise(replica, space->number);
+        status = msy_trim_raise(replica, space->number);
     }
     return names_answer(replica, event, status, &none);
 }

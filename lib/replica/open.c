@@ -7,6 +7,7 @@
 #include "replica/common.h"
 #include "replica/dead.h"
 #include "replica/erase.h"
+#include "replica/erasure.h"
 #include "replica/forget.h"
 #include "replica/guard.h"
 #include "replica/repair.h"
@@ -371,7 +372,8 @@ void msy_replica_close(struct msy_replica *replica)
     msy_free(alloc, replica->added, replica->added_cap * sizeof *replica->added);
     msy_free(alloc, replica->previous, replica->previous_cap * sizeof *replica->previous);
     msy_dead_free(replica->dead);
-    msy_forget_free(replica->forget);
+    msy_forget_drop(replica);
+    msy_erasure_drop(replica);
     msy_free(alloc, replica->refs, MSY_REF_CACHE_SLOTS * sizeof *replica->refs);
     msy_free(alloc, replica->devices, MSY_DEVICE_CACHE_SLOTS * sizeof *replica->devices);
     msy_free(alloc, replica->access, MSY_DEVICE_CACHE_SLOTS * sizeof *replica->access);

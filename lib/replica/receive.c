@@ -15,6 +15,7 @@
 #include "replica/held.h"
 #include "replica/judging.h"
 #include "replica/mend.h"
+#include "replica/trim.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 
@@ -303,14 +304,21 @@ static meshsync_status receive_apply(struct msy_replica *replica, struct msy_spa
         return status;
     }
     *good = memcmp(root, change->header.root, sizeof root) == 0;
-    status = *good ? msy_guard_look(replica, space, change) : MESHSYNC_OK;
-    if (status != MESHSYNC_OK) {
-        return status;
+    if (*good && change->form != MSY_FORM_FULL) {
+        status = msy_trim_allowed(replica, space, good);
+        *good = *good && status == MESHSYNC_OK;
     }
     if (!*good) {
-        return MESHSYNC_OK;
+        return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
     }
-    status = msy_apply_change(replica, space, change, replica->hashes.data, item->tip.hash);
+    status = msy_guard_look(replica, space, change);
+    if (status == MESHSYNC_OK) {
+        status = msy_apply_change(replica, space, change, replica->hashes.data, item->tip.hash);
+    }
+    if (status == MESHSYNC_OK && change->form != MSY_FORM_FULL) {
+        status = msy_trim_taken(replica, space->number, replica->lsn_last,
+                                change->form == MSY_FORM_PARTIAL);
+    }
     if (status == MESHSYNC_OK && space->row.version == 2) {
         uint8_t device[32];
         status = receive_device(replica, space->number, &change->header, device);

@@ -55,7 +55,8 @@ enum msy_replica_event_type {
                                  until the brake says that it is enough; DONE. */
     MSY_REPLICA_NAMES = 10,   /* bytes from a peer: names of changes that it forgot; RECEIVED. */
     MSY_REPLICA_DEAD = 11, /* bytes: values that do not live any more, as a peer told; RECEIVED. */
-    MSY_REPLICA_SETTLED = 12 /* bytes: names whose victims a peer has told; RECEIVED. */
+    MSY_REPLICA_SETTLED = 12, /* bytes: names whose victims a peer has told; RECEIVED. */
+    MSY_REPLICA_ERASURE = 13  /* Go on with the erasures of space; DONE. A TICK does, too. */
 };
 
 /* Says when a step has done enough. */
@@ -65,7 +66,7 @@ struct msy_replica_brake {
 
 struct msy_replica_event {
     enum msy_replica_event_type type;
-    uint32_t space;                  /* COMMIT, CHANGES, LEAVE, FORGET, NAMES, DEAD, SETTLED. */
+    uint32_t space;                  /* Not for CREATE, JOIN, TICK and SWEEP. */
     uint64_t id;                     /* Comes back in the answer. */
     int32_t early;                   /* 1: before the store commits a COMMIT is also QUEUED,
                                         and CHANGES are VERIFIED when all are good. */
@@ -109,15 +110,18 @@ struct msy_replica_effect {
     uint64_t id;
     uint32_t space;     /* DONE of CREATE and JOIN: the new number; of an erasing LEAVE and of
                            SWEEP: one of which something is left, 0: none; of FORGET: the space,
-                           0: all changes before the event's lsn were looked at. */
+                           0: all changes before the event's lsn were looked at; of ERASURE: the
+                           space, 0: nothing more can be done now. */
     struct msy_tip tip; /* DONE, QUEUED: the change made; seq 0: nothing to write. MISSING. */
     uint64_t lsn_first; /* COMMITTED, GUARD; DONE of FORGET: the next change to be looked at. */
     uint64_t lsn_last;
     uint8_t device[32];                           /* GUARD. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1]; /* GUARD. */
-    uint32_t accepted; /* RECEIVED: changes. DONE of FORGET: how many were forgotten. */
-    uint32_t duplicate;
-    uint32_t pending;
+    /* RECEIVED: changes. DONE of FORGET: how many were forgotten; of ERASURE: values that were
+     * erased since the opening. */
+    uint32_t accepted;
+    uint32_t duplicate; /* DONE of FORGET: how many changes were trimmed. */
+    uint32_t pending;   /* DONE of ERASURE: 1 while one waits for administrators. */
     uint32_t rejected;
     meshsync_error error;
 };

@@ -104,7 +104,7 @@ static bool rights_own_invite(const struct msy_intent *intent)
            invite.own;
 }
 
-/* Schemas, tags, policies and names. */
+/* Schemas, tags, policies, erasures and names. */
 static meshsync_status rights_check_record(const struct msy_commit *at,
                                            const struct msy_intent *intent, bool removes,
                                            meshsync_error *error)
@@ -119,9 +119,11 @@ static meshsync_status rights_check_record(const struct msy_commit *at,
         return rights_out(at, error);
     }
     if (needs == MSY_POWER_POLICY && own.member) {
-        return msy_fail(error, MESHSYNC_E_REFUSED,
-                        "only an administrator of \"%s\" may change the policy of a collection",
-                        at->space->row.name);
+        return msy_fail(error, MESHSYNC_E_REFUSED, "only an administrator of \"%s\" may %s",
+                        at->space->row.name,
+                        msy_control_is(intent->path, "erased")
+                            ? "erase values for good"
+                            : "change the policy of a collection");
     }
     return rights_refuse(at, intent, needs == MSY_ACTION_TAG ? "change tags" : "change collections",
                          error);
@@ -167,6 +169,7 @@ meshsync_status msy_rights_check(const struct msy_commit *at, const struct msy_i
     }
     struct msy_exact exact;
     bool removes = intent->type == MSY_INTENT_DELETE || intent->type == MSY_INTENT_SET_REMOVE ||
+                   intent->type == MSY_INTENT_CLEAR ||
                    (intent->type == MSY_INTENT_EXACT && msy_exact_read(intent->context, &exact) &&
                     (exact.kind == MSY_OP_ERASE || exact.kind == MSY_OP_RESET));
     if (control) {

@@ -33,9 +33,11 @@ static uint32_t standing_needs(const struct msy_change *change)
     uint32_t needs = 0;
     for (uint32_t i = 0; i < change->ops_count; i++) {
         const struct msy_op *op = &change->ops[i];
-        bool takes =
-            op->kind == MSY_OP_ERASE || op->kind == MSY_OP_CLEAR || op->kind == MSY_OP_RESET;
-        needs |= msy_judging_needs(change->collections[op->collection], op->path, takes);
+        const bool takes = (op->kind == MSY_OP_ERASE && op->form == MSY_OP_WHOLE) ||
+                           op->kind == MSY_OP_CLEAR || op->kind == MSY_OP_RESET;
+        if (op->form != MSY_OP_GONE) {
+            needs |= msy_judging_needs(change->collections[op->collection], op->path, takes);
+        }
     }
     return needs;
 }
@@ -70,6 +72,8 @@ static meshsync_status standing_judge(struct standing_look *look, uint64_t lsn,
         if (status == MESHSYNC_OK) {
             const uint32_t needs = standing_needs(&replica->change);
             counts = (powers & needs) == needs;
+            look->lost = look->lost || (counted && msy_record_lacks_ops(&record) &&
+                                        (!counts || (powers & STANDING_EDITS) == 0));
         }
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) { /* Once it is mended all is looked at again. */

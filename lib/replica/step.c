@@ -10,6 +10,7 @@
 #include "replica/confirm.h"
 #include "replica/door.h"
 #include "replica/erase.h"
+#include "replica/erasure.h"
 #include "replica/expire.h"
 #include "replica/forget.h"
 #include "replica/forked_anew.h"
@@ -245,6 +246,9 @@ static meshsync_status replica_tick(struct msy_replica *replica)
     if (status == MESHSYNC_OK) {
         status = msy_expire_tick(replica);
     }
+    if (status == MESHSYNC_OK) {
+        status = msy_erasure_ask(replica);
+    }
     return status == MESHSYNC_OK ? msy_receive_retry(replica) : status;
 }
 
@@ -295,6 +299,9 @@ static meshsync_status replica_event(struct msy_replica *replica,
     case MSY_REPLICA_TICK: return replica_tick(replica);
     case MSY_REPLICA_REMEMBER: msy_replica_remember(replica, &events[0]); return MESHSYNC_OK;
     case MSY_REPLICA_SWEEP: return replica_sweep(replica, &events[0]);
+    case MSY_REPLICA_ERASURE:
+        return open ? msy_erasure_event(replica, space, &events[0])
+                    : replica_no_space(replica, events, 1);
     case MSY_REPLICA_FORGET:
     case MSY_REPLICA_NAMES:
     case MSY_REPLICA_DEAD:
@@ -312,7 +319,9 @@ static bool replica_commit_makes_room(const struct msy_request *request)
     bool removes = request->intents_count > 0;
     while (removes && msy_request_next(request, &at, &intent)) {
         removes = intent.type == MSY_INTENT_DELETE || intent.type == MSY_INTENT_SET_REMOVE ||
-                  (intent.collection.len == 0 && msy_control_is(intent.path, "access"));
+                  intent.type == MSY_INTENT_CLEAR ||
+                  (intent.collection.len == 0 && (msy_control_is(intent.path, "access") ||
+                                                  msy_control_is(intent.path, "erased")));
     }
     return removes;
 }
@@ -335,6 +344,7 @@ bool msy_replica_makes_room(const struct msy_replica_event *events, uint32_t cou
     for (uint32_t i = 0; i < count && removes; i++) {
         removes =
             events[i].type == MSY_REPLICA_SWEEP || events[i].type == MSY_REPLICA_FORGET ||
+            events[i].type == MSY_REPLICA_ERASURE ||
             (events[i].type == MSY_REPLICA_LEAVE && events[i].erase != 0) ||
             (events[i].type == MSY_REPLICA_CHANGES && replica_only_control(events[i].bytes)) ||
             (events[i].type == MSY_REPLICA_COMMIT && replica_commit_makes_room(events[i].request));
@@ -342,14 +352,18 @@ bool msy_replica_makes_room(const struct msy_replica_event *events, uint32_t cou
     return removes;
 }
 
-/* With the time that passes a doubted state is repaired, behind all that the batch wrote. */
-static meshsync_status replica_repair(struct msy_replica *replica,
-                                      const struct msy_replica_event *events, uint32_t count)
+static bool replica_ticks(const struct msy_replica_event *events, uint32_t count)
 {
     bool ticks = false;
     for (uint32_t i = 0; i < count; i++) {
         ticks = ticks || events[i].type == MSY_REPLICA_TICK;
     }
+    return ticks;
+}
+
+/* With the time that passes a doubted state is repaired, behind all that the batch wrote. */
+static meshsync_status replica_repair(struct msy_replica *replica, bool ticks)
+{
     return ticks && msy_store_doubted(replica->store) != 0 ? msy_repair_tick(replica) : MESHSYNC_OK;
 }
 
@@ -457,6 +471,7 @@ static meshsync_status replica_run(struct msy_replica *replica,
                                    bool *wrote)
 {
     const uint64_t lsn_before = replica->lsn_last;
+    const bool ticks = replica_ticks(events, count);
     msy_writeset_begin(&replica->set, replica->txn);
     meshsync_status status = msy_standing_begin(replica);
     if (status == MESHSYNC_OK) {
@@ -474,6 +489,9 @@ static meshsync_status replica_run(struct msy_replica *replica,
     if (status == MESHSYNC_OK) {
         status = msy_standing_end(replica);
     }
+    if (status == MESHSYNC_OK) {
+        status = msy_erasure_pass(replica, ticks);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -486,7 +504,7 @@ static meshsync_status replica_run(struct msy_replica *replica,
             return status;
         }
     }
-    status = replica_repair(replica, events, count);
+    status = replica_repair(replica, ticks);
     if (status != MESHSYNC_OK) {
         return status;
     }

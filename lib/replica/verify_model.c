@@ -559,6 +559,9 @@ meshsync_status msy_model_op(struct msy_model *at, uint32_t i, uint32_t index)
     const struct msy_op *op = &at->change->ops[i];
     const uint8_t *op_hash = at->hashes.data + (size_t)i * MSY_CHANGE_HASH_BYTES;
     uint8_t bytes[MSY_KEY_BYTES_MAX];
+    if (op->form == MSY_OP_GONE) {
+        return MESHSYNC_OK;
+    }
     meshsync_bytes key = msy_key_state(bytes, at->space, at->numbers[op->collection], op->path);
     const bool counts =
         at->counts || msy_control_always(at->change->collections[op->collection], op->path);

@@ -31,12 +31,13 @@ static bool spent_is_empty(const struct spent_parts *parts)
            parts->rest.data[0] == 0;
 }
 
+/* Or a change of which the op at that path may be gone. */
 static meshsync_status spent_is_name(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                      bool *name)
 {
     struct msy_record record;
     meshsync_status status = msy_history_record(txn, lsn, &record);
-    *name = status == MESHSYNC_OK && record.space == space && msy_record_forgotten(&record);
+    *name = status == MESHSYNC_OK && record.space == space && msy_record_lacks_ops(&record);
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
                                                                                 : status;
 }

@@ -120,7 +120,7 @@ static meshsync_status replay_lead(struct msy_model *at, const struct msy_record
             at, msy_key_state(bytes, at->space, at->numbers[op->collection], op->path));
         uint32_t from = op->kind == MSY_OP_CLEAR ? first : pass; /* Below it are paths of all. */
         uint32_t end = op->kind == MSY_OP_CLEAR ? first + at->route.lists_count : pass + 1;
-        for (; from < end && status == MESHSYNC_OK; from++) {
+        for (; from < end && op->form != MSY_OP_GONE && status == MESHSYNC_OK; from++) {
             if (from >= first && from - first < at->route.lists_count) {
                 status = msy_route_add(&at->route, from - first, at->lsn, place);
             }

@@ -170,7 +170,9 @@ static meshsync_status victims_read(struct msy_victims *victims, struct msy_vict
         const uint32_t kind = change->ops[i].kind;
         const bool kept = kind == MSY_OP_ADD || kind == MSY_OP_RESET || kind == MSY_OP_CLEAR;
         victim->stays = victim->stays || kept;
-        victim->lives += kept || kind == MSY_OP_ERASE ? 0 : 1;
+        const bool whole = change->ops[i].form == MSY_OP_WHOLE;
+        victim->lives += kept || (kind == MSY_OP_ERASE && whole) ? 0 : 1;
+        victim->gone += change->ops[i].form == MSY_OP_GONE ? 1 : 0;
         if (i % VICTIMS_STRIDE == 0) {
             victim->places[i / VICTIMS_STRIDE] = change->ops[i].at;
         }
@@ -253,6 +255,9 @@ static meshsync_status victims_match(struct msy_victims *victims, const struct m
     msy_cursor_init(&cursor, msy_bytes(record.change.data + at, record.change.len - at));
     for (uint32_t i = 0; i < op->index % VICTIMS_STRIDE; i++) {
         (void)msy_mp_raw(&cursor, &passed);
+    }
+    if (msy_change_at_gone(&cursor)) {
+        return MESHSYNC_OK;
     }
     if (!msy_mp_array(&cursor, &parts) || !msy_mp_uint(&cursor, &collection) ||
         !msy_mp_uint(&cursor, &kind) || !msy_mp_bin(&cursor, &path) ||

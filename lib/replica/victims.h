@@ -16,9 +16,11 @@ struct msy_victims; /* Opaque. */
 struct msy_victim {
     uint64_t lsn;   /* 0: nothing. */
     uint32_t ops;   /* 0: the change is forgotten. */
-    uint32_t lives; /* So many ops put something that lives until it is killed. */
+    uint32_t lives; /* So many ops put something that lives until it is killed, or are trimmed. */
     uint32_t dead;  /* So many of these are dead, as far as it was noted. */
-    bool stays;     /* It has ops that are kept for ever. */
+    uint32_t gone;
+    bool stays;  /* It has ops that are kept for ever. */
+    bool listed; /* It is known to wait for being trimmed. */
     /* For msy_victims: */
     bool counted;     /* dead is right in this step. */
     bool noted;       /* Notes of it wait to be written. */
@@ -30,6 +32,14 @@ struct msy_victim {
 static inline bool msy_victim_spent(const struct msy_victim *victim)
 {
     return victim->ops > 0 && !victim->stays && victim->dead == victim->lives;
+}
+
+/* At most half of the ops that it has left are needed. So the trimmings of a change cost twice as
+ * much as the first, at the most. */
+static inline bool msy_victim_sparse(const struct msy_victim *victim)
+{
+    const uint32_t left = victim->ops - victim->gone;
+    return left > 0 && !victim->stays && 2 * (victim->lives - victim->dead) <= left;
 }
 
 /* An op, as a kill names it, and the path at which it must be to die. */

@@ -90,7 +90,8 @@ static int back_order(const void *a, const void *b)
     return order != 0 ? order : (left->op.index < right->op.index ? -1 : 1);
 }
 
-/* The ops of the parsed change into back->sorted. */
+/* The ops of the parsed change into back->sorted, but for those that are gone: its number of ops
+ * is lowered by these. */
 static meshsync_status back_sort(struct msy_back *back, uint64_t lsn, meshsync_bytes trailer)
 {
     struct msy_cursor cursor;
@@ -99,6 +100,7 @@ static meshsync_status back_sort(struct msy_back *back, uint64_t lsn, meshsync_b
         (const struct msy_op_place *)(const void *)back->places.data;
     uint64_t before = 0;
     uint32_t next = 0;
+    uint32_t kept = 0;
     bool sorted = true;
     if (!msy_array_grow(back->alloc, &back->sorted, &back->sorted_cap, count,
                         sizeof *back->sorted)) {
@@ -113,16 +115,23 @@ static meshsync_status back_sort(struct msy_back *back, uint64_t lsn, meshsync_b
                 return MESHSYNC_E_STORE_CORRUPT;
             }
         }
-        back->sorted[i] = (struct msy_back_sorted){.op = {.first = back_first(op->path),
-                                                          .before = before < lsn ? before : 0,
-                                                          .collection = op->collection,
-                                                          .index = index,
-                                                          .at = op->at},
-                                                   .path = op->path};
-        sorted = sorted && (i == 0 || back_order(&back->sorted[i - 1], &back->sorted[i]) < 0);
+        if (op->form == MSY_OP_GONE) {
+            continue;
+        }
+        back->sorted[kept] = (struct msy_back_sorted){.op = {.first = back_first(op->path),
+                                                             .before = before < lsn ? before : 0,
+                                                             .collection = op->collection,
+                                                             .index = index,
+                                                             .at = op->at,
+                                                             .blank = op->form == MSY_OP_BLANK},
+                                                      .path = op->path};
+        sorted =
+            sorted && (kept == 0 || back_order(&back->sorted[kept - 1], &back->sorted[kept]) < 0);
+        kept += 1;
     }
+    back->parsed->ops_count = kept;
     if (!sorted) {
-        qsort(back->sorted, count, sizeof *back->sorted, back_order);
+        qsort(back->sorted, kept, sizeof *back->sorted, back_order);
     }
     return MESHSYNC_OK;
 }

@@ -18,6 +18,7 @@ struct msy_back_op {
     uint32_t collection; /* Index into the change's collections. */
     uint32_t index;
     uint32_t at; /* Offset in the change. */
+    bool blank;  /* It reads as a delete, and had put a value that was erased. */
 };
 
 struct msy_back_change {

@@ -65,7 +65,8 @@ meshsync_status msy_control_leaf(struct msy_store_txn *txn, uint32_t space, mesh
     }
     const meshsync_bytes key = msy_key_state(bytes, space, number, path);
     status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
-    return status == MESHSYNC_OK ? msy_leaf_read(leaf, key, value) : status;
+    return status == MESHSYNC_OK ? msy_store_doubt_leaf(txn, key, msy_leaf_read(leaf, key, value))
+                                 : status;
 }
 
 meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,

@@ -196,7 +196,7 @@ static meshsync_status cut_mark(struct msy_cut *cut, struct msy_store_txn *txn, 
     struct msy_record record;
     if (msy_store_forgot(txn)) {
         meshsync_status status = msy_history_record_raw(txn, lsn, &record);
-        if (status != MESHSYNC_OK || msy_record_forgotten(&record)) {
+        if (status != MESHSYNC_OK || msy_record_lacks_ops(&record)) {
             /* What it had killed is dead here, and not in the cut. */
             return status == MESHSYNC_OK ? MESHSYNC_E_FORGOTTEN : status;
         }

@@ -185,20 +185,21 @@ void msy_feed_fini(struct msy_feed_reader *feed)
     msy_buf_fini(&feed->hashes);
 }
 
-/* Is there something to show? Not of a forgotten change: it may have deleted what was shown before.
- * Where a peer gave only the name, what it had deleted is marked. */
+/* Is there something to show? An op that is forgotten may have deleted what was shown before. Where
+ * a peer had forgotten it, what it had deleted is marked. */
 static meshsync_status feed_counts(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                                    uint64_t lsn, const struct msy_record *record, bool *counts)
 {
     struct msy_floor floor;
     *counts = record->space == feed->space;
-    if (!*counts || !msy_record_forgotten(record)) {
-        return *counts ? msy_history_counts(txn, feed->space, lsn, counts) : MESHSYNC_OK;
+    meshsync_status status = MESHSYNC_OK;
+    if (*counts && msy_record_lacks_ops(record)) {
+        status = msy_floor_read(txn, feed->space, &floor);
+        feed->outdated = feed->outdated || (lsn >= feed->floor && lsn < floor.lsn);
+        *counts = !msy_record_forgotten(record);
     }
-    *counts = false;
-    meshsync_status status = msy_floor_read(txn, feed->space, &floor);
-    feed->outdated = feed->outdated || (lsn >= feed->floor && lsn < floor.lsn);
-    return status;
+    return status == MESHSYNC_OK && *counts ? msy_history_counts(txn, feed->space, lsn, counts)
+                                            : status;
 }
 
 /* Loads the next change of the space: copies its bytes and parses the copy. E_END. */

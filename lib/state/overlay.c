@@ -221,6 +221,7 @@ static meshsync_status overlay_intent(struct overlay *at, meshsync_bytes key)
         overlay_drop_seen(at);
         status = overlay_add(at, MSY_OP_VALUE, intent->payload);
         break;
+    case MSY_INTENT_CLEAR:
     case MSY_INTENT_DELETE:
         overlay_drop_seen(at);
         status = at->leaf.has_counter ? overlay_reset(&at->leaf) : MESHSYNC_OK;

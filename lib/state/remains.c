@@ -69,7 +69,7 @@ static meshsync_status remains_change(struct msy_remains *remains, const struct 
         const struct msy_op *op = &change->ops[i];
         const uint32_t hash = remains_hash(change->collections[op->collection], op->path);
         bool dead = false;
-        if (!remains_lists(remains, hash)) {
+        if (op->form == MSY_OP_GONE || !remains_lists(remains, hash)) {
             continue;
         }
         if (dead_count > 0 && !of->dead_too) {

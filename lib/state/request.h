@@ -18,8 +18,10 @@ enum msy_intent_type {
     MSY_INTENT_SET_ADD = 4,    /* path: key, element. */
     MSY_INTENT_SET_REMOVE = 5, /* path: key, element. */
     MSY_INTENT_TOUCH = 6,
-    MSY_INTENT_EXACT = 7 /* One op as it is, which names just the dots of its context. Its kind and
+    MSY_INTENT_EXACT = 7, /* One op as it is, which names just the dots of its context. Its kind and
                             its condition are there, too. */
+    MSY_INTENT_CLEAR = 8  /* A DELETE that ends with a CLEAR op, also where nothing lives: so it
+                            covers all that was ever seen at the path. For erasures. */
 };
 
 struct msy_intent {

@@ -23,6 +23,7 @@
 #include "state/decision.h"
 #include "state/device_name.h"
 #include "state/ended.h"
+#include "state/erased.h"
 #include "state/judge.h"
 #include "state/judges.h"
 #include "state/keep.h"

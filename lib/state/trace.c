@@ -162,7 +162,7 @@ static meshsync_status trace_tell(struct msy_trace *trace, const struct msy_back
     memset(told, 0, sizeof *told);
     msy_back_read(found, at, &said);
     told->key = said.path;
-    told->type = msy_feed_type(said.kind, false);
+    told->type = at->blank ? MESHSYNC_EVENT_ERASED : msy_feed_type(said.kind, false);
     if (said.kind == MSY_OP_VALUE || said.kind == MSY_OP_ADD) {
         (void)msy_value_show(said.payload, &told->value);
     }

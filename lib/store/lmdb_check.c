@@ -298,7 +298,7 @@ static meshsync_status check_copy_entry(struct check *at, uint8_t *bytes, uint32
     uint64_t number = node->is_tree ? at->copied_roots[at->tables_count - 1] : 0;
     meshsync_status status = MESHSYNC_OK;
     if (node->overflow != 0) {
-        status = at->sink->value(at->sink->user, node->overflow, at->value_pages, &number);
+        status = at->sink->value(at->sink->user, node, at->value_pages, &number);
     }
     if (status == MESHSYNC_OK && (node->is_tree || node->overflow != 0)) {
         msy_page_lead(bytes, index, number);

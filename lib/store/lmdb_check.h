@@ -42,8 +42,9 @@ struct msy_lmdb_sink {
      * numbers in the copy. The last page is the root of the tables. *number: the page's own number
      * in the copy. */
     meshsync_status (*page)(void *user, uint8_t *page, uint64_t *number);
-    /* Receives count pages that hold a large value. */
-    meshsync_status (*value)(void *user, uint64_t page, uint64_t count, uint64_t *number);
+    /* Receives count pages that hold the large value of an entry. */
+    meshsync_status (*value)(void *user, const struct msy_page_node *entry, uint64_t count,
+                             uint64_t *number);
 };
 /* Checks the tables of one commit and gives their pages to the sink. No writer may reuse these
  * pages meanwhile. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Makes a compact copy of a store that is in use. LMDB can do this too, but damaged pages would
- * make it end the process. Here each page is checked first.
+ * make it end the process. Here each page is checked first. The unused room in pages may have bytes
+ * of values that were erased: the copy has zeros there.
  */
 #include <errno.h>
 #include <string.h>
@@ -79,20 +80,24 @@ static meshsync_status copy_page(void *user, uint8_t *page, uint64_t *number)
     if (to != NULL) {
         memcpy(to, page, copy->page_bytes);
         memcpy(to, number, sizeof *number);
+        msy_page_scrub(to);
     }
     return status;
 }
 
-static meshsync_status copy_value(void *user, uint64_t page, uint64_t count, uint64_t *number)
+static meshsync_status copy_value(void *user, const struct msy_page_node *entry, uint64_t count,
+                                  uint64_t *number)
 {
     struct copy *copy = (struct copy *)user;
+    uint64_t left = MSY_PAGE_HEAD_BYTES + entry->data_len;
     meshsync_status status = MESHSYNC_OK;
     *number = copy->next;
     for (uint64_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         uint8_t *to = copy_add(copy, &status);
-        if (to != NULL &&
-            pread(copy->from, to, copy->page_bytes, (off_t)((page + i) * copy->page_bytes)) !=
-                (ssize_t)copy->page_bytes) {
+        const size_t len = left < copy->page_bytes ? (size_t)left : copy->page_bytes;
+        const off_t at = (off_t)((entry->overflow + i) * copy->page_bytes);
+        left -= len;
+        if (to != NULL && pread(copy->from, to, len, at) != (ssize_t)len) {
             return msy_fail_errno(copy->error, MESHSYNC_E_IO, errno, "the data cannot be read");
         }
         if (to != NULL && i == 0) {

@@ -257,6 +257,12 @@ static size_t page_node_bytes(const uint8_t *at, bool leaf)
     return (bytes + 1) & ~(size_t)1;
 }
 
+void msy_page_scrub(uint8_t *bytes)
+{
+    const size_t lower = page_u16(bytes + 12);
+    memset(bytes + lower, 0, page_u16(bytes + 14) - lower);
+}
+
 const char *msy_page_check(const uint8_t *bytes, size_t page_bytes, uint64_t number, bool leaf,
                            uint8_t *begins)
 {

@@ -60,6 +60,8 @@ void msy_page_node_read(const uint8_t *bytes, uint32_t index, struct msy_page_no
 /* Changes the page number to which an entry refers: the child of a branch, the large value of a
  * leaf, or the root of a table. */
 void msy_page_lead(uint8_t *bytes, uint32_t index, uint64_t page);
+/* Zeroes the bytes of a branch or leaf that belong to no entry. */
+void msy_page_scrub(uint8_t *bytes);
 /* Makes a root page for a file without free pages; page 0 gets no tables. like: a root page of the
  * same store. */
 void msy_page_root_make(uint8_t *bytes, const uint8_t like[MSY_PAGE_ROOT_BYTES], uint64_t number,

@@ -103,7 +103,7 @@ static meshsync_status commit_name(struct msy_mesh *mesh, struct msy_store_txn *
     return status == MESHSYNC_OK ? msy_fork_came(mesh, txn, space, &item->tip, &fork_line) : status;
 }
 
-/* Reads what a record has brought. Names of forgotten changes are not pushed, only noted. */
+/* Reads what a record has brought. Names and trimmed changes are not pushed, only noted. */
 static meshsync_status commit_read(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_space *space, const struct msy_record *record,
                                    struct msy_push *item)
@@ -117,6 +117,7 @@ static meshsync_status commit_read(struct msy_mesh *mesh, struct msy_store_txn *
     meshsync_status status = msy_push_read(mesh, record->change, record->hash, item, &body);
     if (status == MESHSYNC_OK) {
         item->rank = msy_serve_rank(mesh, txn, space, body);
+        item->change.len = msy_record_full(record) ? item->change.len : 0;
     }
     return status;
 }

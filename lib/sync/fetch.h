@@ -81,6 +81,7 @@ struct msy_submit {
     uint32_t count; /* Changes in the list. */
     bool early;     /* Others may get them before they are durable here. */
     enum msy_mesh_load load;
+    bool may_owe; /* It mends a record by a trimmed change: no new record tells of the debt. */
 };
 
 /* A damaged record of the log, and the peer that we ask for its change. */

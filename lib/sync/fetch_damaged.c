@@ -309,7 +309,8 @@ meshsync_status msy_mend_on_ask(struct msy_mesh *mesh, struct msy_mesh_link *lin
         if (found == MESHSYNC_OK) {
             found = mend_read(mesh, txn, channel->space, &tip, &record);
         }
-        if (found == MESHSYNC_OK) {
+        if (found == MESHSYNC_OK &&
+            (msy_record_full(&record) || (link->features & MSY_FEATURE_TRIMMED) != 0)) {
             status = msy_message_put_change(&link->plain, start, record.change);
             msy_serve_spend(mesh, link, record.change.len + 4);
             mesh->stats.changes_out += 1;
@@ -323,7 +324,8 @@ meshsync_status msy_mend_on_ask(struct msy_mesh *mesh, struct msy_mesh_link *lin
 /* --- answers ---------------------------------------------------------------------------------- */
 
 /* Is this the change that we asked for, as far as its name says? The replica looks closer. */
-static bool mend_is_it(struct msy_mesh *mesh, const struct msy_mend *mend, meshsync_bytes change)
+static bool mend_is_it(struct msy_mesh *mesh, const struct msy_mend *mend, meshsync_bytes change,
+                       bool *trimmed)
 {
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
     meshsync_bytes header_bytes;
@@ -333,6 +335,7 @@ static bool mend_is_it(struct msy_mesh *mesh, const struct msy_mend *mend, meshs
         MESHSYNC_OK) {
         return false;
     }
+    *trimmed = msy_change_form_of(body) != MSY_FORM_FULL;
     msy_change_hash(&msy_hasher_default, header_bytes, signature, hash);
     return mesh->header.seq == mend->tip.seq &&
            msy_actor_equal(&mesh->header.actor, &mend->tip.actor) &&
@@ -373,17 +376,18 @@ meshsync_status msy_mend_on_answer(struct msy_mesh *mesh, struct msy_mesh_link *
     if (status != MESHSYNC_OK || mend == NULL) {
         return status; /* The answer came too late, or we no longer want it. */
     }
-    if (change.len == 0) {
+    bool trimmed = false;
+    if (change.len > 0 && !mend_is_it(mesh, mend, change, &trimmed)) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    if (change.len == 0 || (trimmed && !msy_space_believes(mesh, NULL, space, link->device))) {
         mend_later(mesh, mend);
         mesh->fetch->mend_at_ms = msy_min_u64(mesh->fetch->mend_at_ms, mend->at_ms);
         return MESHSYNC_OK;
     }
-    if (!mend_is_it(mesh, mend, change)) {
-        return MESHSYNC_E_PROTOCOL;
-    }
     mend->at_ms = mesh->now_ms + MSY_MEND_LANDS_MS;
     mesh->fetch->mend_at_ms = msy_min_u64(mesh->fetch->mend_at_ms, mend->at_ms);
-    const struct msy_submit one = {.count = 1};
+    const struct msy_submit one = {.count = 1, .may_owe = trimmed};
     const meshsync_bytes list = {content.data + MSY_CHANGES_HEAD_BYTES,
                                  content.len - MSY_CHANGES_HEAD_BYTES};
     return msy_submit_is_full(mesh) ? MESHSYNC_OK /* We ask again. */

@@ -27,6 +27,8 @@ struct intake_list {
     struct msy_submit submit;
     bool durable; /* The sender holds the changes durably. */
     bool news;    /* Some change is not here. */
+    bool trimmed; /* Changes may be. */
+    bool partial; /* Ops of one are gone. */
 };
 
 /* Looks at one received change: who has it, is it news, and until when must it be here? */
@@ -43,6 +45,11 @@ static meshsync_status intake_look(struct msy_mesh *mesh, struct msy_store_txn *
         memcmp(header->space, space->id, sizeof space->id) != 0) {
         return MESHSYNC_E_PROTOCOL;
     }
+    const enum msy_change_form form = msy_change_form_of(body);
+    if (form != MSY_FORM_FULL && !list->trimmed) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    list->partial = list->partial || form == MSY_FORM_PARTIAL;
     tip.actor = header->actor;
     tip.seq = header->seq;
     msy_change_hash(&msy_hasher_default, header_bytes, signature, tip.hash);
@@ -129,6 +136,61 @@ static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_m
     return status;
 }
 
+/* The peer need not know its rights yet, or we do not. So this is no breach. */
+static void intake_refuse(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                          const struct msy_mesh_space *space)
+{
+    msy_log_write(
+        mesh->log, MSY_LOG_WARN, "mesh",
+        "link %u: the peer has compacted or erased what is missing in space %u, and is not known "
+        "here as a device that may delete: sync with one that is, or erase the space "
+        "here and join again",
+        link->number, space->number);
+    msy_mesh_link_close(mesh, link, MESHSYNC_E_REFUSED,
+                        "it left something out, and may not delete");
+}
+
+/* Hands over what a stream brought. Where ops are missing in it, what the sender said of its last
+ * changes goes first: it may have come with names that were no news. A node that takes no names
+ * owes nothing for these changes. */
+static meshsync_status intake_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                  struct msy_channel *channel, struct msy_mesh_space *space,
+                                  const struct intake_list *list, meshsync_bytes bytes)
+{
+    struct msy_buf *tips = &channel->fetch->tips;
+    const struct msy_submit before = {.load = MSY_MESH_LOAD_NAMES}; /* Its credit is given back. */
+    uint64_t id = 0;
+    /* An old ticket lets a newcomer in long before it has read who may delete today. */
+    if (list->trimmed && !space->newcomer && !msy_space_believes(mesh, NULL, space, link->device)) {
+        intake_refuse(mesh, link, space);
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_submit_is_full(mesh) ? MESHSYNC_E_LIMIT : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && list->partial && tips->len > 0) {
+        status = msy_submit_load(mesh, link->number, space, &before, msy_buf_bytes(tips), &id);
+        msy_buf_reset(tips);
+    }
+    if (status == MESHSYNC_OK && msy_submit_is_full(mesh)) {
+        status = MESHSYNC_E_LIMIT;
+    }
+    return status == MESHSYNC_OK ? msy_submit_put(mesh, link, channel, space, &list->submit, bytes)
+                                 : status;
+}
+
+static meshsync_status intake_stream(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                     struct msy_channel *channel, struct msy_mesh_space *space,
+                                     const struct intake_list *list, meshsync_bytes bytes)
+{
+    channel->fetch->fetch_credit -= (int64_t)bytes.len;
+    channel->fetch->progress_ms = mesh->now_ms;
+    if (list->news) {
+        return intake_put(mesh, link, channel, space, list, bytes);
+    }
+    channel->fetch->flying += 1;
+    msy_want_dealt(mesh, link, channel, bytes.len);
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_intake_on_changes(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                       meshsync_bytes content)
 {
@@ -159,10 +221,13 @@ meshsync_status msy_intake_on_changes(struct msy_mesh *mesh, struct msy_mesh_lin
     }
     list.submit.stream = (flags & MSY_CHANGES_STREAM) != 0;
     list.durable = (flags & MSY_CHANGES_DURABLE) != 0;
+    list.trimmed = list.submit.stream && (flags & MSY_CHANGES_TRIMMED) != 0 &&
+                   (link->features & MSY_FEATURE_TRIMMED) != 0;
     if (list.submit.stream && (!channel->fetching || channel->fetch->fetch_credit <= 0)) {
         return MESHSYNC_E_PROTOCOL; /* We did not ask, or asked for less. */
     }
-    if (list.submit.stream && msy_fetch_parts_take(mesh, link, channel, space, bytes)) {
+    if (list.submit.stream && !list.trimmed &&
+        msy_fetch_parts_take(mesh, link, channel, space, bytes)) {
         return MESHSYNC_OK;
     }
     status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
@@ -178,17 +243,8 @@ meshsync_status msy_intake_on_changes(struct msy_mesh *mesh, struct msy_mesh_lin
         return status;
     }
     if (list.submit.stream) {
-        channel->fetch->fetch_credit -= (int64_t)bytes.len;
-        channel->fetch->progress_ms = mesh->now_ms;
-        if (!list.news) {
-            mesh->stats.changes_again += list.submit.count;
-            channel->fetch->flying += 1;
-            msy_want_dealt(mesh, link, channel, bytes.len);
-            return MESHSYNC_OK;
-        }
-        return msy_submit_is_full(mesh)
-                   ? MESHSYNC_E_LIMIT
-                   : msy_submit_put(mesh, link, channel, space, &list.submit, bytes);
+        mesh->stats.changes_again += list.news ? 0 : list.submit.count;
+        return intake_stream(mesh, link, channel, space, &list, bytes);
     }
     if (!list.news || msy_submit_is_full(mesh) ||
         link->fetch->push_flying_bytes + bytes.len > MSY_SUBMIT_PUSH_BYTES_MAX) {
@@ -214,39 +270,6 @@ static meshsync_status intake_look_run(struct msy_store_txn *txn, struct msy_mes
     return status == MESHSYNC_OK ? msy_vector_raise(&space->fetch->flying, &last) : status;
 }
 
-/* Hands names over. What the sender said of its last changes goes first: it may have come with
- * names that were no news. A node that takes no names owes nothing for these changes. */
-static meshsync_status intake_put_names(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                        struct msy_channel *channel, struct msy_mesh_space *space,
-                                        const struct msy_submit *submit, meshsync_bytes list)
-{
-    struct msy_buf *tips = &channel->fetch->tips;
-    const struct msy_submit before = {.load = MSY_MESH_LOAD_NAMES}; /* Its credit is given back. */
-    uint64_t id = 0;
-    meshsync_status status = msy_submit_is_full(mesh) ? MESHSYNC_E_LIMIT : MESHSYNC_OK;
-    if (status == MESHSYNC_OK && tips->len > 0) {
-        status = msy_submit_load(mesh, link->number, space, &before, msy_buf_bytes(tips), &id);
-        msy_buf_reset(tips);
-    }
-    if (status == MESHSYNC_OK && msy_submit_is_full(mesh)) {
-        status = MESHSYNC_E_LIMIT;
-    }
-    return status == MESHSYNC_OK ? msy_submit_put(mesh, link, channel, space, submit, list)
-                                 : status;
-}
-
-/* The peer need not know its rights yet, or we do not. So this is no breach. */
-static void intake_refuse_names(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                const struct msy_mesh_space *space)
-{
-    msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
-                  "link %u: the peer has compacted what is missing in space %u, and is not known "
-                  "here as a device that may delete: sync with one that is, or erase the space "
-                  "here and join again",
-                  link->number, space->number);
-    msy_mesh_link_close(mesh, link, MESHSYNC_E_REFUSED, "it sent names, and may not delete");
-}
-
 meshsync_status msy_intake_on_names(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                     meshsync_bytes content)
 {
@@ -256,8 +279,8 @@ meshsync_status msy_intake_on_names(struct msy_mesh *mesh, struct msy_mesh_link 
     struct msy_names_run run;
     struct msy_channel *channel = NULL;
     struct msy_store_txn *txn = NULL;
-    struct msy_submit submit = {.stream = true, .load = MSY_MESH_LOAD_NAMES};
-    bool news = false;
+    struct intake_list names = {
+        .submit = {.stream = true, .load = MSY_MESH_LOAD_NAMES}, .trimmed = true, .partial = true};
     size_t tips_len = 0;
     if ((link->features & MSY_FEATURE_NAMES) == 0 ||
         !msy_message_get_names(content, &number, &list)) {
@@ -280,31 +303,19 @@ meshsync_status msy_intake_on_names(struct msy_mesh *mesh, struct msy_mesh_link 
     }
     msy_cursor_init(&cursor, list);
     while (status == MESHSYNC_OK && msy_names_next(&cursor, &run)) {
-        submit.count += run.count;
-        status = intake_look_run(txn, space, &run, &news);
-        tips_len = submit.count == 0 ? list.len - msy_cursor_left(&cursor) : tips_len;
+        names.submit.count += run.count;
+        status = intake_look_run(txn, space, &run, &names.news);
+        tips_len = names.submit.count == 0 ? list.len - msy_cursor_left(&cursor) : tips_len;
     }
     msy_store_abort(txn);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    channel->fetch->fetch_credit -= (int64_t)list.len;
-    channel->fetch->progress_ms = mesh->now_ms;
     if (tips_len > 0) {
         msy_buf_reset(&channel->fetch->tips); /* It says it anew. */
     }
-    if (!news) {
-        status = msy_buf_append(&channel->fetch->tips, list.data, tips_len);
-        channel->fetch->flying += 1;
-        msy_want_dealt(mesh, link, channel, list.len);
-        return status;
-    }
-    /* An old ticket lets a newcomer in long before it has read who may delete today. */
-    if (!space->newcomer && !msy_space_believes(mesh, NULL, space, link->device)) {
-        intake_refuse_names(mesh, link, space);
-        return MESHSYNC_OK;
-    }
-    return intake_put_names(mesh, link, channel, space, &submit, list);
+    status = names.news ? MESHSYNC_OK : msy_buf_append(&channel->fetch->tips, list.data, tips_len);
+    return status == MESHSYNC_OK ? intake_stream(mesh, link, channel, space, &names, list) : status;
 }
 
 static void intake_landed(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -345,6 +356,9 @@ void msy_intake_received(struct msy_mesh *mesh, const struct msy_mesh_event *eve
             msy_roll_received(mesh, space, &submit, event);
         }
         return;
+    }
+    if (submit.may_owe && space != NULL) {
+        msy_roll_look_again(mesh, space);
     }
     struct msy_mesh_link *link = msy_mesh_link_find(mesh, submit.link);
     if (link == NULL || link->state != MSY_LINK_LIVE) {

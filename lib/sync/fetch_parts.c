@@ -269,7 +269,8 @@ static bool parts_parse(struct msy_mesh *mesh, const struct msy_mesh_space *spac
     const uint8_t *signature = NULL;
     return msy_change_parse_header(change, &mesh->header, &header_bytes, &signature, &body) ==
                MESHSYNC_OK &&
-           memcmp(mesh->header.space, space->id, sizeof space->id) == 0;
+           memcmp(mesh->header.space, space->id, sizeof space->id) == 0 &&
+           msy_change_form_of(body) == MSY_FORM_FULL;
 }
 
 /* Does some change of the list belong to a part? Else the list is an ordinary stream. */

@@ -382,8 +382,7 @@ meshsync_status msy_roll_on_answer(struct msy_mesh *mesh, struct msy_mesh_link *
     return status;
 }
 
-/* Nobody need wait for us any more. */
-static void roll_settled(struct msy_mesh *mesh, struct msy_mesh_space *space)
+void msy_roll_look_again(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     struct msy_store_txn *txn = NULL;
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
@@ -409,6 +408,6 @@ void msy_roll_received(struct msy_mesh *mesh, struct msy_mesh_space *space,
         roll_next(mesh, space);
     } else {
         roll_leave(mesh, space); /* What is owed still, this peer does not know. */
-        roll_settled(mesh, space);
+        msy_roll_look_again(mesh, space);
     }
 }

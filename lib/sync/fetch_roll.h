@@ -11,6 +11,8 @@ struct msy_submit;
 
 /* Looks whether answers are owed for names in the space: after new records, and when it is new. */
 void msy_roll_look(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_space *space);
+/* The same after a debt began or ended without a new record; draws the conclusions, too. */
+void msy_roll_look_again(struct msy_mesh *mesh, struct msy_mesh_space *space);
 /* Begins a roll call, or goes on with it. */
 void msy_roll_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
 /* Is one held with this peer, so that its session should go on? */

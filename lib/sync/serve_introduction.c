@@ -87,7 +87,8 @@ meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *
     }
     channel->serve->introduced = true;
     meshsync_status status = introduce_first(mesh, txn, space, &record);
-    if (status == MESHSYNC_OK && record.change.len <= INTRODUCE_BYTES_MAX) {
+    if (status == MESHSYNC_OK && msy_record_full(&record) &&
+        record.change.len <= INTRODUCE_BYTES_MAX) {
         status = msy_session_change(link, channel, MSY_CHANGES_INTRODUCTION, record.change);
     }
     /* The session goes on without the change, or if it is damaged: the session may be what mends
@@ -106,7 +107,8 @@ meshsync_status msy_introduce_removal(struct msy_mesh *mesh, struct msy_store_tx
     }
     channel->serve->told_removal = true;
     meshsync_status status = msy_history_record(txn, lsn, &record);
-    if (status == MESHSYNC_OK && record.change.len <= INTRODUCE_BYTES_MAX) {
+    if (status == MESHSYNC_OK && msy_record_full(&record) &&
+        record.change.len <= INTRODUCE_BYTES_MAX) {
         status = msy_session_change(link, channel, MSY_CHANGES_INTRODUCTION, record.change);
         msy_session_wrote(mesh, link, status);
     }
@@ -175,7 +177,8 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
     if (!msy_changes_next(&cursor, &change) || msy_cursor_left(&cursor) != 0 ||
         change.len > INTRODUCE_BYTES_MAX ||
         msy_change_parse_header(change, header, &header_bytes, &signature, &body) != MESHSYNC_OK ||
-        memcmp(header->space, space->id, sizeof space->id) != 0) {
+        memcmp(header->space, space->id, sizeof space->id) != 0 ||
+        msy_change_form_of(body) != MSY_FORM_FULL) {
         return MESHSYNC_E_PROTOCOL;
     }
     if (header->version == 2) { /* It says why we are let in no more. */

@@ -5,7 +5,8 @@
  * place, in the order of the stream: names that follow each other share a message, by actor.
  *
  * Peers of earlier versions get no names, and a device that may not delete sends none. There the
- * segment of the stream ends, and the peer asks others.
+ * segment of the stream ends, and the peer asks others. The same holds for trimmed changes: what
+ * is left out of them is not signed either.
  */
 #include "sync/serve_names.h"
 
@@ -80,10 +81,13 @@ static meshsync_status names_put(struct msy_mesh *mesh, struct msy_store_txn *tx
     const size_t start = out->len;
     size_t run = 0;
     uint8_t before[MSY_NAMES_HASH_BYTES];
-    qsort(serve->names, serve->names_count, sizeof *serve->names, names_order);
+    if (serve->names_count > 1) {
+        qsort(serve->names, serve->names_count, sizeof *serve->names, names_order);
+    }
     meshsync_status status = msy_message_begin_names(out, channel->ours);
     if (status == MESHSYNC_OK) {
         status = names_put_tips(txn, channel, out);
+        msy_message_end(out, start);
     }
     for (uint32_t i = 0; i < serve->names_count && status == MESHSYNC_OK; i++) {
         const struct msy_tip *name = &serve->names[i];
@@ -103,20 +107,29 @@ static meshsync_status names_put(struct msy_mesh *mesh, struct msy_store_txn *tx
     return status;
 }
 
-/* The peer cannot have the names at which the stream stands: ends their segment. */
+static bool names_takes(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                        const struct msy_mesh_link *link, const struct msy_channel *channel,
+                        uint64_t feature)
+{
+    const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    return (link->features & feature) == feature && space != NULL &&
+           msy_space_believes(mesh, txn, space, mesh->device);
+}
+
+/* The peer cannot have what the stream stands at: ends its segment. */
 static void names_cut(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                      struct msy_channel *channel)
+                      struct msy_channel *channel, uint64_t feature)
 {
     struct msy_serve_channel *serve = channel->serve;
     if (!serve->cut) {
         msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
                       "link %u: the peer cannot catch up in space %u from here: it lacks changes "
-                      "that were forgotten here, and %s",
+                      "that were forgotten or erased here, and %s",
                       link->number, channel->space,
-                      (link->features & MSY_FEATURE_NAMES) == 0
+                      (link->features & feature) != feature
                           ? "its version needs them whole; another node may still have them, else "
                             "it needs a newer version"
-                          : "it takes their names only from a device that may delete");
+                          : "it takes what is left only from a device that may delete");
     }
     serve->cut = true;
     msy_vector_drop(&serve->served, &serve->stream.segments[0].actor);
@@ -141,6 +154,24 @@ static meshsync_status names_take(struct msy_mesh *mesh, struct msy_store_txn *t
     return status == MESHSYNC_OK ? msy_stream_advance(&channel->serve->stream, txn) : status;
 }
 
+/* Sends the collected names, and the ground if that is due. */
+static meshsync_status names_send(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                  struct msy_mesh_link *link, struct msy_channel *channel,
+                                  enum msy_rank rank)
+{
+    const size_t start = link->plain.len;
+    meshsync_status status = names_put(mesh, txn, link, channel);
+    if (status == MESHSYNC_OK) {
+        uint64_t sent = link->plain.len - start - MSY_MESSAGE_HEAD_BYTES - MSY_CHANGES_HEAD_BYTES;
+        link->plain.len = sent > 0 ? link->plain.len : start;
+        channel->serve->credit -= (int64_t)sent;
+        msy_serve_spend(mesh, link, sent);
+        msy_turns_spend(&link->serve->turns_all, &channel->serve->turns, rank, sent);
+        msy_turns_spend(&mesh->serve->turns_all, &link->serve->turns, rank, sent);
+    }
+    return status;
+}
+
 meshsync_status msy_serve_names(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                 struct msy_mesh_link *link, struct msy_channel *channel,
                                 uint64_t *bytes)
@@ -148,9 +179,7 @@ meshsync_status msy_serve_names(struct msy_mesh *mesh, struct msy_store_txn *txn
     struct msy_serve *serve = mesh->serve;
     struct msy_stream *stream = &channel->serve->stream;
     const enum msy_rank rank = msy_stream_rank(stream);
-    const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-    const bool takes = (link->features & MSY_FEATURE_NAMES) != 0 && space != NULL &&
-                       msy_space_believes(mesh, txn, space, mesh->device);
+    const bool takes = names_takes(mesh, txn, link, channel, MSY_FEATURE_NAMES);
     struct msy_record record;
     uint64_t lsn = 0;
     uint32_t looked = 0;
@@ -166,23 +195,32 @@ meshsync_status msy_serve_names(struct msy_mesh *mesh, struct msy_store_txn *txn
         if (takes) {
             status = names_take(mesh, txn, channel, &record);
         } else {
-            names_cut(mesh, link, channel);
+            names_cut(mesh, link, channel, MSY_FEATURE_NAMES);
         }
     }
     *bytes = (uint64_t)looked * NAMES_READ_BYTES;
     if (status != MESHSYNC_OK || serve->names_count == 0) {
         return status;
     }
-    size_t start = link->plain.len;
-    status = names_put(mesh, txn, link, channel);
-    if (status == MESHSYNC_OK) {
-        uint64_t sent = link->plain.len - start - MSY_MESSAGE_HEAD_BYTES - MSY_CHANGES_HEAD_BYTES;
-        channel->serve->credit -= (int64_t)sent;
-        msy_serve_spend(mesh, link, sent);
-        msy_turns_spend(&link->serve->turns_all, &channel->serve->turns, rank, sent);
-        msy_turns_spend(&mesh->serve->turns_all, &link->serve->turns, rank, sent);
+    return names_send(mesh, txn, link, channel, rank);
+}
+
+meshsync_status msy_serve_trimmed(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                  struct msy_mesh_link *link, struct msy_channel *channel,
+                                  const struct msy_record *record)
+{
+    const uint64_t feature = MSY_FEATURE_NAMES | MSY_FEATURE_TRIMMED;
+    const size_t start = link->plain.len;
+    if (!names_takes(mesh, txn, link, channel, feature)) {
+        names_cut(mesh, link, channel, feature);
+        return MESHSYNC_E_BUSY;
     }
-    return status;
+    mesh->serve->names_count = 0;
+    meshsync_status status =
+        msy_record_lacks_ops(record)
+            ? names_send(mesh, txn, link, channel, msy_stream_rank(&channel->serve->stream))
+            : MESHSYNC_OK;
+    return status == MESHSYNC_OK && link->plain.len > start ? MESHSYNC_E_BUSY : status;
 }
 
 /* --- peers that had to do without ------------------------------------------------------------- */

@@ -19,4 +19,10 @@ bool msy_serve_is_lost(const struct msy_channel *channel, const struct msy_tip *
 meshsync_status msy_serve_on_roll(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                   meshsync_bytes content);
 
+/* Comes before the trimmed change at which the stream stands is sent. E_BUSY: it is not sent now,
+ * because the peer cannot take it, or was first told the ground. */
+meshsync_status msy_serve_trimmed(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                  struct msy_mesh_link *link, struct msy_channel *channel,
+                                  const struct msy_record *record);
+
 #endif

@@ -33,7 +33,7 @@ static meshsync_status parts_step(struct msy_mesh *mesh, struct msy_store_txn *t
     struct msy_record record;
     msy_put_be64(tip.hash, before != NULL ? msy_get_be64(before->hash) : tip.seq);
     meshsync_status status = msy_history_record_raw(txn, segment->next_lsn, &record);
-    if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
+    if (status == MESHSYNC_OK && !msy_record_full(&record)) {
         return MESHSYNC_E_NOT_FOUND; /* It was whole when the telling began. */
     }
     if (status == MESHSYNC_OK) {

@@ -165,7 +165,7 @@ void msy_push_lacks(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy
         return;
     }
     for (lsn += 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn += 1) {
-        if (record.space == space->number &&
+        if (record.space == space->number && msy_record_full(&record) &&
             msy_push_read(mesh, record.change, record.hash, &item, &body) == MESHSYNC_OK) {
             item.rank = space->serve->ranks.whole;
             msy_push_to(mesh, txn, link, channel, &item);

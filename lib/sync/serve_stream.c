@@ -333,6 +333,12 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
     if (msy_record_forgotten(&record)) {
         return msy_serve_names(mesh, txn, link, channel, bytes);
     }
+    const uint32_t trimmed = msy_record_full(&record) ? 0 : MSY_CHANGES_TRIMMED;
+    status = trimmed != 0 ? msy_serve_trimmed(mesh, txn, link, channel, &record) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        *bytes = MSY_MESSAGE_HEAD_BYTES;
+        return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
+    }
     tip.actor = channel->serve->stream.segments[0].actor;
     tip.seq = channel->serve->stream.segments[0].next_seq;
     memcpy(tip.hash, record.hash, sizeof tip.hash);
@@ -345,8 +351,8 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status =
-        msy_session_change(link, channel, MSY_CHANGES_STREAM | MSY_CHANGES_DURABLE, record.change);
+    status = msy_session_change(link, channel, MSY_CHANGES_STREAM | MSY_CHANGES_DURABLE | trimmed,
+                                record.change);
     if (status == MESHSYNC_OK) {
         status = msy_holds_raise(txn, channel->space, &channel->sent, &tip);
     }

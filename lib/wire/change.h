@@ -24,6 +24,9 @@ enum {
     MSY_CHANGE_START_BYTES = 4 + MESHSYNC_SPACE_ID_BYTES, /* These bytes are equal in all changes of
                                                              a space. */
     MSY_HEAD_HASH_BYTES = 16,
+    MSY_SALT_BYTES = 16,
+    MSY_BODY_ELEMENTS = 6, /* One more when it is trimmed. */
+    MSY_OP_ELEMENTS = 5,   /* One more when it has its salts. */
     MSY_STREAM_PART_BYTES = 64
 };
 
@@ -38,6 +41,20 @@ enum msy_op_kind {
 };
 
 enum msy_change_flag { MSY_CHANGE_EXPLICIT = 1 };
+
+/* What is left of an op. One that is not whole reads as MSY_OP_ERASE: it adds no dot. */
+enum msy_op_form {
+    MSY_OP_WHOLE = 0,
+    MSY_OP_BLANK = 1, /* It put a value, which was erased. Its path and its kills are there. */
+    MSY_OP_GONE = 2   /* Only its collection is known: its path is empty. */
+};
+
+/* What is left of a change. Its header and its root are the same in all forms. */
+enum msy_change_form {
+    MSY_FORM_FULL = 0,
+    MSY_FORM_BLANKED = 1, /* Trimmed, and no op is gone. */
+    MSY_FORM_PARTIAL = 2  /* Some ops are gone, and with them what they had killed. */
+};
 
 struct msy_hasher {
     void (*hash)(uint8_t *out, size_t out_len, const meshsync_bytes *parts, size_t parts_count);
@@ -89,7 +106,9 @@ struct msy_op {
     meshsync_bytes payload; /* Raw msgpack value. */
     uint32_t kills_first;   /* Index into kills. */
     uint32_t kills_count;
-    uint32_t at; /* Offset in the change. */
+    uint32_t at;       /* Offset in the change. */
+    uint32_t salts_at; /* That of its own salts, or salt and hash if it is blank; 0: it has none. */
+    enum msy_op_form form;
 };
 
 /* Place of an op in a change, so that it can be read without the other ops. */
@@ -116,7 +135,9 @@ struct msy_change {
     const uint8_t *signature; /* 64 bytes. */
     meshsync_bytes body_bytes;
     struct msy_change_header header;
-    const uint8_t *secret; /* 16 bytes. */
+    enum msy_change_form form;
+    const uint8_t *secret;   /* 16 bytes; NULL: each op has its salts. */
+    meshsync_bytes subtrees; /* Hashes that stand for the ops that are gone. */
     uint32_t bounds_count;
     uint32_t collections_count;
     uint32_t refs_count;
@@ -165,6 +186,20 @@ bool msy_change_starts(meshsync_bytes change);
 /* Finds the names of collections in a body: msy_mp_str reads *count names at *names. Does not check
  * the rest of the body. */
 bool msy_change_names(meshsync_bytes body, struct msy_cursor *names, uint32_t *count);
+/* What a body begins with, before its bounds. */
+struct msy_body_head {
+    enum msy_change_form form;
+    meshsync_bytes subtrees;
+    meshsync_bytes secret; /* May be empty. */
+};
+bool msy_change_read_head(struct msy_cursor *cursor, struct msy_body_head *head);
+/* Among ops: is the next one gone? It is then a number, that of its collection, and no array. */
+static inline bool msy_change_at_gone(const struct msy_cursor *cursor)
+{
+    return msy_cursor_left(cursor) > 0 && (cursor->at[0] <= 0x7f || cursor->at[0] == 0xcc);
+}
+/* The form of a body, by its first bytes. A malformed one is in full form. */
+enum msy_change_form msy_change_form_of(meshsync_bytes body);
 /* Has a change an op outside the control collection, whose name is empty? */
 bool msy_change_has_data(meshsync_bytes change);
 
@@ -181,7 +216,9 @@ void msy_change_actor_id(const struct msy_hasher *hasher, const struct msy_chang
  * hash. */
 void msy_change_fork_line_id(const struct msy_hasher *hasher, const struct msy_tip *first,
                              struct msy_actor *id);
-/* Computes the op hashes of a parsed change, ops_count times 32 bytes, and their root. */
+/* Computes the op hashes of a parsed change, ops_count times 32 bytes, and their root. Those of ops
+ * that are gone are not written. With too many or too few hashes in their place the root is not
+ * that of the header. */
 meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
                                      const struct msy_change *change, uint8_t *hashes,
                                      uint8_t root[MSY_CHANGE_HASH_BYTES]);
@@ -189,6 +226,10 @@ meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
 meshsync_status msy_change_some_hashes(const struct msy_hasher *hasher,
                                        const struct msy_change *change,
                                        const struct msy_op_place *places, uint8_t *hashes);
+
+/* Computes the salts of all ops of a change that has its secret: two for each. */
+void msy_change_salts(const struct msy_hasher *hasher, const struct msy_change *change,
+                      uint8_t *salts);
 
 /* Checks that every byte of a parsed change matches this change hash. E_STORE_CORRUPT if not.
  * hashes: scratch, with a maximum of MSY_CHANGE_OPS_MAX hashes. */

@@ -14,8 +14,8 @@ void msy_builder_init(struct msy_change_builder *builder, struct msy_alloc *allo
 {
     memset(builder, 0, sizeof *builder);
     builder->alloc = alloc;
-    msy_buf_init(&builder->ops, alloc, MSY_CHANGE_BYTES_MAX);
-    msy_buf_init(&builder->out, alloc, MSY_CHANGE_BYTES_MAX);
+    msy_buf_init(&builder->ops, alloc, MSY_CHANGE_FULL_BYTES_MAX);
+    msy_buf_init(&builder->out, alloc, MSY_CHANGE_FULL_BYTES_MAX);
     msy_buf_init(&builder->kills, alloc, (size_t)MSY_CHANGE_KILLS_MAX * 8);
 }
 

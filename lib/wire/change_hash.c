@@ -3,8 +3,9 @@
 #include <string.h>
 
 #include "wire/change.h"
+#include "wire/change_tree.h"
 
-enum { SALT_BYTES = 16, SKELETON_FIXED = 13, KILL_BYTES = 36 };
+enum { SALT_BYTES = MSY_SALT_BYTES, SKELETON_FIXED = 13, KILL_BYTES = 36 };
 /* Ops are hashed in chunks, which a helper thread may share. The size is a power of two, so that
  * each full chunk is a subtree. Ops with more kills than this are hashed later, because their
  * skeleton needs a larger buffer. */
@@ -117,13 +118,6 @@ static void batch_add(struct hash_batch *batch, const meshsync_bytes *parts, siz
     }
 }
 
-/* Builds a Merkle root from the left. Keeps at most one subtree of each size. */
-struct merkle {
-    uint8_t nodes[33][MSY_CHANGE_HASH_BYTES];
-    uint32_t sizes[33];
-    uint32_t depth;
-};
-
 /* Computes the root of a whole chunk, level by level. */
 static void merkle_chunk(const struct msy_hasher *hasher, const uint8_t *hashes, uint8_t *root)
 {
@@ -142,40 +136,6 @@ static void merkle_chunk(const struct msy_hasher *hasher, const uint8_t *hashes,
         from = nodes[0];
     }
     memcpy(root, nodes[0], MSY_CHANGE_HASH_BYTES);
-}
-
-static void merkle_join(const struct msy_hasher *hasher, uint8_t *left, const uint8_t *right)
-{
-    const meshsync_bytes parts[] = {
-        hash_text("node"), {left, MSY_CHANGE_HASH_BYTES}, {right, MSY_CHANGE_HASH_BYTES}};
-    uint8_t joined[MSY_CHANGE_HASH_BYTES];
-    hasher->hash(joined, sizeof joined, parts, 3);
-    memcpy(left, joined, sizeof joined);
-}
-
-/* Adds the root of the next `size` leaves. size is a power of two, and the leaves begin at a
- * multiple of it. */
-static void merkle_add(const struct msy_hasher *hasher, struct merkle *tree, const uint8_t *node,
-                       uint32_t size)
-{
-    memcpy(tree->nodes[tree->depth], node, MSY_CHANGE_HASH_BYTES);
-    tree->sizes[tree->depth] = size;
-    tree->depth += 1;
-    while (tree->depth > 1 && tree->sizes[tree->depth - 2] == tree->sizes[tree->depth - 1]) {
-        merkle_join(hasher, tree->nodes[tree->depth - 2], tree->nodes[tree->depth - 1]);
-        tree->sizes[tree->depth - 2] *= 2;
-        tree->depth -= 1;
-    }
-}
-
-/* Joins the remaining subtrees from the right. This splits the list at the largest power of two. */
-static const uint8_t *merkle_root(const struct msy_hasher *hasher, struct merkle *tree)
-{
-    while (tree->depth > 1) {
-        merkle_join(hasher, tree->nodes[tree->depth - 2], tree->nodes[tree->depth - 1]);
-        tree->depth -= 1;
-    }
-    return tree->nodes[0];
 }
 
 static void hash_put_kill(uint8_t *out, const struct msy_change *change,
@@ -205,7 +165,7 @@ static size_t hash_skeleton(const struct msy_change *change, uint32_t i, uint32_
     meshsync_bytes name = change->collections[op->collection];
     uint8_t *at = out;
     msy_put_be32(at, index);
-    msy_put_be32(at + 4, op->kind);
+    msy_put_be32(at + 4, op->form == MSY_OP_BLANK ? MSY_OP_VALUE : op->kind);
     at[8] = (uint8_t)name.len;
     if (name.len > 0) {
         memcpy(at + 9, name.data, name.len);
@@ -240,11 +200,16 @@ static void hash_parts(const struct hash_job *job, struct hash_batch *batch, uin
                        struct hash_parts *parts)
 {
     const struct msy_op *op = &job->change->ops[i];
-    const uint8_t *salts = job->salts + (size_t)i * 2 * SALT_BYTES;
+    const uint8_t *salts = op->salts_at != 0 ? job->change->bytes.data + op->salts_at
+                                             : job->salts + (size_t)i * 2 * SALT_BYTES;
     const meshsync_bytes path[] = {{salts, SALT_BYTES}, op->path};
     const meshsync_bytes payload[] = {{salts + SALT_BYTES, SALT_BYTES}, op->payload};
     batch_add(batch, path, 2, parts->path);
-    batch_add(batch, payload, 2, parts->payload);
+    if (op->form == MSY_OP_BLANK) {
+        memcpy(parts->payload, salts + SALT_BYTES, sizeof parts->payload);
+    } else {
+        batch_add(batch, payload, 2, parts->payload);
+    }
 }
 
 static void hash_op(const struct hash_job *job, struct hash_batch *batch, uint32_t i,
@@ -260,7 +225,7 @@ static void hash_op(const struct hash_job *job, struct hash_batch *batch, uint32
 }
 
 /* Hashes the ops from first to end, which fit into one batch. False: one op has too many kills for
- * this. */
+ * this, or is gone. */
 static bool hash_some(const struct hash_job *job, uint32_t first, uint32_t end)
 {
     uint8_t skeleton[SKELETON_FIXED + MESHSYNC_NAME_BYTES_MAX + CHUNK_KILLS_MAX * KILL_BYTES];
@@ -268,11 +233,14 @@ static bool hash_some(const struct hash_job *job, uint32_t first, uint32_t end)
     struct hash_batch batch = {.hasher = job->hasher};
     bool all = true;
     for (uint32_t i = first; i < end; i++) {
-        hash_parts(job, &batch, i, &parts[i - first]);
+        if (job->change->ops[i].form != MSY_OP_GONE) {
+            hash_parts(job, &batch, i, &parts[i - first]);
+        }
     }
     batch_flush(&batch);
     for (uint32_t i = first; i < end; i++) {
-        if (job->change->ops[i].kills_count > CHUNK_KILLS_MAX) {
+        const struct msy_op *op = &job->change->ops[i];
+        if (op->kills_count > CHUNK_KILLS_MAX || op->form == MSY_OP_GONE) {
             all = false;
             continue;
         }
@@ -326,26 +294,25 @@ static meshsync_status hash_rest(const struct hash_job *job, struct msy_buf *inp
     return MESHSYNC_OK;
 }
 
-/* Adds the ops of one collection to tree; *count is their number. */
-static void hash_collection(const struct hash_job *job, uint32_t collection, struct merkle *tree,
-                            uint32_t *count)
+/* Adds the ops of one collection to tree. */
+static void hash_collection(const struct hash_job *job, uint32_t collection,
+                            struct msy_cursor *subtrees, struct msy_tree *tree)
 {
     const struct msy_change *change = job->change;
-    bool only = change->collections_count == 1;
-    *count = 0;
-    for (uint32_t i = 0; i < change->ops_count;) {
-        const uint8_t *row = job->rows + (size_t)(i / CHUNK_OPS) * CHUNK_ROW_BYTES;
-        if (only && i % CHUNK_OPS == 0 && row[0] == 1 && change->ops_count - i >= CHUNK_OPS) {
-            merkle_add(job->hasher, tree, row + 1, CHUNK_OPS);
-            *count += CHUNK_OPS;
-            i += CHUNK_OPS;
-            continue;
+    struct msy_tree_walk walk = {
+        .change = change, .hashes = job->hashes, .subtrees = subtrees, .collection = collection};
+    while (msy_tree_next(&walk)) {
+        const bool begins = change->collections_count == 1 && walk.index % CHUNK_OPS == 0 &&
+                            change->ops_count - walk.index >= CHUNK_OPS;
+        const uint8_t *row =
+            begins ? job->rows + (size_t)(walk.index / CHUNK_OPS) * CHUNK_ROW_BYTES : NULL;
+        if (begins && row[0] == 1) {
+            walk.node = row + 1;
+            walk.size = CHUNK_OPS;
+            walk.next += CHUNK_OPS - 1;
+            walk.leaves += CHUNK_OPS - 1;
         }
-        if (change->ops[i].collection == collection) {
-            merkle_add(job->hasher, tree, job->hashes + (size_t)i * MSY_CHANGE_HASH_BYTES, 1);
-            *count += 1;
-        }
-        i++;
+        msy_tree_add(job->hasher, tree, walk.node, walk.size);
     }
 }
 
@@ -353,18 +320,19 @@ static void hash_collection(const struct hash_job *job, uint32_t collection, str
 static meshsync_status hash_root(const struct hash_job *job, struct msy_buf *input, uint8_t *root)
 {
     const struct msy_change *change = job->change;
+    struct msy_cursor subtrees;
+    msy_cursor_init(&subtrees, change->subtrees);
     msy_buf_reset(input);
     size_t start = msy_buf_begin(input);
     (void)msy_buf_append_be32(input, change->collections_count);
     for (uint32_t c = 0; c < change->collections_count; c++) {
         meshsync_bytes name = change->collections[c];
-        struct merkle tree = {.depth = 0};
-        uint32_t count = 0;
-        hash_collection(job, c, &tree, &count);
+        struct msy_tree tree = {.depth = 0};
+        hash_collection(job, c, &subtrees, &tree);
         (void)msy_buf_append_u8(input, (uint8_t)name.len);
         (void)msy_buf_append(input, name.data, name.len);
-        (void)msy_buf_append_be32(input, count);
-        (void)msy_buf_append(input, merkle_root(job->hasher, &tree), MSY_CHANGE_HASH_BYTES);
+        (void)msy_buf_append_be32(input, tree.end);
+        (void)msy_buf_append(input, msy_tree_root(job->hasher, &tree), MSY_CHANGE_HASH_BYTES);
     }
     (void)msy_buf_append_be32(input, change->bounds_count);
     for (uint32_t i = 0; i < change->bounds_count; i++) {
@@ -376,25 +344,40 @@ static meshsync_status hash_root(const struct hash_job *job, struct msy_buf *inp
     }
     const meshsync_bytes parts[] = {hash_text("root"), msy_buf_bytes(input)};
     job->hasher->hash(root, MSY_CHANGE_HASH_BYTES, parts, 2);
+    if (subtrees.failed || msy_cursor_left(&subtrees) != 0) {
+        root[0] = (uint8_t)~change->header.root[0];
+    }
     return MESHSYNC_OK;
+}
+
+static void hash_salts_key(const struct msy_hasher *hasher, const struct msy_change *change,
+                           uint8_t key[32])
+{
+    const meshsync_bytes parts[] = {hash_text("meshsync salts 1"),
+                                    {change->secret, MSY_CHANGE_SECRET_BYTES}};
+    hasher->hash(key, 32, parts, 2);
+}
+
+void msy_change_salts(const struct msy_hasher *hasher, const struct msy_change *change,
+                      uint8_t *salts)
+{
+    static const uint8_t nonce[12];
+    uint8_t key[32];
+    hash_salts_key(hasher, change, key);
+    hasher->stream(salts, (size_t)change->ops_count * 2 * SALT_BYTES, key, nonce);
 }
 
 meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
                                      const struct msy_change *change, uint8_t *hashes,
                                      uint8_t root[MSY_CHANGE_HASH_BYTES])
 {
-    static const uint8_t nonce[12];
-    uint8_t key[32];
     struct msy_buf salts;
     struct msy_buf input;
     uint32_t chunks = (change->ops_count + CHUNK_OPS - 1) / CHUNK_OPS;
     size_t salt_bytes = (size_t)change->ops_count * 2 * SALT_BYTES;
-    const meshsync_bytes parts[] = {hash_text("meshsync salts 1"),
-                                    {change->secret, MSY_CHANGE_SECRET_BYTES}};
     msy_buf_init(&salts, change->alloc,
                  ((size_t)2 * SALT_BYTES + CHUNK_ROW_BYTES) * MSY_CHANGE_OPS_MAX);
     msy_buf_init(&input, change->alloc, (size_t)MSY_CHANGE_KILLS_MAX * KILL_BYTES + (1u << 20));
-    hasher->hash(key, sizeof key, parts, 2);
     meshsync_status status = msy_buf_reserve(&salts, salt_bytes + (size_t)chunks * CHUNK_ROW_BYTES);
     if (status == MESHSYNC_OK) {
         struct hash_job job = {.hasher = hasher,
@@ -402,7 +385,9 @@ meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
                                .salts = salts.data,
                                .rows = salts.data + salt_bytes};
         job.hashes = hashes;
-        hasher->stream(salts.data, salt_bytes, key, nonce);
+        if (change->secret != NULL) {
+            msy_change_salts(hasher, change, salts.data);
+        }
         msy_helper_start(hasher->helper, hash_chunk, &job, chunks);
         msy_helper_finish(hasher->helper);
         status = hash_rest(&job, &input);
@@ -416,10 +401,12 @@ meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
 }
 
 /* Computes the salts of single ops. Each part of the stream has the salts of two ops. */
-static void hash_some_salts(const struct hash_job *job, const uint8_t key[32], uint8_t *salts)
+static void hash_some_salts(const struct hash_job *job, uint8_t *salts)
 {
     static const uint8_t nonce[12];
     enum { PART_OPS = MSY_STREAM_PART_BYTES / (2 * SALT_BYTES) };
+    uint8_t key[32];
+    hash_salts_key(job->hasher, job->change, key);
     for (uint32_t i = 0; i < job->change->ops_count; i++) {
         uint8_t part[MSY_STREAM_PART_BYTES];
         uint32_t index = job->places[i].index;
@@ -433,20 +420,18 @@ meshsync_status msy_change_some_hashes(const struct msy_hasher *hasher,
                                        const struct msy_change *change,
                                        const struct msy_op_place *places, uint8_t *hashes)
 {
-    uint8_t key[32];
     struct msy_buf salts;
     struct msy_buf input;
-    const meshsync_bytes parts[] = {hash_text("meshsync salts 1"),
-                                    {change->secret, MSY_CHANGE_SECRET_BYTES}};
     msy_buf_init(&salts, change->alloc, (size_t)2 * SALT_BYTES * MSY_CHANGE_OPS_MAX);
     msy_buf_init(&input, change->alloc, (size_t)MSY_CHANGE_KILLS_MAX * KILL_BYTES + (1u << 20));
-    hasher->hash(key, sizeof key, parts, 2);
     meshsync_status status = msy_buf_reserve(&salts, (size_t)change->ops_count * 2 * SALT_BYTES);
     if (status == MESHSYNC_OK) {
         struct hash_job job = {
             .hasher = hasher, .change = change, .places = places, .salts = salts.data};
         job.hashes = hashes;
-        hash_some_salts(&job, key, salts.data);
+        if (change->secret != NULL) {
+            hash_some_salts(&job, salts.data);
+        }
         for (uint32_t i = 0; i < change->ops_count; i += MSY_SHORTS) {
             uint32_t left = change->ops_count - i;
             (void)hash_some(&job, i, left > MSY_SHORTS ? i + MSY_SHORTS : change->ops_count);

@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds a change's space and collections without parsing the whole change. Declared in
+/* Finds a change's space, form and collections without parsing the whole change. Declared in
  * wire/change.h. */
 #include "wire/change.h"
 #include "wire/msgpack_check.h"
-
-enum { NAMES_BODY_ELEMENTS = 6, NAMES_FORM_FULL = 0 };
 
 void msy_change_start(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                       uint8_t start[MSY_CHANGE_START_BYTES])
@@ -21,14 +19,42 @@ bool msy_change_starts(meshsync_bytes change)
 
 bool msy_change_names(meshsync_bytes body, struct msy_cursor *names, uint32_t *count)
 {
-    uint32_t elements = 0;
-    uint64_t form = 0;
-    meshsync_bytes skipped;
+    struct msy_body_head head;
+    meshsync_bytes bounds;
     msy_cursor_init(names, body);
-    return msy_mp_array(names, &elements) && elements == NAMES_BODY_ELEMENTS &&
-           msy_mp_uint(names, &form) && form == NAMES_FORM_FULL && msy_mp_bin(names, &skipped) &&
-           msy_mp_raw(names, &skipped) && msy_mp_array(names, count) &&
-           *count <= MSY_CHANGE_COLLECTIONS_MAX;
+    return msy_change_read_head(names, &head) && msy_mp_raw(names, &bounds) &&
+           msy_mp_array(names, count) && *count <= MSY_CHANGE_COLLECTIONS_MAX;
+}
+
+enum msy_change_form msy_change_form_of(meshsync_bytes body)
+{
+    struct msy_body_head head;
+    struct msy_cursor cursor;
+    if (body.len < 2 || body.data[1] == 0) {
+        return MSY_FORM_FULL;
+    }
+    msy_cursor_init(&cursor, body);
+    return msy_change_read_head(&cursor, &head) ? head.form : MSY_FORM_FULL;
+}
+
+bool msy_change_read_head(struct msy_cursor *cursor, struct msy_body_head *head)
+{
+    uint32_t count = 0;
+    uint64_t number = 0;
+    *head = (struct msy_body_head){.form = MSY_FORM_FULL};
+    if (!msy_mp_array(cursor, &count) || !msy_mp_uint(cursor, &number) || number > 1 ||
+        count != MSY_BODY_ELEMENTS + number) {
+        return false;
+    }
+    if (number == 1) {
+        if (!msy_mp_bin(cursor, &head->subtrees) ||
+            head->subtrees.len % MSY_CHANGE_HASH_BYTES != 0) {
+            return false;
+        }
+        head->form = head->subtrees.len > 0 ? MSY_FORM_PARTIAL : MSY_FORM_BLANKED;
+    }
+    return msy_mp_bin(cursor, &head->secret) &&
+           (head->secret.len == MSY_CHANGE_SECRET_BYTES || (number == 1 && head->secret.len == 0));
 }
 
 bool msy_change_has_data(meshsync_bytes change)

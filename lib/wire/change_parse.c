@@ -8,7 +8,7 @@
 #include "wire/change.h"
 #include "wire/msgpack_check.h"
 
-enum { HEADER_ELEMENTS = 12, BODY_ELEMENTS = 6, OP_ELEMENTS = 5, BODY_FULL = 0 };
+enum { HEADER_ELEMENTS = 12 };
 
 #define SEQ_MAX (UINT64_C(1) << 53)
 
@@ -307,27 +307,80 @@ static meshsync_status parse_kills(struct msy_change *change, struct msy_cursor 
     return MESHSYNC_OK;
 }
 
+static bool parse_collection(const struct msy_change *change, struct msy_cursor *cursor,
+                             struct msy_op *op, uint32_t *collections_seen)
+{
+    uint64_t collection = 0;
+    if (!msy_mp_uint(cursor, &collection) || collection >= change->collections_count ||
+        collection > *collections_seen) {
+        return false;
+    }
+    op->collection = (uint32_t)collection;
+    if (op->collection == *collections_seen) {
+        *collections_seen += 1; /* Collections are listed in the order of first use. */
+    }
+    return true;
+}
+
+/* Control records are never trimmed: all nodes must judge by the same. */
+static bool parse_may_trim(const struct msy_change *change, const struct msy_op *op)
+{
+    return change->collections[op->collection].len > 0;
+}
+
+static bool parse_gone(const struct msy_change *change, struct msy_cursor *cursor,
+                       struct msy_op *op, uint32_t *collections_seen)
+{
+    static const uint8_t nil[1] = {0xc0};
+    op->form = MSY_OP_GONE;
+    op->kind = MSY_OP_ERASE;
+    op->path = msy_bytes(nil, 0);
+    op->payload = msy_bytes(nil, sizeof nil);
+    op->kills_first = change->kills_count;
+    op->kills_count = 0;
+    return parse_collection(change, cursor, op, collections_seen) && parse_may_trim(change, op);
+}
+
+/* Two salts; or of a blank op that of its path, and the hash of its payload. */
+static bool parse_salts(const struct msy_change *change, struct msy_cursor *cursor,
+                        struct msy_op *op)
+{
+    meshsync_bytes salts;
+    if (!msy_mp_bin(cursor, &salts)) {
+        return false;
+    }
+    op->salts_at = (uint32_t)(salts.data - change->bytes.data);
+    if (salts.len == MSY_SALT_BYTES + MSY_CHANGE_HASH_BYTES) {
+        op->form = MSY_OP_BLANK;
+        return op->kind == MSY_OP_ERASE && parse_may_trim(change, op);
+    }
+    return salts.len == 2 * MSY_SALT_BYTES;
+}
+
 /* Parses the op at index into op. */
 static meshsync_status parse_op(struct msy_change *change, struct msy_cursor *cursor,
                                 uint32_t index, struct msy_op *op, uint32_t *collections_seen)
 {
+    const bool salted = change->secret == NULL;
     uint32_t parts = 0;
-    uint64_t collection = 0;
     uint64_t kind = 0;
     op->at = (uint32_t)(cursor->at - change->bytes.data);
-    if (!msy_mp_array(cursor, &parts) || parts != OP_ELEMENTS ||
-        !msy_mp_uint(cursor, &collection) || collection >= change->collections_count ||
-        collection > *collections_seen || !msy_mp_uint(cursor, &kind) || kind > UINT32_MAX ||
-        !msy_mp_bin(cursor, &op->path) || !msy_path_valid(op->path) ||
+    op->salts_at = 0;
+    op->form = MSY_OP_WHOLE;
+    if (change->form == MSY_FORM_PARTIAL && msy_change_at_gone(cursor)) {
+        return parse_gone(change, cursor, op, collections_seen) ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
+    }
+    if (!msy_mp_array(cursor, &parts) ||
+        parts != (salted ? MSY_OP_ELEMENTS + 1 : MSY_OP_ELEMENTS) ||
+        !parse_collection(change, cursor, op, collections_seen) || !msy_mp_uint(cursor, &kind) ||
+        kind > UINT32_MAX || !msy_mp_bin(cursor, &op->path) || !msy_path_valid(op->path) ||
         !msy_mp_raw(cursor, &op->payload) || !parse_payload_fits((uint32_t)kind, op->payload)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    op->collection = (uint32_t)collection;
     op->kind = (uint32_t)kind;
-    if (op->collection == *collections_seen) {
-        *collections_seen += 1; /* Collections are listed in the order of first use. */
-    }
-    return parse_kills(change, cursor, index, op);
+    meshsync_status status = parse_kills(change, cursor, index, op);
+    return status == MESHSYNC_OK && salted && !parse_salts(change, cursor, op) ? MESHSYNC_E_PROTOCOL
+                                                                               : status;
 }
 
 static meshsync_status parse_ops(struct msy_change *change, struct msy_cursor *cursor)
@@ -357,16 +410,15 @@ static meshsync_status parse_ops(struct msy_change *change, struct msy_cursor *c
 /* Parses the part of the body before the ops. */
 static meshsync_status parse_tables(struct msy_change *change, struct msy_cursor *cursor)
 {
-    uint32_t count = 0;
-    uint64_t form = 0;
-    meshsync_bytes secret;
+    struct msy_body_head head;
     msy_cursor_init(cursor, change->body_bytes);
-    if (!msy_mp_array(cursor, &count) || count != BODY_ELEMENTS || !msy_mp_uint(cursor, &form) ||
-        form != BODY_FULL || !msy_mp_bin(cursor, &secret) ||
-        secret.len != MSY_CHANGE_SECRET_BYTES) {
+    if (!msy_change_read_head(cursor, &head) ||
+        (head.form == MSY_FORM_FULL && change->bytes.len > MSY_CHANGE_FULL_BYTES_MAX)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    change->secret = secret.data;
+    change->form = head.form;
+    change->secret = head.secret.len > 0 ? head.secret.data : NULL;
+    change->subtrees = head.subtrees;
     meshsync_status status = parse_bounds(change, cursor);
     if (status == MESHSYNC_OK) {
         status = parse_collections(change, cursor);
@@ -446,7 +498,7 @@ static bool pick_usual(struct msy_cursor *cursor, meshsync_bytes *path)
     enum { HEAD_BYTES = 5, TAIL_BYTES = 3 };
     const uint8_t *at = cursor->at;
     const size_t left = (size_t)(cursor->end - at);
-    if (left < HEAD_BYTES || at[0] != (0x90 | OP_ELEMENTS) || at[1] > 0x7f || at[2] > 0x7f ||
+    if (left < HEAD_BYTES || at[0] != (0x90 | MSY_OP_ELEMENTS) || at[1] > 0x7f || at[2] > 0x7f ||
         at[3] != 0xc4 || left < (size_t)HEAD_BYTES + at[4] + TAIL_BYTES) {
         return false;
     }
@@ -469,9 +521,13 @@ static bool pick_any(struct msy_cursor *cursor, meshsync_bytes *path)
     uint32_t parts = 0;
     uint64_t number = 0;
     meshsync_bytes raw;
-    return msy_mp_array(cursor, &parts) && parts == OP_ELEMENTS && msy_mp_uint(cursor, &number) &&
+    if (msy_change_at_gone(cursor)) {
+        *path = msy_bytes(NULL, 0);
+        return msy_mp_uint(cursor, &number);
+    }
+    return msy_mp_array(cursor, &parts) && msy_mp_uint(cursor, &number) &&
            msy_mp_uint(cursor, &number) && msy_mp_bin(cursor, path) && msy_mp_raw(cursor, &raw) &&
-           msy_mp_raw(cursor, &raw);
+           msy_mp_raw(cursor, &raw) && (parts == MSY_OP_ELEMENTS || msy_mp_raw(cursor, &raw));
 }
 
 meshsync_status msy_change_pick(struct msy_change *change, meshsync_bytes bytes,
@@ -494,7 +550,7 @@ meshsync_status msy_change_pick(struct msy_change *change, meshsync_bytes bytes,
         if (!pick_usual(&cursor, &path) && !pick_any(&cursor, &path)) {
             return MESHSYNC_E_PROTOCOL;
         }
-        if (wants(user, path)) {
+        if (path.len > 0 && wants(user, path)) {
             status = msy_buf_append(places, &place, sizeof place);
         }
     }

@@ -67,7 +67,8 @@ enum msy_feature {
     MSY_FEATURE_SHARE = 4096,   /* SHARE, PART and FETCH. */
     MSY_FEATURE_SHORT = 8192,   /* Short greetings, and pushes that do not name their space. */
     MSY_FEATURE_SECOND = 16384, /* Spaces of version 2. */
-    MSY_FEATURE_NAMES = 131072  /* NAMES, ROLL and LIVING: changes may be forgotten. */
+    MSY_FEATURE_NAMES = 131072, /* NAMES, ROLL and LIVING: changes may be forgotten. */
+    MSY_FEATURE_TRIMMED = 262144 /* Trimmed changes. */
 };
 
 /* What an ASK can request. */
@@ -95,8 +96,9 @@ enum msy_changes_flag {
     MSY_CHANGES_STREAM = 1,       /* Answers a WANT, and counts against its credit. */
     MSY_CHANGES_DURABLE = 2,      /* The sender holds the changes durably. */
     MSY_CHANGES_INTRODUCTION = 4, /* The one change by which the sender joined. */
-    MSY_CHANGES_SHORT = 8 /* Changes without their first MSY_CHANGE_START_BYTES, which follow from
+    MSY_CHANGES_SHORT = 8, /* Changes without their first MSY_CHANGE_START_BYTES, which follow from
                              the channel. */
+    MSY_CHANGES_TRIMMED = 16 /* The changes may be trimmed. Only in a stream. */
 };
 
 /* The content of the encrypted handshake payloads. */

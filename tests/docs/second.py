@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A second reader of the change format, written from docs/format.md alone: it takes the changes of
-tests/vectors/changes.json apart and recomputes actor ids, op hashes, roots and change hashes."""
+tests/vectors/changes.json apart and recomputes actor ids, op hashes, roots and change hashes;
+and the roots of those in trimmed.json."""
 
 import hashlib
 import json
@@ -11,6 +12,7 @@ import sys
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 VECTORS = os.path.join(ROOT, "tests", "vectors", "changes.json")
+TRIMMED = os.path.join(ROOT, "tests", "vectors", "trimmed.json")
 
 
 def digest(size, *parts):
@@ -88,11 +90,14 @@ def chacha20(key, count):
     return out[:count]
 
 
-def merkle(hashes):
+def merkle(hashes, subtrees):
+    """None stands for an op that is gone. A whole subtree of these has the next of `subtrees`."""
+    if len(hashes) & len(hashes) - 1 == 0 and not any(hashes):
+        return subtrees.take(32)
     if len(hashes) == 1:
         return hashes[0]
     half = 1 << (len(hashes) - 1).bit_length() - 1
-    return digest(32, b"node", merkle(hashes[:half]), merkle(hashes[half:]))
+    return digest(32, b"node", merkle(hashes[:half], subtrees), merkle(hashes[half:], subtrees))
 
 
 def be32(number):
@@ -103,42 +108,54 @@ def be64(number):
     return struct.pack(">Q", number)
 
 
-def read_ops(reader):
-    """The ops of a body with the bytes of their payloads."""
+def read_ops(reader, salted):
+    """The ops of a body with the bytes of their payloads; of one that is gone the collection."""
     head = reader.number("B")
     count = head & 15 if head & 0xf0 == 0x90 else reader.number("H" if head == 0xdc else "I")
     for _ in range(count):
-        if reader.number("B") != 0x95:
-            raise ValueError("an op is an array of 5")
+        if reader.data[reader.at] & 0xf0 != 0x90:
+            yield (reader.value(),)
+            continue
+        if reader.number("B") != (0x96 if salted else 0x95):
+            raise ValueError("an op is an array of 5, with its salts of 6")
         collection, kind, path = reader.value(), reader.value(), reader.value()
-        yield collection, kind, path, reader.raw()[1], reader.value()
+        payload, kills = reader.raw()[1], reader.value()
+        yield collection, kind, path, payload, kills, reader.value() if salted else None
+
+
+def op_hash(header, refs, index, name, op, salt):
+    _, kind, path, payload, kills, _ = op
+    blank = len(salt) == 48
+    skeleton = be32(index) + be32(1 if blank else kind) + bytes([len(name)]) + name
+    skeleton += be32(len(kills) // 2)
+    for ref, victim in zip(kills[::2], kills[1::2]):
+        whose = (header[2], header[3], 0) if ref == 0 else refs[ref - 1]
+        skeleton += whose[0] + be64(whose[1]) + be64(whose[2]) + be32(victim)
+    return digest(32, b"op", skeleton, digest(32, salt[:16], path),
+                  salt[16:] if blank else digest(32, salt[16:], payload))
 
 
 def op_hashes(header, body):
-    """The root, and the op hashes in order, of a body in the full form."""
-    actor, seq = header[2], header[3]
+    """The root, and the op hashes in order, of a body."""
     reader = Reader(body)
-    if reader.number("B") != 0x96 or reader.value() != 0:
-        raise ValueError("not a full body")
+    count, form = reader.number("B"), reader.value()
+    if (count, form) not in ((0x96, 0), (0x97, 1)):
+        raise ValueError("neither a full nor a trimmed body")
+    subtrees = Reader(reader.value() if form == 1 else b"")
     secret, bounds, names, refs = (reader.value() for _ in range(4))
-    ops = list(read_ops(reader))
+    ops = list(read_ops(reader, not secret))
     if reader.at != len(body):
         raise ValueError("something stands behind the body")
     salts = chacha20(digest(32, b"meshsync salts 1", secret), 32 * len(ops))
-    hashes = []
-    for index, (collection, kind, path, payload, kills) in enumerate(ops):
-        name = names[collection].encode()
-        skeleton = be32(index) + be32(kind) + bytes([len(name)]) + name + be32(len(kills) // 2)
-        for ref, victim in zip(kills[::2], kills[1::2]):
-            whose = (actor, seq, 0) if ref == 0 else refs[ref - 1]
-            skeleton += whose[0] + be64(whose[1]) + be64(whose[2]) + be32(victim)
-        salt = salts[32 * index:32 * index + 32]
-        hashes.append(digest(32, b"op", skeleton, digest(32, salt[:16], path),
-                             digest(32, salt[16:], payload)))
+    hashes = [None if len(op) == 1 else op_hash(header, refs, index, names[op[0]].encode(), op,
+                                                op[5] or salts[32 * index:32 * index + 32])
+              for index, op in enumerate(ops)]
     parts = [b"root", be32(len(names))]
     for index, name in enumerate(names):
         own = [one for one, op in zip(hashes, ops) if op[0] == index]
-        parts += [bytes([len(name.encode())]), name.encode(), be32(len(own)), merkle(own)]
+        parts += [bytes([len(name.encode())]), name.encode(), be32(len(own)), merkle(own, subtrees)]
+    if subtrees.at != len(subtrees.data):
+        raise ValueError("subtrees are left over")
     parts += [be32(len(bounds)), *map(be32, bounds)]
     return digest(32, *parts), hashes
 
@@ -161,6 +178,8 @@ def differences(vector):
     header, header_bytes = reader.raw()
     signature = reader.value()
     root, hashes = op_hashes(header, change[reader.at:])
+    if "ops" not in vector:  # A trimmed one has nothing to show but that.
+        return [] if header[8] == root else ["the root in the header"]
     found = {"seq": header[3], "hlc": header[5], "root": root.hex(), "actor": header[2].hex(),
              "header": header_bytes.hex(), "signature": signature.hex(),
              "hash": digest(32, header_bytes, signature).hex(),
@@ -181,6 +200,8 @@ def differences(vector):
 def main():
     with open(VECTORS, encoding="utf-8") as file:
         vectors = json.load(file)["changes"]
+    with open(TRIMMED, encoding="utf-8") as file:
+        vectors += json.load(file)["changes"]
     failed = 0
     for vector in vectors:
         wrong = differences(vector)

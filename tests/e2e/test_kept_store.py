@@ -7,7 +7,8 @@ undo, a removed map and a tag. One that forgot changes reads as store-forgot.jso
 wrote over their values before and after a tag, and the node was compacted; it goes on like that.
 One with due times reads as store-timed.json says, and one that was compacted, upgraded, and lost
 a member then, as store-upgraded.json says. store-final.json is of a member of a compactable space
-that took names, heard of a removal, and compacted what the founder had confirmed."""
+that took names, heard of a removal, and compacted what the founder had confirmed.
+store-trimmed.json is of one with a trimmed change and erased values."""
 
 import json
 import os
@@ -21,6 +22,7 @@ FORGOT = os.path.join(ROOT, "tests", "vectors", "store-forgot")
 TIMED = os.path.join(ROOT, "tests", "vectors", "store-timed")
 UPGRADED = os.path.join(ROOT, "tests", "vectors", "store-upgraded")
 FINAL = os.path.join(ROOT, "tests", "vectors", "store-final")
+TRIMMED = os.path.join(ROOT, "tests", "vectors", "store-trimmed")
 CLOCK = "5cf173b15ae71d9edcd9b7cfe5cf4a9b3bb2706ce15f06cb6646d7c925556630"
 DIGEST = "bc82fcc0ba4a76b3f7fb523c17a52a0a711fc4b74ec149278c3778c1be9103a1"
 DEVICE = "b82769ded1a758b2fc4109bd242be1a2d63d84fd3a620764e39b6170faff9143"
@@ -121,7 +123,17 @@ def final(checks):
         checks.equal(node.run("verify", "fleet").code, 0, "verify after the write")
 
 
+def trimmed(checks):
+    """A store of format 5 with changes that lack ops, values, and both."""
+    with Place("kept-trimmed") as place:
+        node = opened(place, TRIMMED + ".tar.gz")
+        answers(checks, node, TRIMMED + ".json")
+        checks.equal(node.json("erase", "lab", "r", "k01").one()["values"], 1, "a new erasure")
+        checks.equal(node.run("verify", "lab").code, 0, "verify after it")
+
+
 def test(checks):
+    trimmed(checks)
     final(checks)
     upgraded(checks)
     timed(checks)

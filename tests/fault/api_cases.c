@@ -629,6 +629,9 @@ static meshsync_status case_bundle(struct api_world *world)
     if (status == MESHSYNC_OK) {
         status = meshsync_bundle_apply(world->nodes[0], file, &info, &world->error);
     }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_bundle_apply_trusted(world->nodes[0], file, &info, &world->error);
+    }
     case_unlink(world, file);
     return status;
 }
@@ -834,13 +837,15 @@ const struct api_case api_cases[] = {
      "meshsync_tag_delete",
      api_case_tags},
     {"meshsync_undo", api_case_undo},
-    {"meshsync_space_compact", api_case_compact},
+    {"meshsync_space_compact meshsync_erase meshsync_snapshot_erased", api_case_compact},
     {"meshsync_watch_start meshsync_watch_stop", case_watch},
     {"meshsync_queue_open meshsync_queue_fd meshsync_queue_next meshsync_queue_wake "
      "meshsync_queue_close",
      case_queue},
     {"meshsync_merge_register meshsync_merge_self_test", case_merges},
-    {"meshsync_bundle_create meshsync_bundle_request meshsync_bundle_apply", case_bundle},
+    {"meshsync_bundle_create meshsync_bundle_request meshsync_bundle_apply "
+     "meshsync_bundle_apply_trusted",
+     case_bundle},
     {"meshsync_peer_add meshsync_peer_remove", case_peers},
     {"meshsync_peer_add", case_dial},
     {"meshsync_peer_at", case_peer_at},

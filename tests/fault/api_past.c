@@ -207,6 +207,28 @@ meshsync_status api_case_undo(struct api_world *world)
     return status;
 }
 
+static meshsync_status past_erase(struct api_world *world, meshsync_space *space)
+{
+    const meshsync_bytes key = meshsync_bytes_of("k");
+    const meshsync_path path = {&key, 1};
+    const meshsync_erasure erasure = {.size = sizeof erasure,
+                                      .collection = "r",
+                                      .paths = &path,
+                                      .paths_count = 1,
+                                      .why = "asked"};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_token version;
+    meshsync_status status = meshsync_erase(space, &erasure, NULL, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_open(space, &snapshot, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_erased(snapshot, &version, &world->error);
+    }
+    meshsync_snapshot_close(snapshot);
+    return status;
+}
+
 /* What is written over is told first, and then forgotten, in a space that no other case uses. */
 meshsync_status api_case_compact(struct api_world *world)
 {
@@ -228,6 +250,9 @@ meshsync_status api_case_compact(struct api_world *world)
     }
     if (status == MESHSYNC_OK) {
         status = meshsync_space_compact(space, &options, &report, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = past_erase(world, space);
     }
     return status == MESHSYNC_OK ? meshsync_space_compact(space, NULL, &report, &world->error)
                                  : status;

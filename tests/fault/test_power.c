@@ -510,7 +510,8 @@ static void test_nothing_is_lost(void **state)
     disk_free(story.disk);
 }
 
-/* The same while a node forgets changes: each is whole, or a name whose dead are noted. */
+/* The same while a node erases and forgets: each change is whole, trimmed or a name, and the dead
+ * are noted. */
 static void test_forgetting_is_whole(void **state)
 {
     (void)state;

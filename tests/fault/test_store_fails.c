@@ -30,6 +30,7 @@ static void run_over_failing_stores(bool forgets)
     lab->plan = &plan;
     lab->fail_percent = 30;
     lab->fail_ops_max = 150;
+    lab->rewrites = forgets;
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
         if (forgets) {
             forgotten += spent_history(base + i);

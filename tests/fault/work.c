@@ -381,11 +381,35 @@ static meshsync_status run_second_space(struct run *run)
                                  : status;
 }
 
+/* One change of many long values, of which an erasure takes one, and most of the others die. */
+static meshsync_status run_thin_out(struct run *run)
+{
+    enum { FIELDS = 12 };
+    static const uint8_t filler[300];
+    const meshsync_value value = {.type = MESHSYNC_VALUE_BYTES, .bytes = {filler, sizeof filler}};
+    char field[2] = "";
+    const meshsync_bytes parts[] = {meshsync_bytes_of("over"), {(const uint8_t *)field, 1}};
+    const meshsync_path path = {parts, 2};
+    const meshsync_erasure erasure = {
+        .size = sizeof erasure, .collection = "m", .paths = &path, .paths_count = 1};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t first = 0; first < 4 && status == MESHSYNC_OK; first += 2) {
+        meshsync_txn *txn = NULL;
+        status = meshsync_txn_begin(run->space, &txn, &run->error);
+        for (uint32_t i = first; i < FIELDS && status == MESHSYNC_OK; i++) {
+            field[0] = (char)('c' + i);
+            status = meshsync_txn_put(txn, "m", &path, &value, NULL, &run->error);
+        }
+        status = txn != NULL ? commit_if(txn, status, &run->error) : status;
+    }
+    return status == MESHSYNC_OK ? meshsync_erase(run->space, &erasure, NULL, &run->error) : status;
+}
+
 /* Changes of which nothing lives any more, and then only their names are left. */
 static meshsync_status run_forget(struct run *run)
 {
     meshsync_compact_report report = {.size = sizeof report};
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = run->size->forget > 0 ? run_thin_out(run) : MESHSYNC_OK;
     for (uint32_t i = 0; i < run->size->forget && status == MESHSYNC_OK; i++) {
         const meshsync_bytes parts[] = {meshsync_bytes_of("over"),
                                         meshsync_bytes_of(i % 2 == 0 ? "a" : "b")};
@@ -401,7 +425,8 @@ static meshsync_status run_forget(struct run *run)
     if (status == MESHSYNC_OK && run->size->forget > 0) {
         status = meshsync_space_compact(run->space, NULL, &report, &run->error);
     }
-    if (status == MESHSYNC_OK && report.changes + 3 < run->size->forget) {
+    if (status == MESHSYNC_OK && run->size->forget > 0 &&
+        (report.changes + 3 < run->size->forget || report.trimmed == 0)) {
         (void)snprintf(run->error.message, sizeof run->error.message, "only %u were forgotten",
                        (unsigned)report.changes);
         return MESHSYNC_E_STATE;

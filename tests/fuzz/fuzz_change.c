@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Changes from a member of the space that writes whatever it likes. An input is a list of changes,
- * each after its be32 length. The mutator changes one of them and then makes actor, chain, root and
- * signature right again, so that what the first checks would stop reaches the rest. Shows: what is
- * parsed is canonical and hashes; what is accepted leaves a store that verifies.
+ * each after its be32 length. The mutator changes or trims one of them, and then makes actor,
+ * chain, root and signature right again, so that what the first checks would stop reaches the rest.
+ * Shows: what is parsed is canonical and hashes; what is accepted leaves a store that verifies.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "fuzz/small_store.h"
 #include "replica/verify.h"
+#include "wire/change_trim.h"
 #include "wire/msgpack_check.h"
 
 enum { CHANGES_MAX = 16, CHANGE_BYTES_MAX = 1 << 16 };
@@ -111,6 +112,29 @@ static size_t append_true(uint8_t *data, size_t size, size_t max, unsigned seed)
     return size;
 }
 
+/* Trims the change at data, which has room for max bytes, by the bits of seed; its new length. */
+static size_t trim(uint8_t *data, size_t len, size_t max, unsigned seed)
+{
+    static uint8_t forms[MSY_CHANGE_OPS_MAX];
+    struct msy_change change;
+    struct msy_buf out;
+    msy_change_init(&change, &small_store()->alloc);
+    msy_buf_init(&out, &small_store()->alloc, max);
+    const bool parsed = msy_change_parse(&change, msy_bytes(data, len), NULL) == MESHSYNC_OK;
+    for (uint32_t i = 0; parsed && i < change.ops_count; i++) {
+        const uint32_t form = (seed >> (2 * i % 24)) % 3;
+        const bool fits = form == MSY_OP_GONE || change.ops[i].kind == MSY_OP_VALUE;
+        forms[i] = (uint8_t)(fits && form > change.ops[i].form ? form : change.ops[i].form);
+    }
+    if (parsed && msy_change_trim(&change_hasher, &change, forms, &out) == MESHSYNC_OK) {
+        len = out.len;
+        memcpy(data, out.data, len);
+    }
+    msy_buf_fini(&out);
+    msy_change_fini(&change);
+    return len;
+}
+
 size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max, unsigned seed)
 {
     size_t starts[CHANGES_MAX];
@@ -132,7 +156,8 @@ size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t max, unsigned 
     uint8_t *tail = malloc(rest + 1);
     small_must(tail != NULL);
     memcpy(tail, data + at + len, rest);
-    size_t changed = LLVMFuzzerMutate(data + at, len, max - at - rest);
+    size_t changed = seed % 16 == 2 ? trim(data + at, len, max - at - rest, seed / 256)
+                                    : LLVMFuzzerMutate(data + at, len, max - at - rest);
     msy_put_be32(data + at - 4, (uint32_t)changed);
     memcpy(data + at + changed, tail, rest);
     free(tail);

@@ -58,6 +58,19 @@ static void step(struct lab *lab, uint32_t at, enum msy_replica_event_type type,
     }
 }
 
+/* An event that is answered by DONE. */
+static const struct msy_replica_effect *answer_to(struct lab *lab, uint32_t at,
+                                                  const struct msy_replica_event *event)
+{
+    lab_step(lab, &lab->replicas[at], event, 1, NULL, NULL);
+    const struct msy_replica_effect *effect = lab->effects.items;
+    for (; effect->id != event->id; effect++) {
+        assert_true(effect + 1 < lab->effects.items + lab->effects.count);
+    }
+    must(lab, effect->status, effect->error.message);
+    return effect;
+}
+
 /* ---- Forgetting ---- */
 
 struct stop {
@@ -78,7 +91,7 @@ static void forget_until(struct lab *lab, uint32_t at, bool all)
     struct msy_store_txn *txn = begin(lab, at, MSY_TXN_READ);
     must(lab, msy_history_last_lsn(txn, &last), "the last change");
     msy_store_abort(txn);
-    struct stop stop = {{stop_enough}, all ? last + 1 : 1 + msy_prng_below(&lab->prng, last)};
+    struct stop stop = {{stop_enough}, all ? UINT64_MAX : 1 + msy_prng_below(&lab->prng, last)};
     const struct msy_replica_event event = {.type = MSY_REPLICA_FORGET,
                                             .space = lab->replicas[at].space,
                                             .id = 79,
@@ -86,14 +99,13 @@ static void forget_until(struct lab *lab, uint32_t at, bool all)
                                                        : 1 + msy_prng_below(&lab->prng, last),
                                             .ask_bytes = 1,
                                             .brake = &stop.brake};
-    lab_step(lab, &lab->replicas[at], &event, 1, NULL, NULL);
-    for (uint32_t i = 0; i < lab->effects.count; i++) {
-        const struct msy_replica_effect *effect = &lab->effects.items[i];
-        if (effect->id == 79) {
-            must(lab, effect->status, "forgetting");
-            forget_reached.names_made += effect->accepted;
-            lab_note(lab, "replica %u forgets %u changes", at, effect->accepted);
-        }
+    for (bool more = true; more && stop.changes > 0;) {
+        const struct msy_replica_effect *effect = answer_to(lab, at, &event);
+        forget_reached.names_made += effect->accepted;
+        forget_reached.trimmed += effect->duplicate;
+        lab_note(lab, "replica %u forgets %u changes, and trims %u", at, effect->accepted,
+                 effect->duplicate);
+        more = effect->space != 0;
     }
 }
 
@@ -113,6 +125,8 @@ void forget_everything(struct lab *lab, uint32_t at)
 struct item {
     uint32_t index; /* In the universe. */
     bool name;
+    uint32_t flags; /* Of its record, */
+    uint64_t lsn;   /* which the sender has here. */
 };
 static struct item items[MODEL_CHANGES_MAX];
 
@@ -145,7 +159,8 @@ static uint32_t plan(struct lab *lab, uint32_t to, uint32_t from, struct msy_buf
         const int32_t index = model_find_hash(&lab->model, record.hash);
         assert_true(index >= 0);
         if (!model_set_has(&lab->replicas[to].accepted, (uint32_t)index)) {
-            items[count++] = (struct item){(uint32_t)index, msy_record_forgotten(&record)};
+            items[count++] =
+                (struct item){(uint32_t)index, msy_record_forgotten(&record), record.flags, lsn};
         }
     }
     msy_store_abort(txn);
@@ -167,6 +182,50 @@ static void give_name(struct lab *lab, uint32_t to, uint32_t index, struct msy_b
     lab_note(lab, "name of %u to %u", index, to);
 }
 
+/* In the sender's form; the ground goes first. True: a value in it is blank. */
+static bool give_trimmed(struct lab *lab, uint32_t to, uint32_t from, const struct item *item,
+                         struct msy_buf *tips)
+{
+    const bool partial = (item->flags & MSY_RECORD_PARTIAL) != 0;
+    struct msy_store_txn *txn = begin(lab, from, MSY_TXN_READ);
+    struct msy_record record;
+    struct msy_change change;
+    struct msy_buf bytes;
+    bool blank = false;
+    msy_buf_init(&bytes, &lab->alloc, FORGET_BYTES_MAX);
+    msy_change_init(&change, &lab->alloc);
+    must(lab, msy_history_record(txn, item->lsn, &record), "a trimmed change");
+    must(lab, msy_change_parse(&change, record.change, NULL), "a trimmed change");
+    must(lab, msy_buf_append_be32(&bytes, (uint32_t)record.change.len), "pack");
+    must(lab, msy_buf_append(&bytes, record.change.data, record.change.len), "pack");
+    msy_store_abort(txn);
+    for (uint32_t i = 0; i < change.ops_count; i++) {
+        blank = blank || change.ops[i].form == MSY_OP_BLANK;
+    }
+    if (partial && tips->len > 0) {
+        step(lab, to, MSY_REPLICA_NAMES, tips);
+        msy_buf_reset(tips);
+    }
+    lab_note(lab, "trimmed change %u to %u", item->index, to);
+    model_set_put(&lab->replicas[to].given, item->index);
+    step(lab, to, MSY_REPLICA_CHANGES, &bytes);
+    if (partial && !forget_keeps(FORGET_PARTIAL)) {
+        txn = begin(lab, to, MSY_TXN_WRITE);
+        must(
+            lab,
+            msy_floor_settle(txn, lab->replicas[to].space, &change.header.actor, change.header.seq),
+            "a debt");
+        must(lab, msy_store_commit(txn), "commit");
+    }
+    forget_reached.partial_taken += partial ? 1 : 0;
+    forget_reached.blank_taken += blank ? 1 : 0;
+    msy_change_fini(&change);
+    msy_buf_fini(&bytes);
+    return blank;
+}
+
+/* Behind a blank value it does not break off: until the erasure comes, too, that value is missing
+ * (docs/erasure.md). */
 uint32_t forget_pull(struct lab *lab, uint32_t to, uint32_t from, uint32_t breaks_percent)
 {
     struct msy_buf bytes;
@@ -176,6 +235,8 @@ uint32_t forget_pull(struct lab *lab, uint32_t to, uint32_t from, uint32_t break
     for (uint32_t i = 0; i < count && msy_prng_below(&lab->prng, 100) >= breaks_percent; i++) {
         if (items[i].name) {
             give_name(lab, to, items[i].index, &bytes);
+        } else if ((items[i].flags & MSY_RECORD_TRIMMED) != 0) {
+            breaks_percent = give_trimmed(lab, to, from, &items[i], &bytes) ? 0 : breaks_percent;
         } else {
             lab_deliver(lab, to, &items[i].index, 1, LAB_SINGLY);
         }
@@ -290,7 +351,8 @@ uint32_t forget_owes(struct lab *lab, uint32_t at)
 
 /* ---- Writing ---- */
 
-enum { KEYS = 10, FIELDS = 4 };
+/* Long values make trimming pay, and are read from the log. */
+enum { KEYS = 10, FIELDS = 4, LONG_BYTES = MSY_LEAF_INLINE_BYTES_MAX + 20 };
 
 static uint32_t draw(struct lab *lab, uint32_t bound)
 {
@@ -302,7 +364,7 @@ static void draw_op(struct lab *lab, bool deletes, struct lab_op *op)
     static const char *const keys[KEYS] = {"a", "b", "c", "d", "e", "f", "g", "h", "i", "j"};
     static const char *const fields[FIELDS] = {"w", "x", "y", "z"};
     const char *parts[2] = {keys[draw(lab, KEYS)], fields[draw(lab, FIELDS)]};
-    char text[32];
+    char text[LONG_BYTES + 1];
     memset(op, 0, sizeof *op);
     const uint32_t what = draw(lab, deletes ? 100 : 60);
     op->collection = what < 45 ? LAB_LWW : what < 60 ? LAB_MV : what < 75 ? LAB_SET : LAB_MAP;
@@ -321,7 +383,8 @@ static void draw_op(struct lab *lab, bool deletes, struct lab_op *op)
         lab_payload_int(lab, op, 1 + draw(lab, 9));
     } else if (op->type == MSY_INTENT_PUT) {
         lab->payloads_made += 1;
-        (void)snprintf(text, sizeof text, "%llu", (unsigned long long)lab->payloads_made);
+        (void)snprintf(text, sizeof text, "%0*llu", draw(lab, 3) == 0 ? LONG_BYTES : 1,
+                       (unsigned long long)lab->payloads_made);
         lab_payload_text(lab, op, text);
     }
 }
@@ -341,6 +404,94 @@ void forget_commit(struct lab *lab, uint32_t at, bool deletes)
     }
     lab->now_ms += draw(lab, 300);
     lab_commit_built(lab, at, request);
+}
+
+/* ---- Erasing ---- */
+
+void forget_erase(struct lab *lab, uint32_t at)
+{
+    struct msy_request *request = &lab->requests[0];
+    struct lab_op op;
+    msy_request_reset(request);
+    do {
+        draw_op(lab, true, &op);
+    } while (op.collection == LAB_SET || op.collection == LAB_COUNTER);
+    const struct msy_intent intent = {.type = MSY_INTENT_CLEAR,
+                                      .collection = msy_key_name(lab_table[op.collection].name),
+                                      .path = msy_bytes(op.path, op.path_len)};
+    assert_int_equal(msy_request_add(request, &intent), MESHSYNC_OK);
+    assert_int_equal(msy_erased_add(request), MESHSYNC_OK);
+    lab_note(lab, "%u erases", at);
+    lab_commit_built(lab, at, request);
+    forget_reached.erasures += 1;
+}
+
+bool forget_carry_out(struct lab *lab, uint32_t at)
+{
+    const struct msy_replica_event event = {
+        .type = MSY_REPLICA_ERASURE, .space = lab->replicas[at].space, .id = 80};
+    for (uint32_t i = 0;; i++) {
+        const struct msy_replica_effect *effect = answer_to(lab, at, &event);
+        if (effect->space == 0) {
+            return effect->pending == 0;
+        }
+        assert_true(i < FORGET_ROUNDS_MAX);
+    }
+}
+
+/* Did the author of an erasure that counts at the replica see the op at a path that it erased? */
+static bool is_erased(struct lab *lab, uint32_t at, uint32_t index, uint32_t op_index)
+{
+    const struct msy_change *its = &lab->model.changes[index].parsed;
+    const struct msy_op *op = &its->ops[op_index];
+    for (uint32_t i = index + 1; i < lab->model.count && op->kind == MSY_OP_VALUE; i++) {
+        const struct msy_change *change = &lab->model.changes[i].parsed;
+        const struct msy_op *last = &change->ops[change->ops_count - 1];
+        if (!msy_control_is(last->path, "erased") ||
+            !model_set_has(&lab->replicas[at].accepted, i) ||
+            model_set_has(&lab->replicas[at].holes, i)) {
+            continue;
+        }
+        const meshsync_bytes path = last[-1].path;
+        if (msy_bytes_equal(change->collections[last[-1].collection],
+                            its->collections[op->collection]) &&
+            path.len <= op->path.len && memcmp(path.data, op->path.data, path.len) == 0 &&
+            model_sees(&lab->model, i, index)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+const char *forget_check_blank(struct lab *lab, uint32_t at, bool done, uint8_t *erased)
+{
+    struct msy_store_txn *txn = begin(lab, at, MSY_TXN_READ);
+    struct msy_record record;
+    struct msy_change change;
+    const char *wrong = NULL;
+    msy_change_init(&change, &lab->alloc);
+    for (uint64_t lsn = 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn++) {
+        const uint32_t index = (uint32_t)model_find_hash(&lab->model, record.hash);
+        change.ops_count = 0;
+        if (!msy_record_forgotten(&record)) {
+            must(lab, msy_change_parse(&change, record.change, NULL), "a change");
+        }
+        for (uint32_t i = 0; i < change.ops_count; i++) {
+            const enum msy_op_form form = change.ops[i].form;
+            if (form == MSY_OP_BLANK && !is_erased(lab, at, index, i)) {
+                wrong = "a value is blank that nobody erased";
+            } else if (form == MSY_OP_WHOLE && done && is_erased(lab, at, index, i)) {
+                wrong = "an erased value is still in the log";
+            }
+        }
+        const struct model_change *known = &lab->model.changes[index];
+        for (uint32_t i = 0; erased != NULL && i < known->parsed.ops_count; i++) {
+            erased[known->ops_first + i] = is_erased(lab, at, index, i) ? 1 : 0;
+        }
+    }
+    msy_change_fini(&change);
+    msy_store_abort(txn);
+    return wrong;
 }
 
 /* ---- What must hold ---- */

@@ -193,7 +193,8 @@ static bool lab_was_failed(struct lab *lab, struct lab_replica *replica, meshsyn
         return false;
     }
     lab_note(lab, "%s failed with %s", fail_op_name(plan->op), meshsync_status_name(plan->status));
-    if (status != plan->status) {
+    const bool as_io = lab->rewrites && plan->status == MESHSYNC_E_STORE_CORRUPT;
+    if (status != plan->status && !(as_io && status == MESHSYNC_E_IO)) {
         lab_fail(lab, "%s of the store failed with %s, which came out as %s",
                  fail_op_name(plan->op), meshsync_status_name(plan->status),
                  meshsync_status_name(status));
@@ -488,17 +489,15 @@ static void lab_predict_above(struct model_lives *lives, const struct lab_op *op
 /* What a write without more means: the heart of what users are promised. */
 static void lab_predict(struct model_lives *lives, const struct lab_op *op)
 {
-    bool whole =
-        lab_table[op->collection].type == MESHSYNC_MAP && op->condition != MESHSYNC_WITH_CONTEXT;
+    const bool all = op->condition != MESHSYNC_WITH_CONTEXT;
+    const bool whole = lab_table[op->collection].type == MESHSYNC_MAP && all;
     switch (op->type) {
     case MSY_INTENT_PUT:
         lab_predict_above(lives, op);
         lab_predict_remove(lives, op, whole);
         lab_predict_push(lives, op, MSY_OP_VALUE);
         return;
-    case MSY_INTENT_DELETE:
-        lab_predict_remove(lives, op, op->condition != MESHSYNC_WITH_CONTEXT);
-        return;
+    case MSY_INTENT_DELETE: lab_predict_remove(lives, op, all); return;
     case MSY_INTENT_ADD:
         lab_predict_above(lives, op);
         for (uint32_t i = 0; i < lives->count; i++) {
@@ -518,6 +517,7 @@ static void lab_predict(struct model_lives *lives, const struct lab_op *op)
         lab_predict_above(lives, op);
         lab_predict_push(lives, op, MSY_OP_MARKER);
         return;
+    case MSY_INTENT_CLEAR:
     case MSY_INTENT_EXACT: return; /* No test asks for one by itself. */
     }
 }

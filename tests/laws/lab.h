@@ -114,6 +114,7 @@ struct lab {
     struct fail_plan *plan; /* NULL, or how the stores of replicas fail below their machines. */
     uint32_t fail_percent;  /* How many of the steps and openings meet a failure. */
     uint32_t fail_ops_max;  /* Within how many operations it comes. */
+    bool rewrites; /* Records are trimmed: damage in the middle of that ends the step with E_IO. */
     /* NULL, or the allocator of all, which fails during steps and openings: at random as above, or
      * at memory_at, counted over the whole schedule. Set before lab_open. */
     struct fail_memory *memory;

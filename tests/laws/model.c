@@ -646,7 +646,8 @@ static void model_change_live(const struct model *model, uint32_t at, const uint
             } else {
                 model_counter_reset(counters, counter, op->payload);
             }
-        } else if (model_is_dot(op->kind) && dead[change->ops_first + k] == 0) {
+        } else if (model_is_dot(op->kind) && dead[change->ops_first + k] == 0 &&
+                   (model->erased == NULL || model->erased[change->ops_first + k] == 0)) {
             struct model_live live = {.collection = (uint32_t)collection,
                                       .kind = op->kind,
                                       .path = op->path,

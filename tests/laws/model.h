@@ -45,6 +45,7 @@ struct model {
     uint32_t ops_count;
     uint8_t founder[32];
     const struct model_set *holes; /* NULL, or changes that do not count, whoever accepted them. */
+    const uint8_t *erased; /* NULL, or for each op whether it was erased: it is then never shown. */
     /* The newest change of each bucket, or -1: by all its bytes, and by actor and seq. */
     int32_t by_bytes[MODEL_BUCKETS], by_seq[MODEL_BUCKETS];
 };

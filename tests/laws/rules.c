@@ -205,6 +205,8 @@ void rules_end(void)
     rules.fold = NULL;
 }
 
+enum { RULES_ERASES = 1 << 16 }; /* Beside the actions. */
+
 /* The actions that a change's ops need; 0: it holds only records that the fold judges. */
 static uint32_t needs_of(uint32_t at)
 {
@@ -230,6 +232,10 @@ static uint32_t needs_of(uint32_t at)
             needs |= MSY_ACTION_READ;
             continue;
         }
+        if (change->collections[op->collection].len == 0 &&
+            msy_bytes_equal(word, msy_key_name("erased"))) {
+            needs |= RULES_ERASES;
+        }
         needs |= always ? 0u : (removes ? (uint32_t)MSY_ACTION_DELETE : (uint32_t)MSY_ACTION_WRITE);
     }
     return needs;
@@ -245,7 +251,10 @@ bool rules_count(uint32_t at)
     if (needs == 0 || without == ALL_COUNT) {
         return true;
     }
-    return answer.member && (without == NO_RIGHTS || (answer.actions & needs) == needs);
+    const bool erases =
+        answer.level < MSY_FOLD_LEVELS || (of->version != 2 && answer.actions == MSY_ACTIONS_ALL);
+    const uint32_t may = answer.actions | (erases ? RULES_ERASES : 0U);
+    return answer.member && (without == NO_RIGHTS || (may & needs) == needs);
 }
 
 struct msy_fold_answer rules_now(uint32_t device)

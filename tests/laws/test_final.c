@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Shows that forgetting and removing devices go together. In a space of version 2 replicas write,
- * sleep, restart, forget what is final, and give each other names in place of changes, while
+ * erase, sleep, restart, forget what is final, and give each other names in place of changes, while
  * administrators appoint, narrow, remove and take back devices, and each other. A replica that owes
  * nothing shows what follows from the changes that it has and that count; in the end all show the
  * same, and none had to raise an alarm. Without one of the rules this fails.
@@ -72,17 +72,20 @@ static struct msy_fold_answer judge_at(uint32_t at, uint32_t device)
 
 /* ---- What devices do ---- */
 
-static void write_some(uint32_t at)
-{
-    const struct msy_fold_answer may = judge_at(at, at);
-    for (uint32_t i = draw(5); i > 0 && may.member && (may.actions & MSY_ACTION_WRITE) != 0; i--) {
-        forget_commit(&lab, at, (may.actions & MSY_ACTION_DELETE) != 0);
-    }
-}
-
 static uint32_t version_at(uint32_t at)
 {
     return msy_replica_space(lab.replicas[at].machine, lab.replicas[at].space)->row.version;
+}
+
+static void write_some(uint32_t at)
+{
+    const struct msy_fold_answer may = judge_at(at, at);
+    if (may.level < MSY_FOLD_LEVELS && version_at(at) == 2 && draw(5) == 0) {
+        forget_erase(&lab, at);
+    }
+    for (uint32_t i = draw(5); i > 0 && may.member && (may.actions & MSY_ACTION_WRITE) != 0; i--) {
+        forget_commit(&lab, at, (may.actions & MSY_ACTION_DELETE) != 0);
+    }
 }
 
 /* The decision names what a node would name in it. */
@@ -259,8 +262,16 @@ static const char *look_at(uint32_t at)
 static const char *look_at_last(void)
 {
     const char *wrong = forget_all_meet(&lab) ? NULL : "they never end";
+    for (uint32_t i = 0; i < lab.count; i++) {
+        (void)forget_carry_out(&lab, i); /* Each asks, and administrators answer. */
+    }
+    wrong = wrong == NULL && !forget_all_meet(&lab) ? "they never end" : wrong;
     for (uint32_t i = 0; i < lab.count && wrong == NULL; i++) {
         wrong = look_at(i);
+        if (wrong == NULL && judge_at(i, i).member) { /* Others cannot ask for a checkpoint. */
+            wrong = forget_carry_out(&lab, i) ? forget_check_blank(&lab, i, true, NULL)
+                                              : "an erasure waits for ever";
+        }
         if (wrong == NULL && forget_owes(&lab, i) > 0) {
             wrong = "something is owed for ever";
         }
@@ -312,6 +323,8 @@ static void test_all_end_equal(void **state)
                   (unsigned long long)forget_reached.names_made,
                   (unsigned long long)forget_reached.names_taken,
                   (unsigned long long)forget_reached.dead, (unsigned long long)reached.again);
+    assert_true(count < 100 ||
+                (forget_reached.partial_taken > 0 && forget_reached.blank_taken > 0));
     assert_true(count < 100 || (reached.holes > 0 && forget_reached.dead > 0 && reached.again > 0));
 }
 

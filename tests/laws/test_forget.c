@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a space stays one, whoever forgets what and when: replicas write, forget spent
- * changes, give each other names in their place, break off, restart, go on with old backups, find
- * leaves broken, and ask which values live. At every moment a replica that owes nothing shows what
- * follows from all changes that it has; in the end all show the same. And that each rule is needed:
- * without it this fails.
+ * Shows that a space stays one, whoever forgets what and when: replicas write, erase, forget and
+ * trim changes, give each other names in their place, break off, restart, go on with old backups,
+ * find leaves broken, and ask which values live. At every moment a replica that owes nothing shows
+ * what follows from all changes that it has; in the end all show the same. And that each rule is
+ * needed: without it this fails.
  *
  * MESHSYNC_SCHEDULES says how many histories, MESHSYNC_SEED the first.
  */
@@ -176,7 +176,9 @@ static void act(struct backup *backup, bool restores, uint32_t forgets)
     const uint32_t at = draw(lab.count);
     const uint32_t peer = (at + 1 + draw(lab.count - 1)) % lab.count;
     const uint32_t what = draw(100);
-    if (what < 35) {
+    if (what < 2) {
+        forget_erase(&lab, at);
+    } else if (what < 35) {
         for (uint32_t i = draw(6); i > 0; i--) {
             forget_commit(&lab, at, true);
         }
@@ -229,6 +231,11 @@ static const char *judge(bool restores)
         if (forget_owes(&lab, i) == 0 && !forget_is_right(&lab, i)) {
             return "a value is lost or back";
         }
+        assert_true(forget_carry_out(&lab, i));
+        const char *wrong = forget_check_blank(&lab, i, true, NULL);
+        if (wrong != NULL) {
+            return wrong;
+        }
         if (!forget_replays(&lab, i)) {
             return "a replay of what is left of the log does not give the state";
         }
@@ -270,7 +277,13 @@ static void look_back(void)
         assert_int_equal(msy_history_last_lsn(txn, &last), MESHSYNC_OK);
         msy_store_abort(txn);
         if (past > 0 && forget_owes(&lab, i) == 0) {
+            uint8_t *erased = calloc(lab.model.ops_count, 1);
+            assert_non_null(erased);
+            assert_null(forget_check_blank(&lab, i, true, erased));
+            lab.model.erased = erased;
             lab_check_without(&lab, i, past - 1 + msy_prng_below(&lab.prng, last + 2 - past), 0);
+            lab.model.erased = NULL;
+            free(erased);
         }
     }
 }
@@ -297,7 +310,13 @@ static void test_all_end_equal(void **state)
         (unsigned long long)forget_reached.names_taken, (unsigned long long)forget_reached.calls,
         (unsigned long long)forget_reached.dead, (unsigned long long)forget_reached.settled,
         (unsigned long long)forget_reached.waits, (unsigned long long)forget_reached.repairs);
-    assert_true(count < 50 || (forget_reached.dead > 0 && forget_reached.settled > 0));
+    print_message("%llu changes trimmed, %llu such taken; %llu erasures, %llu blank values taken\n",
+                  (unsigned long long)forget_reached.trimmed,
+                  (unsigned long long)forget_reached.partial_taken,
+                  (unsigned long long)forget_reached.erasures,
+                  (unsigned long long)forget_reached.blank_taken);
+    assert_true(count < 50 || (forget_reached.dead > 0 && forget_reached.settled > 0 &&
+                               forget_reached.partial_taken > 0 && forget_reached.blank_taken > 0));
 }
 
 static void test_each_rule_is_needed(void **state)
@@ -309,7 +328,8 @@ static void test_each_rule_is_needed(void **state)
                  {FORGET_DEBTS, "who sends names does not pass on their ground"},
                  {FORGET_TIPS, "who sends names does not tell its last changes"},
                  {FORGET_VOUCH, "who owes itself settles it for others"},
-                 {FORGET_NOTES, "dead values are not noted"}};
+                 {FORGET_NOTES, "dead values are not noted"},
+                 {FORGET_PARTIAL, "who takes a trimmed change owes nothing for it"}};
     (void)state;
     for (uint32_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
         const char *wrong = NULL;

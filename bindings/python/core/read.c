@@ -223,6 +223,23 @@ static PyObject *snapshot_contains(struct core_snapshot *self, PyObject *args)
                : core_raise(status, &error);
 }
 
+/* The version of the last erasure that it has; "": none. */
+static PyObject *snapshot_erased(struct core_snapshot *self, PyObject *args)
+{
+    char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_token version = {.len = 0};
+    meshsync_error error = {.status = 0};
+    (void)args;
+    if (core_snapshot_take(self) != 0) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_snapshot_erased(self->handle, &version, &error);
+    core_snapshot_end(self);
+    meshsync_token_format(&version, text);
+    return status != MESHSYNC_OK ? core_raise(status, &error)
+                                 : PyUnicode_FromString(version.len > 0 ? text : "");
+}
+
 /* (version, digest) of what the snapshot shows. */
 static PyObject *snapshot_info(struct core_snapshot *self, PyObject *args)
 {
@@ -510,6 +527,7 @@ static PyMethodDef snapshot_methods[] = {
     {"_due", (PyCFunction)snapshot_due, METH_VARARGS, NULL},
     {"_cursor", (PyCFunction)snapshot_cursor, METH_NOARGS, NULL},
     {"_info", (PyCFunction)snapshot_info, METH_NOARGS, NULL},
+    {"_erased", (PyCFunction)snapshot_erased, METH_NOARGS, NULL},
     {"_collection", (PyCFunction)snapshot_collection, METH_VARARGS, NULL},
     {"_contains", (PyCFunction)snapshot_contains, METH_VARARGS, NULL},
     {"_conflicts", (PyCFunction)snapshot_conflicts, METH_NOARGS, NULL},

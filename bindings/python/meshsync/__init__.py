@@ -25,7 +25,7 @@ from ._policy import Policy  # noqa: E402
 from ._table import (ByColumn, Counters, Elements, Entry, Fields, Maps, Sets,  # noqa: E402
                      Table)
 from ._values import Extension  # noqa: E402
-from ._versions import Compacted, Difference, Tag, Undone  # noqa: E402
+from ._versions import Compacted, Difference, Erased, Tag, Undone  # noqa: E402
 from ._watch import Event, Watch  # noqa: E402
 
 __version__ = _core.version
@@ -33,11 +33,12 @@ __version__ = _core.version
 __all__ = [
     "Access", "Busy", "ByColumn", "Change", "ClockWrong", "Closed", "Columns", "Compacted",
     "Conflict", "Contested", "Corrupt", "Counters", "Decision", "Difference", "DiskFull",
-    "Elements", "Entry", "Error", "Event", "Exists", "Expired", "Extension", "Fields", "Forgotten",
-    "Forked", "Frozen", "Invalid", "Invitation", "Limit", "Locked", "Maps", "MergeMissing", "Node",
-    "NotFound", "Op", "Policy", "ReadOnly", "RecoveryKey", "Refused", "Sets", "Snapshot", "Space",
-    "Table", "Tag", "Ticket", "Timeout", "Txn", "Undone", "Unsupported", "Watch", "Written",
-    "WrongState", "WrongType", "clean", "open", "restore", "shrink",
+    "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields",
+    "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "Locked", "Maps",
+    "MergeMissing", "Node", "NotFound", "Op", "Policy", "ReadOnly", "RecoveryKey", "Refused",
+    "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Txn", "Undone",
+    "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "open", "restore",
+    "shrink",
 ]
 
 

@@ -75,6 +75,8 @@ def freeze(snapshot: Snapshot, table: str, folder: str | None) -> Frozen:
     kinds = getattr(wanted, "columns_kinds", None)  # Maps, sets and counters have none.
     if digest is None or kinds is None:
         raise Invalid(f"{table} has no columns: only a table with a schema can be frozen")
+    if snapshot.tag is not None:
+        digest += snapshot._erased()  # An erasure takes rows out of earlier versions, too.
     base = folder or os.path.join(snapshot.space.node.path, "frozen")
     path = os.path.join(base, _name_of(table, digest, kinds))
     if os.path.exists(path):

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from ._node import Space
 
 
+_OPS = {**KINDS, 37: "erased"}
 _PUT = 1
 
 
@@ -22,7 +23,8 @@ class Op(NamedTuple):
     """What a change did at a key."""
 
     kind: str
-    """As in events: "put", "delete", "add", "reset", "set_add", "touch", "clear"."""
+    """As in events: "put", "delete", "add", "reset", "set_add", "touch", "clear"; or "erased":
+    a put whose value was erased since."""
     key: Any
     value: Any
 
@@ -95,6 +97,6 @@ class Past:
         while (step := _core.history_next(self.space, found)) is not None:
             version, hlc, device, name, why, job, run, inputs, notes, ops = step
             yield Change(version, from_us((hlc >> 16) * 1000), device, name, why, job, run, inputs,
-                         notes, [Op(KINDS.get(kind, "other"), at,
+                         notes, [Op(_OPS.get(kind, "other"), at,
                                     self._shown(at, value) if kind == _PUT else value)
                                  for kind, at, value in ops])

@@ -416,6 +416,13 @@ class Space(_access.Members):
         `dry_run=True` only tells what holds."""
         return _versions.compact(self, keep, dry_run)
 
+    def erase(self, table: str | None = None, *keys: str | bytes | tuple[str | bytes, ...],
+              why: str | None = None) -> _versions.Erased:
+        """Deletes keys of a table, and destroys all values that they ever had: at all nodes, also
+        in histories and tags. Nothing takes that back. A tuple names a field of a map. Without
+        arguments it tells whether an erasure still waits for an administrator."""
+        return _versions.erase(self, table, keys, why)
+
     @property
     def digest(self) -> str:
         """Equal at two nodes exactly when they have the same data."""

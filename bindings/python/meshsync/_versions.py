@@ -93,6 +93,26 @@ class Compacted(NamedTuple):
     """The tag, or the device's name."""
 
 
+class Erased(NamedTuple):
+    """How far erasing has come at this node."""
+
+    values: int
+    """Values that this node destroyed."""
+    version: str
+    """Names the erasure, for `space.wait()`; "" when no key was given."""
+    waits_for: str | None
+    """The administrator's device whose confirmation is missing; None: all is carried out here."""
+    name: str
+    """That device's name."""
+
+
+def erase(space: Space, table: str | None, keys: tuple[Any, ...], why: str | None) -> Erased:
+    if table is not None and not keys:
+        raise ValueError(f"name the keys of {table!r} whose values are to be erased")
+    values, version, held_by, device, name = _core.erase(space, table, keys, why)
+    return Erased(values, version, device if held_by else None, name)
+
+
 def tags(space: Space) -> list[Tag]:
     return [Tag(name, of, note, from_us((hlc >> 16) * 1000), device, device_name, version, digest,
                 clash)

@@ -147,3 +147,39 @@ def test_shrinking_gives_the_disk_back(tmp_path):
     assert ms.shrink(tmp_path / "n") > 1_000_000
     with ms.open(tmp_path / "n") as node:
         assert node.space("lab").table("notes")["a"] == "small"
+
+
+def test_erased_rows_leave_tags_histories_and_frozen_tables(pair):
+    here, there = pair
+    rows = here.table("people", {"age": int})
+    rows.update({"ann": {"age": 30}, "ben": {"age": 40}, "eve": {"age": 50}})
+    rows["ann"] = {"age": 31}
+    there.wait(here.tag("v1"), timeout=20)
+    with there.at("v1") as tagged:
+        assert tagged.freeze("people")["age"].tolist() == [31, 40, 50]
+    done = here.erase("people", "ann", b"eve", why="asked for")
+    assert (done.values, done.waits_for) == (3, None)
+    there.wait(done.version, timeout=20)
+    assert there.erase().waits_for is None
+    digests = set()
+    for space in pair:
+        changes = list(space.table("people").history("ann"))
+        assert [op.kind for change in changes[1:] for op in change.ops] == ["erased", "erased"]
+        assert changes[0].why == "asked for"
+        with space.at("v1") as tagged:
+            assert list(tagged["people"]) == ["ben"]
+            assert tagged.freeze("people")["age"].tolist() == [40]
+            digests.add(tagged.freeze("people").digest)
+    assert len(digests) == 1
+
+
+def test_what_cannot_be_erased(space):
+    space.table("notes")["key"] = 1
+    space.counters("hits").add("key")
+    with pytest.raises(ValueError, match="name the keys"):
+        space.erase("notes")
+    with pytest.raises(TypeError):
+        space.erase("notes", "key", 5)
+    with pytest.raises(ms.WrongType):
+        space.erase("hits", "key")
+    assert space.table("notes")["key"] == 1

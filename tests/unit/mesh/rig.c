@@ -564,14 +564,19 @@ void rig_seconds(struct rig *rig, uint32_t seconds)
     }
 }
 
+void rig_commit(struct rig *rig, uint32_t node, struct msy_request *request)
+{
+    struct msy_replica_event event = {
+        .type = MSY_REPLICA_COMMIT, .space = rig->nodes[node].space, .id = 1, .request = request};
+    node_commit(&rig->nodes[node], &event);
+}
+
 static void node_write(struct rig_node *node, const struct msy_intent *intent)
 {
     struct msy_request request;
-    struct msy_replica_event event = {
-        .type = MSY_REPLICA_COMMIT, .space = node->space, .id = 1, .request = &request};
     msy_request_init(&request, &node->rig->alloc);
     assert_int_equal(msy_request_add(&request, intent), MESHSYNC_OK);
-    node_commit(node, &event);
+    rig_commit(node->rig, node->index, &request);
     msy_request_fini(&request);
 }
 

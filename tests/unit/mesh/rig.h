@@ -131,6 +131,8 @@ void rig_prioritize(struct rig *rig, uint32_t node, const char *collection,
 /* Hands the last change that a node wrote to another's replica, as if a bundle had brought it. */
 void rig_give(struct rig *rig, uint32_t from, uint32_t to);
 void rig_delete(struct rig *rig, uint32_t node, const char *key);
+/* Commits what the test has put together. */
+void rig_commit(struct rig *rig, uint32_t node, struct msy_request *request);
 bool rig_lives(struct rig *rig, uint32_t node, const char *key);
 /* A node forgets all that it may. */
 void rig_forget(struct rig *rig, uint32_t node);

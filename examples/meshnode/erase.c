@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Destroying values for good. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "commands.h"
+#include "helpers.h"
+
+static json_t *erase_json(const meshsync_erase_report *report)
+{
+    const bool held = report->held_by != MESHSYNC_HELD_BY_NOTHING;
+    json_t *line = json_object();
+    bool good =
+        json_put(line, "values", json_of_u64(report->values)) &&
+        json_put(line, "version",
+                 report->version.len > 0 ? json_of_token(&report->version) : json_null()) &&
+        json_put(line, "held_by", held ? json_string("administrator") : json_null()) &&
+        (!held || json_put(line, "device", json_of_hex(report->device, sizeof report->device))) &&
+        (report->name[0] == '\0' ||
+         json_put(line, "name", json_of_bytes(meshsync_bytes_of(report->name))));
+    if (!good) {
+        json_decref(line);
+        return NULL;
+    }
+    return line;
+}
+
+static void erase_print(struct cli_context *ctx, const meshsync_erase_report *report)
+{
+    char number[32];
+    if (report->held_by != MESHSYNC_HELD_BY_NOTHING) {
+        io_text(&ctx->io, "deleted; the values are erased once administrator ");
+        print_hex(ctx, report->device, 4);
+        io_text(&ctx->io, report->name[0] != '\0' ? " " : "");
+        print_bytes(ctx, meshsync_bytes_of(report->name));
+        io_text(&ctx->io, " has confirmed that: its node does so when it syncs\n");
+    } else if (report->version.len == 0) {
+        io_text(&ctx->io, "all erasures that this node knows are carried out\n");
+    } else {
+        io_printf(&ctx->io, "%s %s erased here; other nodes follow when they sync\n",
+                  group_digits(report->values, number), report->values == 1 ? "value" : "values");
+    }
+}
+
+static int erase_run(struct cli_context *ctx, const char *name, const meshsync_erasure *erasure)
+{
+    meshsync_erase_report report = {.size = sizeof report};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    int code = find_space(ctx, name, &space);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_status status = meshsync_erase(space, erasure, &report, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (!ctx->json) {
+        erase_print(ctx, &report);
+    } else if (!json_line(ctx, erase_json(&report))) {
+        return no_memory(ctx);
+    }
+    return report.held_by == MESHSYNC_HELD_BY_NOTHING ? CLI_EXIT_DONE : CLI_EXIT_FINDING;
+}
+
+/* Each key gets the fields of `below`. */
+static int erase_keys(struct cli_context *ctx, size_t count, char **argv,
+                      const struct field_path *below)
+{
+    meshsync_path *paths = (meshsync_path *)calloc(count, sizeof *paths);
+    meshsync_bytes *parts = (meshsync_bytes *)calloc(count * below->count, sizeof *parts);
+    const meshsync_erasure erasure = {.size = sizeof erasure,
+                                      .collection = argv[1],
+                                      .paths = paths,
+                                      .paths_count = count,
+                                      .why = cli_text(&ctx->args, CLI_OPT_WHY)};
+    const bool room = paths != NULL && parts != NULL;
+    for (size_t i = 0; i < count && room; i++) {
+        meshsync_bytes *own = parts + i * below->count;
+        memcpy(own, below->parts, below->count * sizeof *own);
+        own[0] = meshsync_bytes_of(argv[2 + i]);
+        paths[i] = (meshsync_path){own, below->count};
+    }
+    const int code = room ? erase_run(ctx, argv[0], &erasure) : no_memory(ctx);
+    free(parts);
+    free(paths);
+    return code;
+}
+
+int cmd_erase(struct cli_context *ctx, int argc, char **argv)
+{
+    const char *field = cli_text(&ctx->args, CLI_OPT_FIELD);
+    struct field_path below;
+    if (argc == 1 && field == NULL && !cli_given(&ctx->args, CLI_OPT_WHY)) {
+        return erase_run(ctx, argv[0], NULL);
+    }
+    if (argc < 3) {
+        return cli_usage(ctx, "name the collection, and the keys whose values are to be erased");
+    }
+    field_path_init(&below, meshsync_bytes_of(argv[2]));
+    const char *wrong = field != NULL ? field_path_add_dotted(&below, field, strlen(field)) : NULL;
+    const int code = wrong != NULL ? cli_usage(ctx, "--field: %s", wrong)
+                                   : erase_keys(ctx, (size_t)argc - 2, argv, &below);
+    field_path_fini(&below);
+    return code;
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Erasing values for good: checks the arguments; node/erasure.c does the work. */
+#include <meshsync/erase.h>
+
+#include "api/check.h"
+
+_Static_assert(sizeof(meshsync_erase_report) == offsetof(meshsync_erase_report, reserved) +
+                                                    sizeof(((meshsync_erase_report *)0)->reserved),
+               "no padding at the end");
+
+/* Appends all paths to keys, each after its be16 length, so that a bad one erases nothing. */
+static meshsync_status erase_paths(meshsync_space *space, const meshsync_erasure *erasure,
+                                   struct msy_buf *keys, meshsync_error *error)
+{
+    int32_t type = 0;
+    meshsync_status status = msy_check_name(erasure->collection, "name of the collection", error);
+    if (status == MESHSYNC_OK && erasure->paths_count > 0) {
+        status = msy_check_given(erasure->paths, "paths", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_erasure_type(space, erasure->collection, &type, error);
+    }
+    for (size_t i = 0; i < erasure->paths_count && status == MESHSYNC_OK; i++) {
+        uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
+        meshsync_bytes path;
+        status = msy_check_path(&erasure->paths[i], encoded, &path, error);
+        if (status == MESHSYNC_OK && type != MESHSYNC_MAP && erasure->paths[i].parts_count > 1) {
+            status = msy_fail(error, MESHSYNC_E_TYPE,
+                              "\"%s\" is a register: its paths have one part, this has %zu",
+                              erasure->collection, erasure->paths[i].parts_count);
+        }
+        if (status == MESHSYNC_OK) {
+            const size_t start = msy_buf_begin(keys);
+            (void)msy_buf_append_be16(keys, (uint16_t)path.len);
+            (void)msy_buf_append(keys, path.data, path.len);
+            status = msy_buf_end(keys, start);
+        }
+    }
+    return status;
+}
+
+static meshsync_status erase_run(meshsync_space *space, const meshsync_erasure *given,
+                                 meshsync_erase_report *report, meshsync_error *error)
+{
+    meshsync_erasure erasure = {.size = sizeof erasure};
+    struct msy_buf keys;
+    meshsync_status status = MESHSYNC_OK;
+    msy_buf_init(&keys, &space->node->alloc, SIZE_MAX / 2);
+    if (given != NULL) {
+        status = msy_check_read_sized(given, &erasure, sizeof erasure, "erasure", error);
+    }
+    if (given != NULL && status == MESHSYNC_OK) {
+        status = erase_paths(space, &erasure, &keys, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_erasure_run(space, &erasure, msy_buf_bytes(&keys), report, error);
+    }
+    msy_buf_fini(&keys);
+    return status;
+}
+
+meshsync_status meshsync_erase(meshsync_space *space, const meshsync_erasure *erasure,
+                               meshsync_erase_report *report, meshsync_error *error)
+{
+    meshsync_erase_report done = {.size = sizeof done};
+    meshsync_error words;
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK && report != NULL && report->size == 0) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "report: size is 0");
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_enter(space->node, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = erase_run(space, erasure, &done, msy_check_words(&words));
+    status = msy_check_said(status, &words, "erasing", error);
+    msy_news_leave(&space->node->news);
+    return status == MESHSYNC_OK && report != NULL
+               ? msy_check_write_sized(report, &done, sizeof done, "report", error)
+               : status;
+}

@@ -1,0 +1,517 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The values of a key are found along its history, so the cost follows from that. Before the floor
+ * histories are broken: what is left there is read once for all erasures that are under way.
+ */
+#include "replica/erasure.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/error.h"
+#include "base/path.h"
+#include "replica/apply.h"
+#include "replica/common.h"
+#include "replica/confirm.h"
+#include "replica/forget.h"
+#include "replica/standing.h"
+#include "replica/trim.h"
+
+enum {
+    ERASURE_TURN_WORK = 8192,  /* As in struct msy_trim: some 10 ms. */
+    ERASURE_TRACE_BYTES = 256, /* A trace's list of so many bytes is one such piece of work. */
+    ERASURE_ASK_MS = 3000,     /* So long at least a member waits for a checkpoint. */
+    ERASURE_ASK_SPREAD_MS = 15000,
+    ERASURE_KEYS_GOOD = 65536 /* Further erasures wait until so many keys are done. */
+};
+
+/* A CLEAR op of an erasure. */
+struct erasure_key {
+    meshsync_bytes collection, path; /* In the arena. */
+    uint64_t lsn;
+    uint32_t index;
+};
+
+struct msy_erasure {
+    struct msy_replica *replica;
+    struct msy_space_state *space; /* Of this turn. */
+    uint32_t number;               /* Of the space. */
+    uint64_t *lsns;                /* Of the erasures that are open, the newest first. */
+    uint32_t lsns_count, lsns_cap;
+    uint32_t first; /* Those from this one on are under way. */
+    struct msy_arena arena;
+    struct erasure_key *keys; /* Ascending. */
+    uint32_t keys_count, keys_cap;
+    uint32_t traced; /* Keys whose history is done. */
+    bool tracing;
+    struct msy_trace trace;
+    uint64_t found;                 /* A change that it told, and that is not done; 0: none. */
+    uint64_t scanned;               /* The next LSN to be read before the floor, */
+    uint64_t until;                 /* and up to where, at least. */
+    uint32_t work;                  /* Of this turn. */
+    const struct erasure_key *read; /* Of which the next two are; NULL: of none. */
+    struct msy_change change;
+    struct msy_vector vector;
+};
+
+void msy_erasure_drop(struct msy_replica *replica)
+{
+    struct msy_erasure *job = replica->erasure;
+    if (job == NULL) {
+        return;
+    }
+    if (job->tracing) {
+        msy_trace_fini(&job->trace);
+    }
+    msy_vector_fini(&job->vector);
+    msy_change_fini(&job->change);
+    msy_arena_fini(&job->arena);
+    msy_free(replica->alloc, job->keys, job->keys_cap * sizeof *job->keys);
+    msy_free(replica->alloc, job->lsns, job->lsns_cap * sizeof *job->lsns);
+    msy_free(replica->alloc, job, sizeof *job);
+    replica->erasure = NULL;
+}
+
+/* ---- Which erasures are open ---- */
+
+/* They are carried out in their order, unless one did not count then. */
+static meshsync_status erasure_list(struct msy_erasure *job, struct msy_erased *erased)
+{
+    meshsync_status status = msy_erased_next(erased);
+    for (; status == MESHSYNC_OK && (!erased->done || msy_store_holed(erased->back.txn));
+         status = msy_erased_next(erased)) {
+        if (erased->done || !erased->change->counts) {
+            continue;
+        }
+        if (!msy_array_grow(job->replica->alloc, &job->lsns, &job->lsns_cap, job->lsns_count + 1,
+                            sizeof *job->lsns)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        job->lsns[job->lsns_count++] = erased->change->lsn;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static int erasure_order(const void *a, const void *b)
+{
+    const struct erasure_key *left = (const struct erasure_key *)a;
+    const struct erasure_key *right = (const struct erasure_key *)b;
+    int order = msy_bytes_compare(left->collection, right->collection);
+    order = order != 0 ? order : msy_bytes_compare(left->path, right->path);
+    order = order != 0 ? order : (left->lsn > right->lsn) - (left->lsn < right->lsn);
+    return order != 0 ? order : (left->index > right->index) - (left->index < right->index);
+}
+
+static meshsync_status erasure_add_keys(struct msy_erasure *job, struct msy_back *back,
+                                        uint64_t lsn)
+{
+    struct msy_back_change *found = NULL;
+    meshsync_status status = msy_back_change(back, lsn, &found);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < found->ops_count; i++) {
+        const meshsync_bytes name = found->collections[found->ops[i].collection];
+        struct msy_back_said said;
+        msy_back_read(found, &found->ops[i], &said);
+        if (said.kind != MSY_OP_CLEAR || name.len == 0) {
+            continue;
+        }
+        uint8_t *bytes = (uint8_t *)msy_arena_take(&job->arena, name.len + said.path.len);
+        if (bytes == NULL || !msy_array_grow(job->replica->alloc, &job->keys, &job->keys_cap,
+                                             job->keys_count + 1, sizeof *job->keys)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        memcpy(bytes, name.data, name.len);
+        memcpy(bytes + name.len, said.path.data, said.path.len);
+        job->keys[job->keys_count++] =
+            (struct erasure_key){.collection = {bytes, name.len},
+                                 .path = {bytes + name.len, said.path.len},
+                                 .lsn = lsn,
+                                 .index = found->ops[i].index};
+    }
+    return status;
+}
+
+/* Finds the open erasures, and the keys of the oldest that are final. */
+static meshsync_status erasure_plan(struct msy_erasure *job, struct msy_erased *erased)
+{
+    meshsync_status status = erasure_list(job, erased);
+    job->first = job->lsns_count;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    job->space->erasure_lsn = job->lsns_count > 0 ? job->lsns[0] : 0;
+    uint64_t end = job->space->erasure_lsn + 1;
+    if (job->lsns_count > 0) {
+        status = msy_confirm_limit(job->replica, job->space, 0, &end);
+    }
+    while (status == MESHSYNC_OK && job->first > 0 && job->lsns[job->first - 1] < end &&
+           job->keys_count < ERASURE_KEYS_GOOD) {
+        job->first -= 1;
+        status = erasure_add_keys(job, &erased->back, job->lsns[job->first]);
+    }
+    if (job->keys_count > 1) {
+        qsort(job->keys, job->keys_count, sizeof *job->keys, erasure_order);
+    }
+    return status;
+}
+
+static meshsync_status erasure_new(struct msy_replica *replica, struct msy_space_state *space)
+{
+    struct msy_erasure *job = (struct msy_erasure *)msy_new(replica->alloc, sizeof *job);
+    if (job == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    job->replica = replica;
+    job->space = space;
+    job->number = space->number;
+    msy_arena_init(&job->arena, replica->alloc);
+    msy_vector_init(&job->vector, replica->alloc);
+    msy_change_init(&job->change, replica->alloc);
+    replica->erasure = job;
+    return MESHSYNC_OK;
+}
+
+/* Afterwards replica->erasure is NULL if there is nothing to do now. */
+static meshsync_status erasure_begin(struct msy_replica *replica, struct msy_space_state *space)
+{
+    struct msy_erased erased;
+    bool allowed = false;
+    meshsync_status status = msy_erased_init(&erased, replica->alloc, replica->txn, space->number);
+    space->erasure_lsn = erased.next; /* Until the plan says better. */
+    if (status != MESHSYNC_OK) {
+        space->erasure_controls = 0; /* The next batch looks again. */
+    }
+    if (status == MESHSYNC_OK && erased.next != 0) {
+        status = msy_trim_allowed(replica, space, &allowed);
+    }
+    if (status == MESHSYNC_E_PROTOCOL) {
+        space->erasure_lsn = 0;
+        status = MESHSYNC_OK;
+    } else if (status == MESHSYNC_OK && allowed) {
+        status = erasure_new(replica, space);
+    }
+    struct msy_erasure *job = replica->erasure;
+    if (job != NULL) {
+        status = erasure_plan(job, &erased);
+    }
+    if (job != NULL && (status != MESHSYNC_OK || job->first == job->lsns_count)) {
+        msy_erasure_drop(replica);
+    }
+    msy_erased_fini(&erased);
+    return status;
+}
+
+/* ---- Which values go ---- */
+
+/* Does the CLEAR of a key kill the op? */
+static meshsync_status erasure_covers(struct msy_erasure *job, const struct erasure_key *key,
+                                      const struct msy_trim_op *op, bool *covers)
+{
+    struct msy_replica *replica = job->replica;
+    struct msy_record record;
+    struct msy_tip tip = {.actor = op->change->header.actor, .seq = op->change->header.seq};
+    struct msy_past past = {.txn = replica->txn,
+                            .space = job->number,
+                            .header = &job->change.header,
+                            .lsn = key->lsn,
+                            .scratch = &replica->scratch_header};
+    meshsync_status status = MESHSYNC_OK;
+    memcpy(tip.hash, op->hash, sizeof tip.hash);
+    if (job->read != key) {
+        job->read = NULL;
+        status = msy_history_record(replica->txn, key->lsn, &record);
+        if (status == MESHSYNC_OK) {
+            status = msy_change_parse(&job->change, record.change, NULL);
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_past_read_clear(job->change.ops[key->index].payload, &job->vector);
+        }
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        job->read = key;
+    }
+    msy_past_init(&past, replica->alloc);
+    status = msy_past_clears(&past, &job->vector, &tip, op->lsn, covers);
+    msy_past_fini(&past);
+    return status;
+}
+
+/* Asks the erasures of the op's path and of the paths above it that came after it. */
+static meshsync_status erasure_choose(const struct msy_trim_op *op, enum msy_op_form *form)
+{
+    struct msy_erasure *job = (struct msy_erasure *)op->user;
+    const meshsync_bytes path = op->op->path;
+    struct erasure_key sought = {.collection = op->change->collections[op->op->collection],
+                                 .path = {path.data, 0},
+                                 .lsn = op->lsn,
+                                 .index = UINT32_MAX};
+    meshsync_status status = MESHSYNC_OK;
+    bool covers = false;
+    while (op->op->kind == MSY_OP_VALUE && sought.path.len < path.len) {
+        uint32_t at = 0;
+        sought.path.len += msy_path_first_bytes(
+            msy_bytes(path.data + sought.path.len, path.len - sought.path.len));
+        (void)msy_array_find(job->keys, job->keys_count, sizeof sought, &sought, erasure_order,
+                             &at);
+        for (; at < job->keys_count && !covers && status == MESHSYNC_OK &&
+               msy_bytes_equal(job->keys[at].path, sought.path) &&
+               msy_bytes_equal(job->keys[at].collection, sought.collection);
+             at++) {
+            status = erasure_covers(job, &job->keys[at], op, &covers);
+        }
+    }
+    *form = covers ? MSY_OP_BLANK : MSY_OP_WHOLE;
+    return status;
+}
+
+static meshsync_status erasure_visit(struct msy_erasure *job, uint64_t lsn)
+{
+    struct msy_record record;
+    struct msy_trim trim = {.lsn = lsn, .choose = erasure_choose, .user = job};
+    meshsync_status status = msy_history_record_raw(job->replica->txn, lsn, &record);
+    if (status == MESHSYNC_OK && record.space == job->number && !msy_record_forgotten(&record)) {
+        status = msy_trim(job->replica, job->space, &trim);
+    }
+    job->work += 1 + trim.work;
+    job->replica->erased += trim.ops;
+    return status;
+}
+
+/* ---- Where they are ---- */
+
+static bool erasure_has_value(const meshsync_history_change *change)
+{
+    bool has = false;
+    for (size_t i = 0; i < change->ops_count && !has; i++) {
+        has = change->ops[i].type == MESHSYNC_EVENT_PUT;
+    }
+    return has;
+}
+
+/* One step back in the history of the next key. */
+static meshsync_status erasure_trace(struct msy_erasure *job, uint64_t past)
+{
+    const struct erasure_key *key = &job->keys[job->traced];
+    const struct msy_trace_of of = {job->replica->txn, job->number, key->collection, key->path};
+    meshsync_history_change change = {.lsn = 0};
+    meshsync_status status = MESHSYNC_OK;
+    if (!job->tracing) {
+        job->tracing = true;
+        status = msy_trace_init(&job->trace, job->replica->alloc, &of, NULL);
+    }
+    if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_LIMIT) {
+        job->until = key->lsn > job->until ? key->lsn : job->until; /* All is read instead. */
+        status = MESHSYNC_E_END;
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_trace_next(&job->trace, of.txn, &change, NULL);
+        job->work += 1 + (uint32_t)(job->trace.back.bytes_kept / ERASURE_TRACE_BYTES);
+    }
+    if (status == MESHSYNC_OK && change.lsn >= past) {
+        job->found = erasure_has_value(&change) ? change.lsn : 0;
+    } else if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
+        msy_trace_fini(&job->trace);
+        job->tracing = false;
+        job->traced += 1;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* The next change before the floor that is no name. E_END. */
+static meshsync_status erasure_scan(struct msy_erasure *job, uint64_t past)
+{
+    uint8_t key[8];
+    const uint64_t last = job->lsns[job->first];
+    const uint64_t until = past > job->until ? past : job->until;
+    struct msy_store_each row = {
+        .txn = job->replica->txn, .table = MSY_TABLE_LOG, .from = msy_key_log(key, job->scanned)};
+    while (msy_store_each(&row)) {
+        const uint64_t lsn = row.key.len == sizeof key ? msy_get_be64(row.key.data) : 0;
+        job->found = lsn < until && lsn < last ? lsn : 0;
+        row.status = lsn != 0 ? MESHSYNC_E_END : MESHSYNC_E_STORE_CORRUPT;
+    }
+    job->scanned = job->found != 0 ? job->found + 1 : job->scanned;
+    return row.status == MESHSYNC_OK && job->found == 0 ? MESHSYNC_E_END : row.status;
+}
+
+/* E_END: all values are blank. */
+static meshsync_status erasure_go_on(struct msy_erasure *job)
+{
+    struct msy_floor floor;
+    meshsync_status status = msy_floor_read(job->replica->txn, job->number, &floor);
+    while (status == MESHSYNC_OK && job->work < ERASURE_TURN_WORK) {
+        if (job->found != 0) {
+            status = erasure_visit(job, job->found);
+            job->found = status == MESHSYNC_OK ? 0 : job->found;
+        } else if (job->traced < job->keys_count) {
+            status = erasure_trace(job, floor.past);
+        } else {
+            status = erasure_scan(job, floor.past);
+        }
+    }
+    return status;
+}
+
+/* Flags erasures as done, the oldest first. */
+static meshsync_status erasure_finish(struct msy_erasure *job)
+{
+    meshsync_status status = MESHSYNC_OK;
+    job->replica->forgot = true;
+    for (uint32_t i = job->lsns_count; i > job->first && status == MESHSYNC_OK; i--) {
+        status = msy_apply_flag(job->replica, job->lsns[i - 1], MSY_RECORD_ERASED);
+    }
+    job->space->erasure_controls = 0; /* Others may be open by now. */
+    return status;
+}
+
+/* One turn for a space. E_BUSY, E_STORE_CORRUPT: it cannot go on now. */
+static meshsync_status erasure_turn(struct msy_replica *replica, struct msy_space_state *space)
+{
+    if (replica->erasure != NULL && replica->erasure->number != space->number) {
+        const struct msy_space_state *other = msy_replica_space(replica, replica->erasure->number);
+        if (other != NULL && !other->erased) {
+            return MESHSYNC_OK;
+        }
+        msy_erasure_drop(replica);
+    }
+    meshsync_status status = msy_writeset_flush_leaves(&replica->set);
+    if (status == MESHSYNC_OK && replica->erasure == NULL) {
+        space->erasure_controls = space->controls;
+        status = erasure_begin(replica, space);
+    }
+    struct msy_erasure *job = replica->erasure;
+    if (status != MESHSYNC_OK || job == NULL) {
+        return status;
+    }
+    if (msy_store_doubted(replica->store) == space->number) {
+        return MESHSYNC_E_STORE_CORRUPT; /* A repair has places of ops in hand. */
+    }
+    msy_forget_drop(replica);
+    msy_store_use_reserve(replica->txn);
+    job->space = space;
+    job->work = 0;
+    job->read = NULL;
+    status = erasure_go_on(job);
+    const bool done = status == MESHSYNC_E_END;
+    status = done ? erasure_finish(job) : status;
+    if (done || status == MESHSYNC_E_STORE_CORRUPT) {
+        msy_erasure_drop(replica);
+    }
+    return status;
+}
+
+/* ---- When ---- */
+
+meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
+        struct msy_space_state *space = &replica->spaces[i];
+        const bool news = space->erasure_controls != space->controls && replica->erasure == NULL;
+        if (!space->erased && (news || (ticks && space->erasure_lsn != 0))) {
+            status = erasure_turn(replica, space);
+        }
+        /* A tick goes on when there is room, or the damage is mended. */
+        const bool mends =
+            space->erasure_lsn != 0 || msy_store_doubted(replica->store) == space->number;
+        if (status == MESHSYNC_E_BUSY || (status == MESHSYNC_E_STORE_CORRUPT && mends)) {
+            status = MESHSYNC_OK;
+        }
+    }
+    return status;
+}
+
+/*
+ * The checkpoint of an administrator lacks what a member had written meanwhile, so that the member
+ * needs another. One serves all: members wait for different times, and few of them ask.
+ */
+static meshsync_status erasure_ask(struct msy_replica *replica, struct msy_space_state *space,
+                                   bool waits)
+{
+    const uint8_t *self = msy_identity_public(replica->identity);
+    const uint64_t patience_ms = ERASURE_ASK_MS + msy_get_be32(self) % ERASURE_ASK_SPREAD_MS;
+    struct msy_access own;
+    uint64_t end = space->erasure_lsn + 1;
+    if (space->erasure_lsn == 0 || space->row.version != 2 || space->erased || space->row.left) {
+        space->erasure_since_ms = 0;
+        return MESHSYNC_OK;
+    }
+    if (space->erasure_since_ms == 0 || space->erasure_since_ms > replica->now_ms) {
+        space->erasure_since_ms = replica->now_ms;
+    }
+    waits = waits && replica->now_ms - space->erasure_since_ms < patience_ms;
+    meshsync_status status = msy_standing_now(replica, space, self, &own);
+    if (status == MESHSYNC_OK && (own.level < MSY_FOLD_LEVELS || !waits)) {
+        status = msy_confirm_limit(replica, space, 1, &end);
+    }
+    return status == MESHSYNC_E_BUSY || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_erasure_ask(struct msy_replica *replica)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
+        status = erasure_ask(replica, &replica->spaces[i], true);
+    }
+    return status;
+}
+
+meshsync_status msy_erasure_event(struct msy_replica *replica, struct msy_space_state *space,
+                                  const struct msy_replica_event *event)
+{
+    meshsync_error error = {0};
+    const uint64_t last = replica->lsn_last;
+    const bool settled =
+        space->noted_count == 0 && !space->judge_stale && space->judge_next == NULL;
+    meshsync_status status = MESHSYNC_OK;
+    if (settled) {
+        /* Another space's erasures go first. */
+        struct msy_space_state *first =
+            replica->erasure != NULL ? msy_replica_space(replica, replica->erasure->number) : NULL;
+        status = erasure_turn(replica, first != NULL && !first->erased ? first : space);
+        status = status == MESHSYNC_OK ? erasure_ask(replica, space, false) : status;
+    }
+    if (status == MESHSYNC_E_BUSY) {
+        (void)msy_fail(&error, MESHSYNC_E_STORE_FULL,
+                       "the values are deleted, but erasing them needs room: compact, or raise the "
+                       "store's cap; the node goes on with it then");
+    } else if (status == MESHSYNC_E_STORE_CORRUPT) {
+        (void)msy_fail(&error, status,
+                       "the values are deleted, but the store is damaged: a running node erases "
+                       "them when it is mended");
+    } else if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const bool more = !settled || replica->lsn_last != last || replica->erasure != NULL ||
+                      space->erasure_controls != space->controls;
+    status = msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, more ? space->number : 0,
+                                NULL, &error);
+    if (status == MESHSYNC_OK) {
+        struct msy_replica_effect *effect = &replica->effects->items[replica->effects->count - 1];
+        effect->accepted = replica->erased;
+        effect->pending = space->erasure_lsn != 0 ? 1 : 0;
+    }
+    return status;
+}
+
+/* ---- Mended records ---- */
+
+/* Nobody knows any more which values were blank. All are noted as dead, and no read finds those. */
+static meshsync_status erasure_choose_dead(const struct msy_trim_op *op, enum msy_op_form *form)
+{
+    *form = op->dead && op->op->kind == MSY_OP_VALUE ? MSY_OP_BLANK : MSY_OP_WHOLE;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_erasure_again(struct msy_replica *replica, struct msy_space_state *space,
+                                  uint64_t lsn)
+{
+    struct msy_trim trim = {.lsn = lsn, .choose = erasure_choose_dead};
+    struct msy_erased erased;
+    meshsync_status status = msy_erased_init(&erased, replica->alloc, replica->txn, space->number);
+    if (status == MESHSYNC_OK && erased.next > lsn) {
+        status = msy_trim(replica, space, &trim);
+    }
+    msy_erased_fini(&erased);
+    return status == MESHSYNC_E_BUSY ? MESHSYNC_E_STORE_FULL : status;
+}

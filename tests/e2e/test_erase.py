@@ -1,0 +1,146 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Shows that erased values are in no file of any real node afterwards: of the one that erases, of
+one that runs, of one that was away, of a newcomer, and of one that gets a bundle. In a space with
+administrators only these erase, and the values go when all of them have confirmed."""
+
+import json
+import os
+import random
+
+from support import Place, Shapes, converged, digests, main, until
+
+KEYS = 600
+ERASED = [f"k{i}" for i in range(0, KEYS, 15)]
+
+
+def text(key, number):
+    """Short values lie in the state too, long ones only in the log."""
+    word = "SECRET" if key in ERASED else "public"
+    return f"{word}-{key}-{number}-" + "x" * random.Random(key).choice((0, 40, 400))
+
+
+def writes(checks, place, node, number):
+    rows = "".join(json.dumps({"key": f"k{i}", "value": text(f"k{i}", number)}) + "\n"
+                   for i in range(KEYS))
+    answer = node.run("import", "home", "notes", place.write("rows.jsonl", rows))
+    checks.equal(answer.code, 0, f"rows: {answer}")
+
+
+def joins(checks, founder, node):
+    node.run("init")
+    checks.that(node.start(), "it runs")
+    ticket = founder.json("space", "invite", "home").one().get("ticket", "")
+    node.run("space", "join", "-", data=ticket + "\n")
+
+
+def together(checks, nodes, words):
+    checks.that(converged(nodes, "home", 60), words, digests(nodes, "home"))
+
+
+def ops(node, key):
+    return [op["op"] for change in node.json("history", "home", "notes", key).lines()
+            for op in change.get("ops", [])]
+
+
+def on_disk(folder, word):
+    found = []
+    for name in os.listdir(folder):
+        if os.path.isfile(os.path.join(folder, name)):
+            with open(os.path.join(folder, name), "rb") as file:
+                found += [name] if word in file.read() else []
+    return found
+
+
+def is_clean(checks, node, name):
+    checks.equal(node.run("verify", "home").code, 0, f"{name} is sound")
+    checks.equal(node.run("shrink").code, 0, f"{name} shrinks")
+    checks.equal(on_disk(node.folder, b"SECRET"), [], f"no file of {name} has an erased value")
+    checks.that(on_disk(node.folder, b"public-k1-0-"), f"{name} has the others of the first import")
+    checks.equal(len(node.json("scan", "home", "notes", "--at", "v1").lines()),
+                 KEYS - len(ERASED), f"{name} shows the rest at the tag")
+
+
+def everywhere(checks):
+    with Place("erase") as place:
+        nodes = [place.node(name) for name in ("eraser", "awake", "away", "late", "far")]
+        eraser, awake, away, late, far = nodes
+        eraser.run("space", "create", "home")
+        eraser.run("collection", "home", "notes", "--type", "register", "--guard", "5", "1")
+        checks.that(eraser.start(), "it runs")
+        joins(checks, eraser, awake)
+        joins(checks, eraser, away)
+        writes(checks, place, eraser, 0)
+        eraser.run("tag", "home", "v1")
+        together(checks, nodes[:3], "all have the rows")
+        checks.equal(away.stop(), 0, "one goes")
+        writes(checks, place, awake, 1)
+        together(checks, nodes[:2], "the others write them over")
+        told = eraser.json("erase", "home", "notes", *ERASED, "--why", "asked for").one()
+        checks.equal((told.get("values"), told.get("held_by")), (2 * len(ERASED), None), "erased")
+        checks.equal(Shapes().wrong("erase", told), "", "as documented")
+        checks.equal(ops(eraser, "k0")[-2:], ["erased", "erased"], "the history says so")
+        checks.that(away.start(), "it is back")
+        joins(checks, awake, late)
+        together(checks, nodes[:4], "all are equal")
+
+        ticket = eraser.json("space", "invite", "home").one().get("ticket", "")
+        checks.equal(eraser.run("bundle", "create", "home", place.path("bundle")).code, 0, "a file")
+        far.run("space", "join", "-", data=ticket + "\n")
+        answer = far.run("bundle", "apply", place.path("bundle"))
+        checks.that(answer.code == 5 and "--trust" in answer.err, "is not believed as such", answer)
+        checks.equal(far.run("bundle", "apply", place.path("bundle"), "--trust").code, 0, "but so")
+        for node in nodes[:4]:
+            checks.that(until(lambda one=node: "put" not in ops(one, ERASED[-1]), 30), "by itself")
+            checks.equal(node.stop(), 0, "it ends")
+        for node in nodes:
+            is_clean(checks, node, os.path.basename(node.folder))
+
+
+def with_administrators(checks):
+    with Place("erase-ruled") as place:
+        nodes = [place.node(name) for name in ("founder", "deputy", "member")]
+        founder, deputy, member = nodes
+        founder.run("space", "create", "home", "--version", "2", "--compactable")
+        founder.run("collection", "home", "notes", "--type", "register")
+        checks.that(founder.start(), "it runs")
+        joins(checks, founder, deputy)
+        joins(checks, founder, member)
+        founder.run("put", "home", "notes", "k", "SECRET")
+        together(checks, nodes, "all are in")
+        answer = member.run("erase", "home", "notes", "k")
+        checks.that(answer.code == 5 and "administrator" in answer.err, "not a member", answer)
+        device = deputy.json("id").one().get("id", "")
+        founder.run("access", "grant", "home", device, "admin", "--level", "2")
+        together(checks, nodes, "there is a second administrator")
+        checks.equal(deputy.stop(), 0, "who goes")
+
+        answer = founder.json("erase", "home", "notes", "k")
+        checks.equal((answer.code, answer.one().get("device")), (1, device), "so the erasure waits")
+        checks.equal(Shapes().wrong("erase", answer.one()), "", "as documented")
+        together(checks, [founder, member], "the member has it")
+        checks.equal(member.run("get", "home", "notes", "k").code, 1, "the key is deleted")
+        checks.equal(ops(member, "k")[-1], "put", "its value can still come back")
+        checks.equal(member.run("erase", "home").code, 1, "the member tells that, too")
+        checks.that(deputy.start(), "the administrator is back")
+        for node in nodes:
+            checks.that(until(lambda one=node: ops(one, "k")[-1] == "erased", 30), "it is erased")
+            checks.equal(node.run("erase", "home").code, 0, "nothing waits")
+
+        founder.run("put", "home", "notes", "last", "SECRET")
+        together(checks, nodes, "all have another value")
+        checks.equal(member.stop(), 0, "the member goes")
+        member.run("put", "home", "notes", "own", "no checkpoint has this")
+        founder.run("erase", "home", "notes", "last")
+        checks.that(until(lambda: ops(founder, "last")[-1] == "erased", 30), "erased without it")
+        checks.that(member.start(), "it is back")
+        checks.that(until(lambda: ops(member, "last")[-1] == "erased", 60), "it asks by itself")
+
+
+def test(checks):
+    everywhere(checks)
+    with_administrators(checks)
+
+
+if __name__ == "__main__":
+    main(test)
