@@ -85,6 +85,7 @@ TESTS := \
     tests/unit/api/test_earlier.c \
     tests/unit/api/test_embedding.c \
     tests/unit/api/test_erase.c \
+    tests/unit/api/test_kept_history.c \
     tests/unit/api/test_feed.c \
     tests/unit/api/test_fields.c \
     tests/unit/api/test_fork.c \

@@ -106,6 +106,7 @@ enum cli_option {
     CLI_OPT_WITHDRAW,
     CLI_OPT_KEEP_SPAN,
     CLI_OPT_HISTORY,
+    CLI_OPT_KEEPS,
     CLI_OPT_TRUST,
     CLI_OPT_FIELD,
     CLI_OPT_COUNT

@@ -58,9 +58,15 @@ static void compact_print_holder(struct cli_context *ctx, const meshsync_compact
     switch (report->held_by) {
     case MESHSYNC_HELD_BY_NOTHING: return;
     case MESHSYNC_HELD_BY_HISTORY:
-        io_text(&ctx->io, "kept:       all versions since ");
-        print_stamp(ctx, stamp);
-        io_text(&ctx->io, ", as --keep says\n");
+        io_text(&ctx->io, "kept:       all versions");
+        io_text(&ctx->io, report->name[0] != '\0' ? " of " : "");
+        print_bytes(ctx, meshsync_bytes_of(report->name));
+        if (stamp != 0) {
+            io_text(&ctx->io, " since ");
+            print_stamp(ctx, stamp);
+        }
+        io_text(&ctx->io,
+                report->name[0] != '\0' ? ", as its --history says\n" : ", as --keep says\n");
         return;
     case MESHSYNC_HELD_BY_TAG:
         io_text(&ctx->io, "kept:       what came after the tag ");

@@ -89,14 +89,14 @@ void print_hex(struct cli_context *ctx, const uint8_t *data, size_t len);
 
 /* policy.c: --ttl as meshsync_txn_set_ttl() takes it; 0: it is not given. */
 int read_ttl(struct cli_context *ctx, uint64_t *ttl_ms);
-/* Is --guard or --ttl given to 'collection'? */
+/* Is --guard, --ttl or --history given to 'collection'? */
 bool policy_given(const struct cli_context *ctx);
 /* What they say. percent: what follows NAME, or NULL. */
 int policy_read(struct cli_context *ctx, const char *percent, meshsync_policy *wish);
 /* Changes those parts of the policy whose options are given. */
 int policy_set(struct cli_context *ctx, meshsync_space *space, const char *collection,
                const meshsync_policy *wish);
-/* Sets "guard" and "ttl_ms", where there are such. False: no memory. */
+/* Sets "guard", "ttl_ms" and "history", where there are such. False: no memory. */
 bool policy_put(json_t *line, meshsync_space *space, const char *collection);
 void policy_print(struct cli_context *ctx, meshsync_space *space, const char *collection);
 

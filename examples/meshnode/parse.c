@@ -139,6 +139,8 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
                            "all versions of so long stay readable, as 30d, 12h or 90min", 0},
     [CLI_OPT_HISTORY] = {"history", "SPAN",
                          "forget older changes, as 'space compact --keep' does (default: none)", 0},
+    [CLI_OPT_KEEPS] = {"history", "SPAN",
+                       "earlier versions that nodes keep: 30d, 'all', 'live' (none), or 'off'", 0},
     [CLI_OPT_KEEP] = {"keep", NULL, "leave the data folders there at the end", 0},
 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The policy of a collection: --guard against mass deletion, and --ttl. */
+/* The policy of a collection: --guard against mass deletion, --ttl and --history. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -15,6 +15,21 @@ int read_ttl(struct cli_context *ctx, uint64_t *ttl_ms)
                ? CLI_EXIT_DONE
                : cli_usage(ctx,
                            "--ttl takes a span such as 90s, 15min or 30d, or 'off', not '%.80s'",
+                           text);
+}
+
+static int policy_read_history(struct cli_context *ctx, uint64_t *ms)
+{
+    const char *text = cli_text(&ctx->args, CLI_OPT_KEEPS);
+    if (text == NULL || strcmp(text, "off") == 0) {
+        return CLI_EXIT_DONE;
+    }
+    *ms = strcmp(text, "all") == 0 ? MESHSYNC_HISTORY_ALL : MESHSYNC_HISTORY_LIVE;
+    return strcmp(text, "all") == 0 || strcmp(text, "live") == 0 || parse_span(text, ms)
+               ? CLI_EXIT_DONE
+               : cli_usage(ctx,
+                           "--history takes a span such as 12h or 30d, 'all', 'live' or 'off', "
+                           "not '%.80s'",
                            text);
 }
 
@@ -41,7 +56,8 @@ static int policy_read_guard(struct cli_context *ctx, const char *percent, meshs
 
 bool policy_given(const struct cli_context *ctx)
 {
-    return cli_given(&ctx->args, CLI_OPT_GUARD) || cli_given(&ctx->args, CLI_OPT_TTL);
+    return cli_given(&ctx->args, CLI_OPT_GUARD) || cli_given(&ctx->args, CLI_OPT_TTL) ||
+           cli_given(&ctx->args, CLI_OPT_KEEPS);
 }
 
 int policy_read(struct cli_context *ctx, const char *percent, meshsync_policy *wish)
@@ -49,6 +65,7 @@ int policy_read(struct cli_context *ctx, const char *percent, meshsync_policy *w
     *wish = (meshsync_policy){.size = sizeof *wish};
     int code = read_ttl(ctx, &wish->ttl_ms);
     wish->ttl_ms = wish->ttl_ms == MESHSYNC_TTL_NONE ? 0 : wish->ttl_ms;
+    code = code == CLI_EXIT_DONE ? policy_read_history(ctx, &wish->history_ms) : code;
     return code == CLI_EXIT_DONE ? policy_read_guard(ctx, percent, wish) : code;
 }
 
@@ -67,6 +84,9 @@ int policy_set(struct cli_context *ctx, meshsync_space *space, const char *colle
     }
     if (cli_given(&ctx->args, CLI_OPT_TTL)) {
         policy.ttl_ms = wish->ttl_ms;
+    }
+    if (cli_given(&ctx->args, CLI_OPT_KEEPS)) {
+        policy.history_ms = wish->history_ms;
     }
     if (status == MESHSYNC_OK) {
         status = meshsync_collection_set_policy(space, collection, &policy, &error);
@@ -93,10 +113,21 @@ static json_t *policy_guard_json(const meshsync_policy *policy)
     return NULL;
 }
 
+/* As --history takes it. */
+static const char *policy_history(uint64_t ms, char span[32])
+{
+    return ms == MESHSYNC_HISTORY_ALL    ? "all"
+           : ms == MESHSYNC_HISTORY_LIVE ? "live"
+                                         : format_span(ms, span);
+}
+
 bool policy_put(json_t *line, meshsync_space *space, const char *collection)
 {
     const meshsync_policy policy = policy_of(space, collection);
-    return (policy.guard_keys == 0 || json_put(line, "guard", policy_guard_json(&policy))) &&
+    char span[32];
+    return (policy.history_ms == 0 ||
+            json_put(line, "history", json_string(policy_history(policy.history_ms, span)))) &&
+           (policy.guard_keys == 0 || json_put(line, "guard", policy_guard_json(&policy))) &&
            (policy.ttl_ms == 0 || json_put(line, "ttl_ms", json_of_u64(policy.ttl_ms)));
 }
 
@@ -110,5 +141,8 @@ void policy_print(struct cli_context *ctx, meshsync_space *space, const char *co
     }
     if (policy.ttl_ms > 0) {
         io_printf(&ctx->io, "; values end after %s", format_span(policy.ttl_ms, span));
+    }
+    if (policy.history_ms > 0) {
+        io_printf(&ctx->io, "; history %s", policy_history(policy.history_ms, span));
     }
 }

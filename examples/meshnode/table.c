@@ -179,7 +179,8 @@ static const struct cli_command commands[] = {
     {"collection list", "SPACE", "The collections of a space", NULL, 0, 0, 1, 1, cmd_collection},
     {"collection", "SPACE NAME", "Make a collection, or change its view, priority or policy", NULL,
      CLI_BIT(CLI_OPT_TYPE) | CLI_BIT(CLI_OPT_VIEW) | CLI_BIT(CLI_OPT_PRIORITY) |
-         CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_GUARD) | CLI_BIT(CLI_OPT_TTL),
+         CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_GUARD) | CLI_BIT(CLI_OPT_TTL) |
+         CLI_BIT(CLI_OPT_KEEPS),
      CLI_WRITES, 2, 3, cmd_collection},
     {"meter", "off|critical|notes", "Say whether links cost, and what goes over them by itself",
      NULL, 0, CLI_RUNNING, 1, 1, cmd_meter},

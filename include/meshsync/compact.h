@@ -49,15 +49,16 @@ typedef struct meshsync_compact_report {
                                holds. */
     int32_t held_by;      /**< enum meshsync_held_by. */
     uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The peer or administrator; or zeros. */
-    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The tag that holds them, or the device's name in
-                                                 the space; "": it has none. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< The tag that holds them, the collection whose
+                                                 policy does, or the device's name in the space; or
+                                                 "". */
     uint8_t reserved[3];                    /**< 0. */
     uint64_t trimmed; /**< Changes of which only the part that lives is left. */
 } meshsync_compact_report;
 
 /**
  * Forget changes of a space of which nothing lives any more, as far as its tags, its peers and
- * options->keep_ms allow. Reads and writes go on meanwhile.
+ * options->keep_ms allow, and the policy of each collection. Reads and writes go on meanwhile.
  *
  * Only this node forgets. Nothing that was deleted comes back, here or elsewhere, and peers that
  * lack changes still get all that lives. Reading a version from before readable_ms gives

@@ -107,7 +107,7 @@ typedef struct meshsync_options {
                                          listen, and those of tickets; the node dials them after a
                                          restart. 0: the node keeps none, and deletes those kept
                                          earlier. */
-    uint64_t history_ms;            /**< 0, the default: earlier versions stay readable for ever.
+    uint64_t history_ms;            /**< 0, the default: only policies make a node forget.
                                          1000 to 100 years: those of so long stay so, and a started
                                          node forgets older changes of which nothing lives any more,
                                          as meshsync_space_compact() does. */

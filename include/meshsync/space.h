@@ -237,6 +237,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_collection_set_priority(meshsync_space *space, const char *collection,
                                  meshsync_priority priority, meshsync_error *error);
 
+/** For meshsync_policy.history_ms: only what lives is kept. */
+#define MESHSYNC_HISTORY_LIVE UINT64_C(1)
+/** For meshsync_policy.history_ms: compacting leaves the collection alone. */
+#define MESHSYNC_HISTORY_ALL UINT64_MAX
+
 /**
  * What holds for a collection at all nodes. Set size first; zeros mean nothing special.
  *
@@ -252,6 +257,9 @@ typedef struct meshsync_policy {
     uint64_t guard_percent; /**< And so many of a hundred, up to 99; 0: 50. */
     uint64_t ttl_ms;        /**< Values that are put from now on end after so long, unless their
                                  transaction says otherwise (meshsync_txn_set_ttl()); 0: never. */
+    uint64_t history_ms; /**< Earlier versions of the collection stay readable for so long; started
+                                 nodes forget older ones, unless their option history_ms says more.
+                                 Or one of the two values above. 0: each node decides. */
 } meshsync_policy;
 
 /**
@@ -259,10 +267,11 @@ typedef struct meshsync_policy {
  * places set concurrently the last one counts. Versions before this function ignore it.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID    A name or number is out of range.
- * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
- * @retval MESHSYNC_E_TYPE       Counters and sets have no time to live.
- * @retval MESHSYNC_E_REFUSED    The space has administrators, and this device is none.
+ * @retval MESHSYNC_E_INVALID      A name or number is out of range.
+ * @retval MESHSYNC_E_NOT_FOUND    There is no such collection.
+ * @retval MESHSYNC_E_TYPE         Counters and sets have no time to live.
+ * @retval MESHSYNC_E_REFUSED      The space has administrators, and this device is none.
+ * @retval MESHSYNC_E_UNSUPPORTED  The history is to be limited, and the space keeps all for good.
  * @threads Any. Blocks on the disk if the policy is new.
  * @since 0.1
  */

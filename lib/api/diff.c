@@ -71,12 +71,14 @@ static void diff_release(struct msy_owned *owned)
 /* ---- Opening ---- */
 
 /* The changes that a version includes; NULL: all of now. */
-static meshsync_status diff_place(struct msy_store_txn *txn, uint32_t space, const char *version,
-                                  struct msy_cut *cut, meshsync_error *error)
+static meshsync_status diff_place(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                  const char *version, struct msy_cut *cut, meshsync_error *error)
 {
     uint64_t last = 0;
     if (version != NULL) {
-        return msy_moment_find(txn, space, version, cut, error);
+        meshsync_status status = msy_moment_find(txn, space, version, cut, error);
+        return status == MESHSYNC_OK ? msy_since_check_cut(txn, space, collection, cut, error)
+                                     : status;
     }
     meshsync_status status = msy_history_last_lsn(txn, &last);
     msy_cut_until(cut, last);
@@ -84,11 +86,13 @@ static meshsync_status diff_place(struct msy_store_txn *txn, uint32_t space, con
 }
 
 static meshsync_status diff_collection(struct msy_store_txn *txn, uint32_t space,
-                                       meshsync_bytes name, meshsync_error *error)
+                                       meshsync_bytes name, uint32_t *collection,
+                                       meshsync_error *error)
 {
-    struct msy_schema schema;
+    struct msy_schema schema = {.collection = MSY_FLOORS_ALL};
     meshsync_status status =
         name.len > 0 ? msy_schema_find(txn, space, name, &schema) : MESHSYNC_OK;
+    *collection = schema.collection != 0 ? schema.collection : MSY_FLOORS_ANY;
     return status == MESHSYNC_E_NOT_FOUND
                ? msy_fail(error, status, "there is no collection \"%.*s\"", (int)name.len,
                           (const char *)name.data)
@@ -101,6 +105,7 @@ static meshsync_status diff_start(meshsync_diff *diff, const char *before, const
     const meshsync_space *space = diff->space;
     struct msy_store_txn *txn = NULL;
     size_t prefix_len = 0;
+    uint32_t collection = 0;
     if (options->collection != NULL) {
         memcpy(diff->collection, options->collection, strlen(options->collection));
     }
@@ -117,12 +122,12 @@ static meshsync_status diff_start(meshsync_diff *diff, const char *before, const
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = diff_collection(txn, space->number, of.collection, error);
+    status = diff_collection(txn, space->number, of.collection, &collection, error);
     if (status == MESHSYNC_OK) {
-        status = diff_place(txn, space->number, before, &diff->before, error);
+        status = diff_place(txn, space->number, collection, before, &diff->before, error);
     }
     if (status == MESHSYNC_OK) {
-        status = diff_place(txn, space->number, after, &diff->after, error);
+        status = diff_place(txn, space->number, collection, after, &diff->after, error);
     }
     msy_node_end_read(txn);
     msy_diff_init(&diff->diff, &space->node->alloc, &of);

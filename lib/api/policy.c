@@ -16,6 +16,35 @@ static meshsync_status policy_enter(meshsync_space *handle, const char *collecti
     return status == MESHSYNC_OK ? msy_check_given(policy, "policy", error) : status;
 }
 
+/* Without a record it is all zeros. */
+static meshsync_status policy_read(meshsync_space *space, const char *collection,
+                                   meshsync_policy *policy, meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_schema schema;
+    struct msy_policy found;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_schema_find(txn, space->number, msy_key_name(collection), &schema);
+    if (status == MESHSYNC_OK) {
+        status = msy_policy_find(txn, space->number, msy_key_name(collection), &found);
+        if (status == MESHSYNC_OK) {
+            policy->guard_keys = found.guard.keys;
+            policy->guard_percent = found.guard.percent;
+            policy->ttl_ms = found.ttl_ms;
+            policy->history_ms = found.history_ms;
+        }
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "collection \"%s\": %s", collection,
+                          status == MESHSYNC_E_NOT_FOUND ? "there is none" : "it cannot be read");
+}
+
 meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char *collection,
                                                const meshsync_policy *policy, meshsync_error *error)
 {
@@ -24,6 +53,12 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
     meshsync_status status = policy_enter(space, collection, policy, &space, error);
     if (status == MESHSYNC_OK) {
         status = msy_check_read_sized(policy, &full, sizeof full, "policy", error);
+    }
+    /* A program that knows nothing of the history leaves it as it is. */
+    if (status == MESHSYNC_OK && policy->size <= offsetof(meshsync_policy, history_ms)) {
+        meshsync_policy old = {.history_ms = 0};
+        status = policy_read(space, collection, &old, error);
+        full.history_ms = old.history_ms;
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -43,34 +78,6 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
     status = msy_check_said(status, &words, "changing the policy", error);
     msy_news_leave(&space->node->news);
     return status;
-}
-
-/* Without a record it is all zeros. */
-static meshsync_status policy_read(meshsync_space *space, const char *collection,
-                                   meshsync_policy *policy, meshsync_error *error)
-{
-    struct msy_store_txn *txn = NULL;
-    struct msy_schema schema;
-    struct msy_policy found;
-    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_schema_find(txn, space->number, msy_key_name(collection), &schema);
-    if (status == MESHSYNC_OK) {
-        status = msy_policy_find(txn, space->number, msy_key_name(collection), &found);
-        if (status == MESHSYNC_OK) {
-            policy->guard_keys = found.guard.keys;
-            policy->guard_percent = found.guard.percent;
-            policy->ttl_ms = found.ttl_ms;
-        }
-        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-    }
-    msy_node_end_read(txn);
-    return status == MESHSYNC_OK
-               ? status
-               : msy_fail(error, status, "collection \"%s\": %s", collection,
-                          status == MESHSYNC_E_NOT_FOUND ? "there is none" : "it cannot be read");
 }
 
 meshsync_status meshsync_collection_get_policy(meshsync_space *space, const char *collection,

@@ -148,6 +148,9 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
     msy_cut_init(&cut, &draft->space->node->alloc);
     meshsync_status status = msy_moment_find(txn, space, version, &cut, error);
     if (status == MESHSYNC_OK) {
+        status = msy_since_check_cut(txn, space, MSY_FLOORS_ALL, &cut, error);
+    }
+    if (status == MESHSYNC_OK) {
         status = msy_cut_write(txn, space, cut.last, out);
     }
     if (status == MESHSYNC_OK) {

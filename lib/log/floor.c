@@ -6,7 +6,6 @@
 #include "log/schema.h"
 
 enum {
-    FLOOR_BYTES = 24,
     PART_OPS = MSY_DEAD_PART_OPS,
     PART_BYTES = MSY_DEAD_PART_BYTES,
     PARTS_MAX = MSY_CHANGE_OPS_MAX / PART_OPS, /* At most 64: a bit for each. */
@@ -48,6 +47,25 @@ static meshsync_status floor_put_dead(struct msy_store_txn *txn, uint32_t space,
                          msy_bytes(value, sizeof value), MSY_PUT_ANY);
 }
 
+meshsync_bytes msy_floor_pack(const struct msy_floor *floor, uint8_t value[MSY_FLOOR_BYTES])
+{
+    msy_put_be64(value, floor->lsn);
+    msy_put_be64(value + 8, floor->past);
+    msy_put_be64(value + 16, floor->hlc);
+    return msy_bytes(value, MSY_FLOOR_BYTES);
+}
+
+meshsync_status msy_floor_unpack(meshsync_bytes value, struct msy_floor *floor)
+{
+    if (value.len != MSY_FLOOR_BYTES) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    *floor = (struct msy_floor){.lsn = msy_get_be64(value.data),
+                                .past = msy_get_be64(value.data + 8),
+                                .hlc = msy_get_be64(value.data + 16)};
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_floor_read(struct msy_store_txn *txn, uint32_t space, struct msy_floor *floor)
 {
     uint8_t key[5];
@@ -58,13 +76,8 @@ meshsync_status msy_floor_read(struct msy_store_txn *txn, uint32_t space, struct
     }
     meshsync_status status = msy_store_get(txn, MSY_TABLE_SPACES,
                                            msy_key_space(key, space, MSY_SPACE_ROW_FLOOR), &value);
-    if (status == MESHSYNC_OK && value.len != FLOOR_BYTES) {
-        return MESHSYNC_E_STORE_CORRUPT;
-    }
     if (status == MESHSYNC_OK) {
-        floor->lsn = msy_get_be64(value.data);
-        floor->past = msy_get_be64(value.data + 8);
-        floor->hlc = msy_get_be64(value.data + 16);
+        status = msy_floor_unpack(value, floor);
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? floor_dead(txn, space, &floor->dead)
@@ -75,16 +88,13 @@ meshsync_status msy_floor_write(struct msy_store_txn *txn, uint32_t space,
                                 const struct msy_floor *floor)
 {
     uint8_t key[5];
-    uint8_t value[FLOOR_BYTES];
+    uint8_t value[MSY_FLOOR_BYTES];
     meshsync_status status = msy_log_need(txn, MSY_NEED_FORGOTTEN);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    msy_put_be64(value, floor->lsn);
-    msy_put_be64(value + 8, floor->past);
-    msy_put_be64(value + 16, floor->hlc);
     return msy_store_put(txn, MSY_TABLE_SPACES, msy_key_space(key, space, MSY_SPACE_ROW_FLOOR),
-                         msy_bytes(value, sizeof value), MSY_PUT_ANY);
+                         msy_floor_pack(floor, value), MSY_PUT_ANY);
 }
 
 /* A row of notes, or its absence: value.len is 0 then. */

@@ -5,8 +5,8 @@
  * comes again, a cause that is satisfied, and a victim that is dead.
  *
  * What a forgotten change had killed is noted at the changes that stay: their dead ops. A replay of
- * the log passes over these ops, so it still gives the state. Of a space there is one floor: every
- * change before it was looked at. From the floor on the log is whole.
+ * the log passes over these ops, so it still gives the state. From the floor of a space on its log
+ * is whole. Every change before it was looked at, but for collections that lag (log/floors.h).
  *
  * A change of which little lives is trimmed (wire/change_trim.h). Its ops that are gone or blank
  * are all noted as dead, also those that never were values.
@@ -25,6 +25,11 @@ struct msy_floor {
     uint64_t hlc;  /* No change before `past` has a greater stamp. */
     uint64_t dead; /* How many ops are noted as dead in the space. Kept by the functions below. */
 };
+
+/* A floor as the value of a row, without `dead`. */
+enum { MSY_FLOOR_BYTES = 24 };
+meshsync_bytes msy_floor_pack(const struct msy_floor *floor, uint8_t value[MSY_FLOOR_BYTES]);
+meshsync_status msy_floor_unpack(meshsync_bytes value, struct msy_floor *floor);
 
 meshsync_status msy_floor_read(struct msy_store_txn *txn, uint32_t space, struct msy_floor *floor);
 /* Writes all but `dead`. */

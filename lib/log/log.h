@@ -6,6 +6,7 @@
 #include "log/called.h"
 #include "log/due.h"
 #include "log/floor.h"
+#include "log/floors.h"
 #include "log/history.h"
 #include "log/holes.h"
 #include "log/owing.h"

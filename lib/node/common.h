@@ -65,10 +65,11 @@ struct meshsync_node {
     struct msy_waits waits;
     struct msy_watches watches;
     pthread_t compactor; /* Forgets old changes (compact.h); joined while compacts is true. */
-    bool compacts;
-    bool in_callback;        /* The network's thread runs a callback of the application. */
-    _Atomic bool syncing;    /* A caller waits for a round of syncing. */
-    _Atomic uint64_t rounds; /* Number of rounds so far. */
+    _Atomic bool compacts;
+    _Atomic bool may_compact; /* The node was started. */
+    bool in_callback;         /* The network's thread runs a callback of the application. */
+    _Atomic bool syncing;     /* A caller waits for a round of syncing. */
+    _Atomic uint64_t rounds;  /* Number of rounds so far. */
     _Atomic uint64_t schema_generation; /* Raised when schemas or members may have changed. */
     _Atomic uint64_t snapshots_held;
     _Atomic(struct msy_merge_entry *) merges; /* Grows only; freed when the node closes. */

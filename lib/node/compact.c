@@ -8,16 +8,19 @@
 
 /* Pause between two rounds of the thread: a tenth of the history that stays, within these. */
 enum { COMPACT_ROUNDS = 10, COMPACT_ROUND_MS_MIN = 1000, COMPACT_ROUND_MS_MAX = 3600000 };
+enum { COMPACT_LIVE_ROUND_MS = 10000 }; /* For a collection that keeps none. */
 
 /* A checkpoint and its answers stay for ever. The thread asks for one when so many bytes wait. */
 enum { COMPACT_ASK_BYTES = 65536 };
 /* How long a caller waits for the answers of administrators. */
 enum { COMPACT_ANSWERS_MS = 3000 };
 
-/* ---- One space ---- */
+/* ---- One floor ---- */
 
-/* How far a space can forget now. */
+/* How far a floor can move now. */
 struct compact_plan {
+    uint32_t collection; /* Whose it is (log/floors.h). */
+    uint64_t keep_ms;
     struct msy_keep keep;
     uint64_t wanted;    /* keep.lsn if administrators had signed for all. */
     uint64_t looked_at; /* Changes from the floor up to keep.lsn. */
@@ -78,7 +81,7 @@ static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn
     uint64_t listed = 0;
     plan->wanted = plan->keep.lsn;
     plan->trims = msy_history_next_trim(txn, space->number, &listed) == MESHSYNC_OK;
-    status = msy_floor_read(txn, space->number, &floor);
+    status = msy_floors_read(txn, space->number, plan->collection, &floor);
     if (status == MESHSYNC_OK && wish->judge != NULL) {
         status = msy_keep_final(&in, wish->judge, node->id, &plan->keep);
     }
@@ -91,8 +94,8 @@ static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn
 }
 
 /* Finds out how far the space may forget, and who holds the rest. */
-static meshsync_status compact_plan(meshsync_space *space, const meshsync_compact_options *options,
-                                    struct compact_plan *plan, meshsync_error *error)
+static meshsync_status compact_plan(meshsync_space *space, struct compact_plan *plan,
+                                    meshsync_error *error)
 {
     meshsync_node *node = space->node;
     struct msy_store_txn *txn = NULL;
@@ -104,7 +107,8 @@ static meshsync_status compact_plan(meshsync_space *space, const meshsync_compac
     status = msy_compact_allowed(space, txn, &judge, error);
     if (status == MESHSYNC_OK) {
         const struct msy_keep_wish wish = {.now_ms = msy_node_unix_ms(node),
-                                           .keep_ms = options->keep_ms,
+                                           .keep_ms = plan->keep_ms,
+                                           .collection = plan->collection,
                                            .lag = compact_lag,
                                            .user = node,
                                            .judge = judge};
@@ -130,15 +134,17 @@ meshsync_status msy_compact_step(meshsync_node *node, const struct msy_replica_e
     return status;
 }
 
-static meshsync_status compact_run(meshsync_space *space, uint64_t limit, uint32_t ask_bytes,
-                                   meshsync_compact_report *report, meshsync_error *error)
+static meshsync_status compact_run(meshsync_space *space, const struct compact_plan *plan,
+                                   uint32_t ask_bytes, meshsync_compact_report *report,
+                                   meshsync_error *error)
 {
     struct msy_steps steps;
     struct msy_answer answer = {.space = space->number};
     msy_steps_init(&steps, space->node);
     const struct msy_replica_event event = {.type = MSY_REPLICA_FORGET,
                                             .space = space->number,
-                                            .lsn = limit,
+                                            .lsn = plan->wanted,
+                                            .collection = plan->collection,
                                             .ask_bytes = ask_bytes,
                                             .brake = &steps.brake};
     meshsync_status status = MESHSYNC_OK;
@@ -195,15 +201,15 @@ bool msy_compact_rest(meshsync_node *node, uint32_t *waited_ms)
 }
 
 /* Plans anew while answers to a checkpoint can come. */
-static meshsync_status compact_await(meshsync_space *space, const meshsync_compact_options *options,
-                                     struct compact_plan *plan, meshsync_error *error)
+static meshsync_status compact_await(meshsync_space *space, struct compact_plan *plan,
+                                     meshsync_error *error)
 {
     uint32_t waited_ms = 0;
     meshsync_status status = MESHSYNC_OK;
     const uint64_t wanted = plan->wanted; /* What is written meanwhile is not waited for. */
     while (status == MESHSYNC_OK && plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR &&
            plan->keep.lsn < wanted && msy_compact_rest(space->node, &waited_ms)) {
-        status = compact_plan(space, options, plan, error);
+        status = compact_plan(space, plan, error);
     }
     return status;
 }
@@ -220,104 +226,241 @@ static meshsync_status compact_round(meshsync_space *space, const struct compact
     }
     const uint64_t changes = report->changes + report->trimmed;
     const uint64_t before = compact_used(space->node);
-    meshsync_status status = compact_run(space, plan->wanted, ask_bytes, report, error);
+    meshsync_status status = compact_run(space, plan, ask_bytes, report, error);
     const uint64_t after =
         report->changes + report->trimmed > changes ? compact_used(space->node) : before;
     report->bytes += after < before ? before - after : 0;
     return status;
 }
 
-static meshsync_status compact_space(meshsync_space *space, const meshsync_compact_options *options,
-                                     bool waits, meshsync_compact_report *report,
+/* What a call, or a round of the thread, is to do with a space. */
+struct compact_job {
+    meshsync_space *space;
+    meshsync_compact_options options;
+    bool asked;           /* By a caller. */
+    bool others;          /* Also collections whose policy says nothing. */
+    bool waited;          /* For administrators: once is enough. */
+    uint64_t shortest_ms; /* Lowered to the histories of policies. */
+    meshsync_compact_report *report;
+};
+
+static meshsync_status compact_floor(struct compact_job *job, struct compact_plan *plan,
                                      meshsync_error *error)
 {
-    struct compact_plan plan;
-    meshsync_status status = compact_plan(space, options, &plan, error);
-    if (status == MESHSYNC_OK && options->dry_run != 0) {
-        report->looked_at = plan.looked_at;
-    } else if (status == MESHSYNC_OK) {
-        status = compact_round(space, &plan, waits ? 1 : COMPACT_ASK_BYTES, report, error);
-        if (status == MESHSYNC_OK && waits && plan.keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR) {
-            plan.looked_at = 0;
-            status = compact_await(space, options, &plan, error);
-            if (status == MESHSYNC_OK && plan.looked_at > 0) {
-                status = compact_round(space, &plan, 0, report, error);
+    meshsync_compact_report *report = job->report;
+    const uint64_t looked_at = report->looked_at; /* All floors pass the same changes. */
+    meshsync_status status = compact_plan(job->space, plan, error);
+    report->looked_at = status == MESHSYNC_OK && job->options.dry_run != 0 ? plan->looked_at : 0;
+    if (status == MESHSYNC_OK && job->options.dry_run == 0) {
+        status = compact_round(job->space, plan, job->asked ? 1 : COMPACT_ASK_BYTES, report, error);
+        if (status == MESHSYNC_OK && job->asked && !job->waited &&
+            plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR) {
+            job->waited = true;
+            plan->looked_at = 0;
+            status = compact_await(job->space, plan, error);
+            if (status == MESHSYNC_OK && plan->looked_at > 0) {
+                status = compact_round(job->space, plan, 0, report, error);
             }
         }
     }
-    if (status != MESHSYNC_OK) {
-        return status;
+    report->looked_at = looked_at > report->looked_at ? looked_at : report->looked_at;
+    return status;
+}
+
+/* ---- One space ---- */
+
+/* Goes to the next collection that has a floor of its own, or is to get one. E_END. */
+static meshsync_status compact_next(meshsync_space *space, struct msy_schema *schema,
+                                    uint64_t *history_ms)
+{
+    struct msy_store_txn *txn = NULL;
+    bool has = false;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, NULL);
+    while (status == MESHSYNC_OK && !has) {
+        struct msy_policy policy = {.history_ms = 0};
+        char after[sizeof schema->name];
+        memcpy(after, schema->name, sizeof after);
+        status = msy_schema_next(txn, space->number, msy_key_name(after), schema);
+        if (status == MESHSYNC_OK) {
+            status = msy_policy_find(txn, space->number, msy_key_name(schema->name), &policy);
+            *history_ms = status == MESHSYNC_OK ? policy.history_ms : 0;
+            has = *history_ms != 0;
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+            if (status == MESHSYNC_OK && !has && schema->collection != 0) {
+                status = msy_floors_has(txn, space->number, schema->collection, &has);
+            }
+        }
     }
-    report->held_by = plan.keep.held_by;
-    report->held_ms = plan.keep.held_ms;
-    memcpy(report->device, plan.keep.device, sizeof report->device);
-    memcpy(report->name, plan.keep.name, sizeof report->name);
-    return compact_since(space, &report->readable_ms, error);
+    msy_node_end_read(txn);
+    return status;
+}
+
+/* The first that holds something is told. collection: NULL, or the one whose policy it is. */
+static void compact_tell(meshsync_compact_report *report, const struct msy_keep *keep,
+                         const char *collection)
+{
+    if (report->held_by != MESHSYNC_HELD_BY_NOTHING) {
+        return;
+    }
+    const bool by_policy = keep->held_by == MESHSYNC_HELD_BY_HISTORY && collection != NULL;
+    report->held_by = keep->held_by;
+    report->held_ms = keep->held_ms;
+    memcpy(report->device, keep->device, sizeof report->device);
+    memcpy(report->name, by_policy ? collection : keep->name, sizeof report->name);
+}
+
+static meshsync_status compact_collection(struct compact_job *job, const struct msy_schema *schema,
+                                          uint64_t history_ms, meshsync_error *error)
+{
+    const bool longer = history_ms > MESHSYNC_HISTORY_LIVE && history_ms > job->options.keep_ms;
+    struct compact_plan plan = {.collection = schema->collection,
+                                .keep_ms = longer ? history_ms : job->options.keep_ms,
+                                .keep = {.held_by = MESHSYNC_HELD_BY_HISTORY}};
+    if (history_ms == 0 && !job->others) {
+        return MESHSYNC_OK;
+    }
+    const uint64_t span_ms =
+        plan.keep_ms > 0 ? plan.keep_ms : (uint64_t)COMPACT_ROUNDS * COMPACT_LIVE_ROUND_MS;
+    job->shortest_ms = span_ms < job->shortest_ms ? span_ms : job->shortest_ms;
+    if (schema->collection == 0) {
+        return MESHSYNC_OK; /* Nobody has written in it yet. */
+    }
+    meshsync_status status =
+        history_ms == MESHSYNC_HISTORY_ALL ? MESHSYNC_OK : compact_floor(job, &plan, error);
+    compact_tell(job->report, &plan.keep, longer ? schema->name : NULL);
+    return status;
+}
+
+static meshsync_status compact_space(struct compact_job *job, meshsync_error *error)
+{
+    struct compact_plan plan = {.collection = MSY_FLOORS_OTHERS, .keep_ms = job->options.keep_ms};
+    struct msy_schema schema = {.name = ""};
+    meshsync_status status = job->others ? compact_floor(job, &plan, error) : MESHSYNC_OK;
+    compact_tell(job->report, &plan.keep, NULL);
+    while (status == MESHSYNC_OK) {
+        uint64_t history_ms = 0;
+        status = compact_next(job->space, &schema, &history_ms);
+        if (status == MESHSYNC_OK) {
+            status = compact_collection(job, &schema, history_ms, error);
+        } else if (status != MESHSYNC_E_END) {
+            (void)msy_fail(error, status, "the policies cannot be read: %s",
+                           meshsync_strerror(status));
+        }
+    }
+    return status == MESHSYNC_E_END ? compact_since(job->space, &job->report->readable_ms, error)
+                                    : status;
 }
 
 meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_options *options,
                                   meshsync_compact_report *report, meshsync_error *error)
 {
-    return compact_space(space, options, true, report, error);
+    struct compact_job job = {
+        .space = space, .options = *options, .asked = true, .others = true, .report = report};
+    return compact_space(&job, error);
 }
 
 /* ---- By itself ---- */
 
-/* Failures are logged, and the next round tries again. */
-static void compact_all(meshsync_node *node)
+/* Failures are logged, and the next round tries again. Returns the shortest history. */
+static uint64_t compact_all(meshsync_node *node)
 {
-    const meshsync_compact_options options = {.keep_ms = node->options.history_ms};
+    const uint64_t history_ms = node->options.history_ms;
+    uint64_t shortest_ms = history_ms != 0 ? history_ms : UINT64_MAX;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; status != MESHSYNC_E_END && !msy_news_closing(&node->news); i++) {
         meshsync_compact_report report = {.changes = 0};
-        meshsync_space *space = NULL;
+        struct compact_job job = {.options = {.keep_ms = history_ms},
+                                  .others = history_ms != 0,
+                                  .shortest_ms = shortest_ms,
+                                  .report = &report};
         meshsync_error error;
-        status = msy_spaces_at(node, i, &space, &error);
+        status = msy_spaces_at(node, i, &job.space, &error);
         if (status != MESHSYNC_OK) {
             continue;
         }
-        status = compact_space(space, &options, false, &report, &error);
+        status = compact_space(&job, &error);
+        shortest_ms = job.shortest_ms;
         if (status != MESHSYNC_OK && status != MESHSYNC_E_UNSUPPORTED &&
             status != MESHSYNC_E_CANCELLED) {
             msy_log_write(&node->log, MSY_LOG_WARN, "forget", "space %u: %s, tried again later",
-                          (unsigned)space->number, meshsync_strerror(status));
+                          (unsigned)job.space->number, meshsync_strerror(status));
         } else if (report.changes + report.trimmed > 0) {
             msy_log_write(
                 &node->log, MSY_LOG_INFO, "forget",
                 "space %u: %llu changes forgotten, %llu trimmed, %llu bytes free for new data",
-                (unsigned)space->number, (unsigned long long)report.changes,
+                (unsigned)job.space->number, (unsigned long long)report.changes,
                 (unsigned long long)report.trimmed, (unsigned long long)report.bytes);
         }
     }
+    return shortest_ms;
 }
 
 static void *compact_main(void *user)
 {
     meshsync_node *node = (meshsync_node *)user;
     uint64_t pause_ms = node->options.history_ms / COMPACT_ROUNDS;
-    pause_ms = pause_ms < COMPACT_ROUND_MS_MAX ? pause_ms : COMPACT_ROUND_MS_MAX;
-    pause_ms = pause_ms > COMPACT_ROUND_MS_MIN ? pause_ms : COMPACT_ROUND_MS_MIN;
-    while (msy_news_rest(&node->news, pause_ms)) {
-        compact_all(node);
+    for (;;) {
+        pause_ms = pause_ms < COMPACT_ROUND_MS_MAX ? pause_ms : COMPACT_ROUND_MS_MAX;
+        pause_ms = pause_ms > COMPACT_ROUND_MS_MIN ? pause_ms : COMPACT_ROUND_MS_MIN;
+        if (!msy_news_rest(&node->news, pause_ms)) {
+            return NULL;
+        }
+        pause_ms = compact_all(node) / COMPACT_ROUNDS;
     }
-    return NULL;
 }
 
-meshsync_status msy_compact_start(meshsync_node *node, meshsync_error *error)
+/* Does a policy of the space ask for forgetting? What cannot be read asks for nothing. */
+static bool compact_is_wanted(meshsync_node *node, uint32_t space)
 {
-    if (node->options.history_ms == 0 || node->compacts) {
+    struct msy_store_txn *txn = NULL;
+    struct msy_policy policy = {.name = ""};
+    meshsync_status status = msy_node_begin_read(node, &txn, NULL);
+    while (status == MESHSYNC_OK &&
+           (policy.history_ms == 0 || policy.history_ms == MESHSYNC_HISTORY_ALL)) {
+        char after[sizeof policy.name];
+        memcpy(after, policy.name, sizeof after);
+        status = msy_policy_next(txn, space, msy_key_name(after), &policy);
+    }
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK;
+}
+
+/* The writer and whoever starts the node may both come here. */
+static meshsync_status compact_begin(meshsync_node *node, meshsync_error *error)
+{
+    if (atomic_exchange(&node->compacts, true)) {
         return MESHSYNC_OK;
     }
     meshsync_status status =
         msy_thread_start(&node->compactor, "meshsync-forget", false, compact_main, node, error);
-    node->compacts = status == MESHSYNC_OK;
+    atomic_store(&node->compacts, status == MESHSYNC_OK);
     return status;
+}
+
+meshsync_status msy_compact_start(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    bool wanted = node->options.history_ms != 0;
+    atomic_store(&node->may_compact, true);
+    for (uint32_t i = 0; !wanted && msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        wanted = compact_is_wanted(node, space->number);
+    }
+    return wanted ? compact_begin(node, error) : MESHSYNC_OK;
+}
+
+void msy_compact_look(meshsync_node *node, uint32_t space)
+{
+    meshsync_error error;
+    if (space != 0 && atomic_load(&node->may_compact) && !atomic_load(&node->compacts) &&
+        compact_is_wanted(node, space) && compact_begin(node, &error) != MESHSYNC_OK) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "forget", "policies are not followed: %s",
+                      error.message);
+    }
 }
 
 void msy_compact_join(meshsync_node *node)
 {
-    if (node->compacts) {
+    if (atomic_load(&node->compacts)) {
         (void)pthread_join(node->compactor, NULL);
-        node->compacts = false;
     }
 }

@@ -22,9 +22,11 @@ meshsync_status msy_compact_step(meshsync_node *node, const struct msy_replica_e
 /* Rests while answers of administrators can come. False: that was long enough, or in vain. */
 bool msy_compact_rest(meshsync_node *node, uint32_t *waited_ms);
 
-/* Starts the thread that keeps only so much history as the option history_ms says. Nothing happens
- * if that is 0, or if it runs. */
+/* The node is started: so is the thread that keeps only so much history as the option history_ms
+ * and the policies say, if one of them limits it. */
 meshsync_status msy_compact_start(meshsync_node *node, meshsync_error *error);
+/* Control records of a space have changed: a policy may need that thread now. */
+void msy_compact_look(meshsync_node *node, uint32_t space);
 /* Waits until the thread has ended, after msy_news_close() and the end of the writer. */
 void msy_compact_join(meshsync_node *node);
 

@@ -3,9 +3,20 @@
 
 #include "base/path.h"
 #include "node/admin.h"
+#include "node/compact.h"
 #include "wire/msgpack_check.h"
 
 enum { POLICY_BYTES_MAX = 1 << 20, POLICY_ELEMENTS = 7 };
+
+static enum msy_policy_history policy_history(uint64_t ms)
+{
+    switch (ms) {
+    case 0: return MSY_HISTORY_UNSAID;
+    case MESHSYNC_HISTORY_LIVE: return MSY_HISTORY_LIVE;
+    case MESHSYNC_HISTORY_ALL: return MSY_HISTORY_ALL;
+    default: return MSY_HISTORY_SPAN;
+    }
+}
 
 /* [1, history, amount, ttl ms, guard keys, guard percent, labels]. old: NULL, or what is kept. */
 static meshsync_status policy_array(const struct msy_policy *old, const meshsync_policy *wish,
@@ -14,12 +25,12 @@ static meshsync_status policy_array(const struct msy_policy *old, const meshsync
     const size_t start = msy_buf_begin(array);
     (void)msy_mp_put_array(array, old != NULL ? old->count : POLICY_ELEMENTS);
     (void)msy_mp_put_uint(array, 1);
-    if (old != NULL) {
+    if (old != NULL && old->history_ms == wish->history_ms) {
         (void)msy_buf_append(array, old->first.data, old->first.len);
     } else {
-        for (uint32_t i = 0; i < 2; i++) {
-            (void)msy_mp_put_uint(array, 0); /* All history is kept. */
-        }
+        const enum msy_policy_history kind = policy_history(wish->history_ms);
+        (void)msy_mp_put_uint(array, kind);
+        (void)msy_mp_put_uint(array, kind == MSY_HISTORY_SPAN ? wish->history_ms : 0);
     }
     (void)msy_mp_put_uint(array, wish->ttl_ms);
     (void)msy_mp_put_uint(array, wish->guard_keys);
@@ -44,11 +55,13 @@ static meshsync_status policy_make(struct msy_store_txn *txn, uint32_t space, me
     }
     status = msy_policy_find(txn, space, name, &old);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        return wish->guard_keys == 0 && wish->ttl_ms == 0 ? MESHSYNC_OK
-                                                          : policy_array(NULL, wish, array);
+        return wish->guard_keys == 0 && wish->ttl_ms == 0 && wish->history_ms == 0
+                   ? MESHSYNC_OK
+                   : policy_array(NULL, wish, array);
     }
     const bool same = status == MESHSYNC_OK && old.guard.keys == wish->guard_keys &&
-                      old.guard.percent == wish->guard_percent && old.ttl_ms == wish->ttl_ms;
+                      old.guard.percent == wish->guard_percent && old.ttl_ms == wish->ttl_ms &&
+                      old.history_ms == wish->history_ms;
     return status != MESHSYNC_OK || same ? status : policy_array(&old, wish, array);
 }
 
@@ -74,6 +87,13 @@ meshsync_status msy_policy_set(meshsync_space *space, const char *collection,
     struct msy_buf array;
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (wish->history_ms != 0 && wish->history_ms != MESHSYNC_HISTORY_ALL) {
+        status = msy_compact_allowed(space, txn, NULL, error);
+    }
+    if (status != MESHSYNC_OK) {
+        msy_node_end_read(txn);
         return status;
     }
     msy_buf_init(&array, &space->node->alloc, POLICY_BYTES_MAX);

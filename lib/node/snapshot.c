@@ -191,7 +191,7 @@ meshsync_status msy_snapshot_look_back(meshsync_snapshot *snapshot, const struct
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "snapshot: no memory");
     }
     msy_cut_apply(&snapshot->cut, snapshot->without);
-    if (msy_cut_kept(cut, snapshot->txn, snapshot->space->number) != MESHSYNC_OK) {
+    if (msy_cut_kept(cut, snapshot->txn, snapshot->space->number, MSY_FLOORS_ANY) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_FORGOTTEN,
                         "the version was forgotten here while it was being opened");
     }

@@ -5,6 +5,7 @@
 
 #include "couple/couple.h"
 #include "node/common.h"
+#include "node/compact.h"
 #include "system/clock.h"
 
 /* Wakes all callers whose answer is ready. */
@@ -228,8 +229,8 @@ static void writer_perform_one(struct msy_writer *writer, const struct msy_repli
     case MSY_REPLICA_VERIFIED:
     case MSY_REPLICA_QUEUED: return; /* writer_early() has performed this. */
     case MSY_REPLICA_RECEIVED: writer_received(writer, effect); return;
+    case MSY_REPLICA_SPACES: msy_compact_look(node, effect->space); break;
     case MSY_REPLICA_COMMITTED:
-    case MSY_REPLICA_SPACES:
     case MSY_REPLICA_MISSING: break;
     case MSY_REPLICA_LATER:
         if (effect->error.message[0] != '\0') {

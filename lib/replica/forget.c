@@ -3,6 +3,9 @@
  * The floor of a space moves in the order of the log, one change at a time. What a change killed is
  * noted as dead at its victims. Of a change of which nothing lives any more only the name is left.
  * One of which little lives is trimmed, once the floor has come to its end.
+ *
+ * Where collections have floors of their own, each floor passes only the ops of its collections,
+ * and a change is left alone until all its ops are passed.
  */
 #include "replica/forget.h"
 
@@ -34,6 +37,8 @@ struct forget_step {
     struct msy_replica *replica;
     struct msy_space_state *space;
     struct msy_forget *own;
+    uint32_t collection; /* Whose floor it is. */
+    bool divided;        /* The space has several. */
     struct msy_floor floor;
     uint64_t end;       /* Where the floor is to stop. */
     uint32_t forgotten; /* Changes. */
@@ -86,6 +91,57 @@ static meshsync_status forget_new(struct msy_replica *replica)
     }
     replica->forget = made;
     return MESHSYNC_OK;
+}
+
+/* ---- Several floors ---- */
+
+/* Policies are looked at in each step, so that no floor passes what a new one keeps. */
+static meshsync_status forget_divide(struct forget_step *at)
+{
+    struct msy_store_txn *txn = at->replica->txn;
+    struct msy_policy policy = {.name = ""};
+    uint32_t collection = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        status = msy_policy_next_history(txn, at->space->number, &policy, &collection);
+        if (status == MESHSYNC_OK) {
+            status = msy_floors_divide(txn, at->space->number, collection);
+        }
+    }
+    return status == MESHSYNC_E_END
+               ? msy_floors_has(txn, at->space->number, at->collection, &at->divided)
+               : status;
+}
+
+/* Does the floor at hand pass the ops of a collection? */
+static meshsync_status forget_owns(const struct forget_step *at, uint32_t collection, bool *owns)
+{
+    bool has = false;
+    meshsync_status status =
+        at->divided && at->collection == MSY_FLOORS_OTHERS
+            ? msy_floors_has(at->replica->txn, at->space->number, collection, &has)
+            : MESHSYNC_OK;
+    *owns = at->collection == MSY_FLOORS_OTHERS ? !has : collection == at->collection;
+    return status;
+}
+
+/* Have the other floors passed the ops of a change that are theirs? */
+static meshsync_status forget_passed(const struct forget_step *at, const struct msy_victim *victim,
+                                     bool *passed)
+{
+    meshsync_status status = MESHSYNC_OK;
+    *passed = true;
+    for (uint32_t i = 0;
+         at->divided && i < victim->collections_count && *passed && status == MESHSYNC_OK; i++) {
+        const uint32_t collection = msy_victim_collection(victim, i);
+        struct msy_floor floor = {.lsn = 0};
+        status = forget_owns(at, collection, passed);
+        if (status == MESHSYNC_OK && !*passed) {
+            status = msy_floors_read(at->replica->txn, at->space->number, collection, &floor);
+            *passed = victim->lsn < floor.lsn;
+        }
+    }
+    return status;
 }
 
 /* ---- What must stay ---- */
@@ -207,7 +263,12 @@ static meshsync_status forget_name(struct forget_step *at, struct msy_victim *vi
 /* Looks at a change that the floor has passed, or is passing, after ops of it died. */
 static meshsync_status forget_spent(struct forget_step *at, struct msy_victim *victim)
 {
-    meshsync_status status = msy_victim_spent(victim) ? forget_name(at, victim) : MESHSYNC_OK;
+    bool passed = msy_victim_spent(victim) || (!victim->listed && msy_victim_sparse(victim));
+    meshsync_status status = passed ? forget_passed(at, victim, &passed) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || !passed) {
+        return status;
+    }
+    status = msy_victim_spent(victim) ? forget_name(at, victim) : MESHSYNC_OK;
     if (status != MESHSYNC_OK || victim->listed || !msy_victim_sparse(victim)) {
         return status;
     }
@@ -339,6 +400,8 @@ static meshsync_status forget_ops(struct forget_step *at, bool *keeps)
 {
     const struct msy_change *change = &at->own->change;
     struct msy_collection_state *collection = NULL;
+    uint32_t asked = UINT32_MAX; /* The collection of which `owns` is. */
+    bool owns = true;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
         const struct msy_op *op = &change->ops[i];
@@ -348,11 +411,15 @@ static meshsync_status forget_ops(struct forget_step *at, bool *keeps)
             continue; /* Control records stay, all of them. */
         }
         status = msy_replica_collection(at->replica, at->space, name, false, &collection);
-        if (status == MESHSYNC_OK) {
-            status = forget_leaf(at, collection->number, op, &kept);
+        if (status == MESHSYNC_OK && asked != op->collection) {
+            status = forget_owns(at, collection->number, &owns);
+            asked = op->collection;
         }
-        struct msy_victim_op victim = {.collection = status == MESHSYNC_OK ? collection->number : 0,
-                                       .path = op->path};
+        if (status != MESHSYNC_OK || !owns) {
+            continue;
+        }
+        status = forget_leaf(at, collection->number, op, &kept);
+        struct msy_victim_op victim = {.collection = collection->number, .path = op->path};
         for (uint32_t k = 0; k < op->kills_count && !kept && status == MESHSYNC_OK; k++) {
             status = forget_kill(at, &change->kills[op->kills_first + k], &victim, keeps);
         }
@@ -361,7 +428,8 @@ static meshsync_status forget_ops(struct forget_step *at, bool *keeps)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-static meshsync_status forget_pass(struct forget_step *at)
+/* was_hole: it did not count when another floor passed it. */
+static meshsync_status forget_pass(struct forget_step *at, bool was_hole)
 {
     struct msy_forget *own = at->own;
     struct msy_victim *victim = NULL;
@@ -371,6 +439,7 @@ static meshsync_status forget_pass(struct forget_step *at)
     meshsync_status status =
         msy_history_counts(at->replica->txn, at->space->number, at->floor.lsn, &counts);
     /* What does not count has killed nothing. It stays, since its device may be taken back. */
+    counts = counts && !was_hole;
     bool keeps = !counts;
     if (status == MESHSYNC_OK && counts) {
         status = forget_ops(at, &keeps);
@@ -406,7 +475,7 @@ static meshsync_status forget_change(struct forget_step *at, const struct msy_re
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    status = forget_pass(at);
+    status = forget_pass(at, (record->flags & MSY_RECORD_HOLE) != 0);
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
@@ -436,7 +505,7 @@ static meshsync_status forget_trim(struct forget_step *at, uint64_t lsn)
     struct msy_record record;
     struct msy_trim trim = {.lsn = lsn, .choose = forget_choose, .only_smaller = true};
     meshsync_status status = msy_history_record_raw(at->replica->txn, lsn, &record);
-    if (status == MESHSYNC_OK && !msy_record_forgotten(&record) && lsn < at->floor.lsn &&
+    if (status == MESHSYNC_OK && !msy_record_forgotten(&record) &&
         (record.flags & MSY_RECORD_STAYS) == 0) {
         status = msy_trim(at->replica, at->space, &trim);
     }
@@ -512,7 +581,8 @@ static meshsync_status forget_step(struct forget_step *at, const struct msy_repl
 {
     struct msy_replica *replica = at->replica;
     const uint64_t end = at->end;
-    meshsync_status status = msy_floor_read(replica->txn, at->space->number, &at->floor);
+    meshsync_status status =
+        msy_floors_read(replica->txn, at->space->number, at->collection, &at->floor);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_fail(
             error, status,
@@ -527,8 +597,13 @@ static meshsync_status forget_step(struct forget_step *at, const struct msy_repl
     status = msy_writeset_flush_leaves(&replica->set);
     if (status == MESHSYNC_OK) {
         msy_writeset_drop_lent(&replica->set);
-        status = forget_new(replica);
+        status = forget_divide(at);
     }
+    if (status == MESHSYNC_OK && at->collection != MSY_FLOORS_OTHERS && !at->divided) {
+        at->end = at->floor.lsn; /* Its policy is gone again. */
+        return MESHSYNC_OK;
+    }
+    status = status == MESHSYNC_OK ? forget_new(replica) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -546,7 +621,7 @@ static meshsync_status forget_step(struct forget_step *at, const struct msy_repl
     }
     if (status == MESHSYNC_OK) {
         at->floor.past = at->floor.past > at->floor.lsn ? at->floor.past : at->floor.lsn;
-        status = msy_floor_write(replica->txn, at->space->number, &at->floor);
+        status = msy_floors_move(replica->txn, at->space->number, at->collection, &at->floor);
         replica->forgot = true;
     }
     return status;
@@ -584,7 +659,7 @@ static meshsync_status forget_plan(struct forget_step *at, const struct msy_repl
 meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *space,
                            const struct msy_replica_event *event)
 {
-    struct forget_step at = {.replica = replica, .space = space};
+    struct forget_step at = {.replica = replica, .space = space, .collection = event->collection};
     meshsync_error error = {0};
     meshsync_status status = forget_plan(&at, event, &error);
     const bool later = status == MESHSYNC_E_BUSY;

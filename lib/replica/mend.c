@@ -269,7 +269,7 @@ static meshsync_status mend_follow(struct msy_replica *replica, struct msy_space
         return MESHSYNC_OK;
     }
     msy_forget_drop(replica);
-    meshsync_status status = msy_floor_read(replica->txn, space->number, &floor);
+    meshsync_status status = msy_floors_read(replica->txn, space->number, MSY_FLOORS_ANY, &floor);
     if (status == MESHSYNC_OK) {
         status = mend_all_dead(replica, space->number, lsn, &dead);
     }

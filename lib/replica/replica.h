@@ -81,8 +81,11 @@ struct msy_replica_event {
     const struct msy_ticket *ticket; /* JOIN: lent. */
     uint32_t ask_bytes;              /* FORGET, version 2: so many bytes of changes that are not
                                         final are worth a checkpoint; 0: none is asked for. */
-    int32_t version;                 /* CREATE: of the space: 2; 0 and 1: the first. */
-    const struct msy_terms *terms;   /* CREATE, version 2: lent; NULL: all zeros. */
+    union {
+        int32_t version;     /* CREATE: of the space: 2; 0 and 1: the first. */
+        uint32_t collection; /* FORGET: whose floor is to move (log/floors.h). */
+    };
+    const struct msy_terms *terms; /* CREATE, version 2: lent; NULL: all zeros. */
 };
 
 enum msy_replica_effect_type {

@@ -204,11 +204,7 @@ meshsync_status msy_trim_allowed(struct msy_replica *replica, const struct msy_s
 
 meshsync_status msy_trim_raise(struct msy_replica *replica, uint32_t space)
 {
-    struct msy_floor floor;
-    meshsync_status status = msy_floor_read(replica->txn, space, &floor);
-    floor.past = replica->lsn_last + 1;
-    floor.hlc = replica->hlc.last;
-    return status == MESHSYNC_OK ? msy_floor_write(replica->txn, space, &floor) : status;
+    return msy_floors_raise(replica->txn, space, replica->lsn_last + 1, replica->hlc.last);
 }
 
 meshsync_status msy_trim_taken(struct msy_replica *replica, uint32_t space, uint64_t lsn, bool owes)

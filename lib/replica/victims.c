@@ -266,7 +266,7 @@ static meshsync_status victims_match(struct msy_victims *victims, const struct m
     }
     *match = kind != MSY_OP_ERASE && kind != MSY_OP_ADD && kind != MSY_OP_RESET &&
              kind != MSY_OP_CLEAR &&
-             victim->places[victim->places_count + collection] == op->collection &&
+             msy_victim_collection(victim, (uint32_t)collection) == op->collection &&
              msy_bytes_equal(path, op->path);
     return MESHSYNC_OK;
 }

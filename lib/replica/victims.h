@@ -28,6 +28,12 @@ struct msy_victim {
     uint32_t places_count, collections_count;
 };
 
+/* The local number of one of its collections. */
+static inline uint32_t msy_victim_collection(const struct msy_victim *victim, uint32_t index)
+{
+    return victim->places[victim->places_count + index];
+}
+
 /* Nothing of it lives, and nothing else keeps it. */
 static inline bool msy_victim_spent(const struct msy_victim *victim)
 {

@@ -62,11 +62,12 @@ static bool cut_counts(const void *user, uint64_t lsn, bool holds)
     return holds && msy_cut_has((const struct msy_cut *)user, lsn);
 }
 
-meshsync_status msy_cut_kept(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space)
+meshsync_status msy_cut_kept(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                             uint32_t collection)
 {
     struct msy_floor floor;
     struct msy_marked marked = {.at = 0};
-    meshsync_status status = msy_floor_read(txn, space, &floor);
+    meshsync_status status = msy_floors_read(txn, space, collection, &floor);
     if (status == MESHSYNC_OK && cut->proven != 0) {
         status = msy_history_marked(txn, space, &marked);
     }

@@ -29,8 +29,10 @@ void msy_cut_until(struct msy_cut *cut, uint64_t last);
 meshsync_status msy_cut_copy(struct msy_cut *to, const struct msy_cut *from);
 /* Whether the change at an LSN of the space is in the cut. */
 bool msy_cut_has(const struct msy_cut *cut, uint64_t lsn);
-/* Does this node still have all that a cut shows? Ask in each transaction. E_FORGOTTEN. */
-meshsync_status msy_cut_kept(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space);
+/* Does this node still have all that a cut shows of a collection (log/floors.h)? Ask in each
+ * transaction. E_FORGOTTEN. */
+meshsync_status msy_cut_kept(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                             uint32_t collection);
 /* A node that took names after the cut may have all that it shows; the digest of a tag tells. From
  * now on the cut counts as kept, until a roll call or a decision takes a value away. */
 meshsync_status msy_cut_trust(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space);

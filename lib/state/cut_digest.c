@@ -204,7 +204,7 @@ meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *
     msy_change_init(&sum->change, alloc);
     meshsync_status status = msy_without_init(&sum->without, alloc, txn, space);
     if (status == MESHSYNC_OK) {
-        status = msy_cut_kept(cut, txn, space);
+        status = msy_cut_kept(cut, txn, space, MSY_FLOORS_ALL);
     }
     if (status == MESHSYNC_OK) {
         msy_cut_apply(cut, &sum->without);

@@ -31,8 +31,14 @@ static meshsync_status diff_look_back(struct msy_diff *diff, size_t place, uint6
 {
     struct msy_without *without = &diff->without[place];
     meshsync_status status = msy_without_init(without, diff->alloc, diff->txn, diff->space);
+    uint32_t collection = MSY_FLOORS_ALL;
+    if (status == MESHSYNC_OK && diff->collection.len > 0 && msy_store_forgot(diff->txn)) {
+        status = msy_control_number(diff->txn, diff->space, diff->collection, &collection);
+        collection = status == MESHSYNC_OK ? collection : MSY_FLOORS_ANY; /* It is empty. */
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
     if (status == MESHSYNC_OK) {
-        status = msy_cut_kept(diff->cuts[place], diff->txn, diff->space);
+        status = msy_cut_kept(diff->cuts[place], diff->txn, diff->space, collection);
     }
     msy_cut_apply(diff->cuts[place], without);
     /* Where the cut has all, things are as they are. */

@@ -51,8 +51,11 @@ static meshsync_status feed_fresh(struct msy_feed_reader *feed, struct msy_store
     meshsync_status status = feed_look(feed, txn);
     feed->outdated = false;
     if (status == MESHSYNC_OK) {
-        status = msy_floor_read(txn, feed->space, &floor);
+        status = msy_floors_read(txn, feed->space, MSY_FLOORS_ANY, &floor);
         feed->floor = floor.lsn;
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_floors_moves(txn, feed->space, &feed->moves);
     }
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
 }
@@ -194,8 +197,12 @@ static meshsync_status feed_counts(struct msy_feed_reader *feed, struct msy_stor
     *counts = record->space == feed->space;
     meshsync_status status = MESHSYNC_OK;
     if (*counts && msy_record_lacks_ops(record)) {
+        uint64_t moves = feed->moves;
         status = msy_floor_read(txn, feed->space, &floor);
-        feed->outdated = feed->outdated || (lsn >= feed->floor && lsn < floor.lsn);
+        if (status == MESHSYNC_OK && !feed->outdated && lsn >= feed->floor && lsn < floor.lsn) {
+            status = msy_floors_moves(txn, feed->space, &moves);
+        }
+        feed->outdated = feed->outdated || moves != feed->moves;
         *counts = !msy_record_forgotten(record);
     }
     return status == MESHSYNC_OK && *counts ? msy_history_counts(txn, feed->space, lsn, counts)

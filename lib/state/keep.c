@@ -222,13 +222,16 @@ static meshsync_status keep_peers(struct keep_look *look)
 static meshsync_status keep_history(struct keep_look *look)
 {
     const struct msy_keep_wish *wish = look->wish;
-    struct keep_found found;
+    struct keep_found found = {.lsn = 0};
+    struct msy_floor floor;
     if (wish->keep_ms == 0) {
         return MESHSYNC_OK;
     }
     const uint64_t since_ms = wish->now_ms > wish->keep_ms ? wish->now_ms - wish->keep_ms : 1;
-    meshsync_status status =
-        keep_find_later(look->txn, look->floor.lsn, look->keep->lsn, since_ms, &found);
+    meshsync_status status = msy_floors_read(look->txn, look->space, wish->collection, &floor);
+    if (status == MESHSYNC_OK) {
+        status = keep_find_later(look->txn, floor.lsn, look->keep->lsn, since_ms, &found);
+    }
     if (status == MESHSYNC_OK && found.lsn != 0) {
         keep_hold(look->keep, MESHSYNC_HELD_BY_HISTORY, found.lsn, since_ms);
     }

@@ -13,8 +13,9 @@
 #define MSY_KEEP_PEER_MS (UINT64_C(14) * 24 * 60 * 60 * 1000)
 
 struct msy_keep_wish {
-    uint64_t now_ms;  /* Unix time. */
-    uint64_t keep_ms; /* History to keep; 0: none. */
+    uint64_t now_ms;     /* Unix time. */
+    uint64_t keep_ms;    /* History to keep; 0: none. */
+    uint32_t collection; /* Whose floor is to move (log/floors.h). */
     /* How many changes a peer lacks that is in session, UINT64_MAX when it is not. May be NULL. */
     uint64_t (*lag)(void *user, const uint8_t device[MESHSYNC_NODE_ID_BYTES]);
     void *user;

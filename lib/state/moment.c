@@ -151,6 +151,22 @@ bool msy_moment_time(const char *text, uint64_t *ms)
 
 /* ---- Places in the log ---- */
 
+/* The way back has passed floors down to an LSN. Names before them may be of after the time. */
+static meshsync_status moment_below(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
+                                    uint64_t reached, uint64_t *lsn)
+{
+    struct msy_floor floor = {.lsn = 0};
+    meshsync_status status = msy_floor_read(txn, space, &floor);
+    for (uint32_t collection = 0; status == MESHSYNC_OK; collection++) {
+        if (reached < floor.past && floor.past > 1 && floor.hlc >> HLC_COUNTER_BITS > ms &&
+            floor.past - 2 < *lsn) {
+            *lsn = floor.past - 2;
+        }
+        status = msy_floors_next(txn, space, &collection, &floor);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 /* A change that was stamped later came later. Stamps of other devices may be older than their
  * arrival, so only changes of this node say that all before them was here at their time; the way
  * back from the end of the log ends there. Or where changes may be forgotten: of these the latest
@@ -164,7 +180,7 @@ static meshsync_status moment_before(struct msy_store_txn *txn, uint32_t space, 
     meshsync_status status = msy_history_last_lsn(txn, &last);
     *lsn = last;
     if (status == MESHSYNC_OK) {
-        status = msy_floor_read(txn, space, &floor);
+        status = msy_floors_read(txn, space, MSY_FLOORS_ANY, &floor);
     }
     for (; last > 0 && status == MESHSYNC_OK; last--) {
         struct msy_record record;
@@ -177,7 +193,6 @@ static meshsync_status moment_before(struct msy_store_txn *txn, uint32_t space, 
             continue;
         }
         if (status == MESHSYNC_OK && last < floor.past) {
-            *lsn = floor.hlc >> HLC_COUNTER_BITS > ms ? floor.past - 2 : *lsn;
             break;
         }
         if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
@@ -193,7 +208,7 @@ static meshsync_status moment_before(struct msy_store_txn *txn, uint32_t space, 
             break;
         }
     }
-    return status;
+    return status == MESHSYNC_OK ? moment_below(txn, space, ms, last, lsn) : status;
 }
 
 /* Refuses a time at which the space existed, but had not come to this node: that nothing is in the
@@ -312,7 +327,8 @@ meshsync_status msy_moment_find(struct msy_store_txn *txn, uint32_t space, const
     if (version[0] == '\0' || msy_moment_taken(version)) {
         meshsync_status status = moment_place(txn, space, version, &lsn, error);
         msy_cut_until(cut, lsn);
-        return status == MESHSYNC_OK ? msy_since_check(txn, space, cut->from, error) : status;
+        return status == MESHSYNC_OK ? msy_since_check(txn, space, MSY_FLOORS_ANY, cut->from, error)
+                                     : status;
     }
     return msy_tag_find_cut(txn, space, version, cut, error);
 }

@@ -9,6 +9,23 @@
 
 enum { POLICY_FIRST = 2 }; /* Elements between the version and the time to live. */
 
+static uint64_t policy_history(meshsync_bytes elements)
+{
+    struct msy_cursor cursor;
+    uint64_t kind = 0;
+    uint64_t amount = 0;
+    msy_cursor_init(&cursor, elements);
+    if (!msy_mp_uint(&cursor, &kind) || !msy_mp_uint(&cursor, &amount)) {
+        return MESHSYNC_HISTORY_ALL;
+    }
+    switch (kind) {
+    case MSY_HISTORY_UNSAID: return 0;
+    case MSY_HISTORY_LIVE: return MESHSYNC_HISTORY_LIVE;
+    case MSY_HISTORY_SPAN: return amount > 0 ? amount : MESHSYNC_HISTORY_LIVE;
+    default: return MESHSYNC_HISTORY_ALL;
+    }
+}
+
 /* [1, history, amount, ttl ms, guard keys, guard percent, labels]; more may follow. */
 static bool policy_parse(meshsync_bytes payload, struct msy_policy *policy)
 {
@@ -30,6 +47,7 @@ static bool policy_parse(meshsync_bytes payload, struct msy_policy *policy)
         good = msy_mp_raw(&cursor, &raw);
     }
     policy->first = msy_bytes(first, (size_t)(cursor.at - first));
+    policy->history_ms = policy_history(policy->first);
     good = good && msy_mp_uint(&cursor, &policy->ttl_ms) &&
            msy_mp_uint(&cursor, &policy->guard.keys) &&
            msy_mp_uint(&cursor, &policy->guard.percent);
@@ -142,4 +160,21 @@ meshsync_status msy_policy_next(struct msy_store_txn *txn, uint32_t space, meshs
         row.status = found ? MESHSYNC_E_END : status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+}
+
+meshsync_status msy_policy_next_history(struct msy_store_txn *txn, uint32_t space,
+                                        struct msy_policy *policy, uint32_t *collection)
+{
+    meshsync_status status = MESHSYNC_E_NOT_FOUND;
+    while (status == MESHSYNC_E_NOT_FOUND) { /* Also of one in which nobody has written yet. */
+        char after[sizeof policy->name];
+        memcpy(after, policy->name, sizeof after);
+        status = msy_policy_next(txn, space, msy_key_name(after), policy);
+        if (status == MESHSYNC_OK) {
+            status = policy->history_ms != 0
+                         ? msy_control_number(txn, space, msy_key_name(policy->name), collection)
+                         : MESHSYNC_E_NOT_FOUND;
+        }
+    }
+    return status;
 }

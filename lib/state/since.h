@@ -6,11 +6,14 @@
 
 #include <meshsync/status.h>
 
-#include "store/store.h"
+#include "state/cut.h"
 
-/* For what needs all changes of a space from an LSN on, and what was there before it. E_FORGOTTEN
- * and others, with words. */
-meshsync_status msy_since_check(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                meshsync_error *error);
+/* For what needs all changes of a collection (log/floors.h) from an LSN on, and what was there
+ * before it. E_FORGOTTEN and others, with words. */
+meshsync_status msy_since_check(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                uint64_t lsn, meshsync_error *error);
+/* The same for reading at a cut. */
+meshsync_status msy_since_check_cut(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                    const struct msy_cut *cut, meshsync_error *error);
 
 #endif

@@ -36,6 +36,7 @@
 #include "state/request.h"
 #include "state/ruling.h"
 #include "state/schemas.h"
+#include "state/since.h"
 #include "state/sums.h"
 #include "state/tag.h"
 #include "state/trace.h"
@@ -170,7 +171,8 @@ struct msy_feed_reader {
     uint8_t device[32];
     bool local;
     uint64_t marked_at; /* Of the last struct msy_marked that was looked at. */
-    uint64_t floor;     /* What is forgotten before this LSN was so before the first event. */
+    uint64_t floor;     /* What is forgotten before this LSN was so before the first event, */
+    uint64_t moves;     /* and so is all while msy_floors_moves() is this. */
     bool outdated;      /* Some of what was shown does not count any more, or counts again; or what
                            came after it is forgotten. */
     struct msy_alloc *alloc;

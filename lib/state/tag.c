@@ -265,7 +265,7 @@ static meshsync_status tag_prove(struct msy_store_txn *txn, uint32_t space,
 {
     uint8_t digest[MESHSYNC_DIGEST_BYTES];
     uint64_t entries = 0;
-    meshsync_status status = msy_cut_kept(cut, txn, space);
+    meshsync_status status = msy_cut_kept(cut, txn, space, MSY_FLOORS_ALL);
     if (status != MESHSYNC_E_FORGOTTEN) {
         return status;
     }

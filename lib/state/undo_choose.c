@@ -361,7 +361,7 @@ static meshsync_status choose_run(struct choose *at, meshsync_error *error)
         return status;
     }
     /* What a change had replaced is forgotten where the change itself may be. */
-    status = msy_since_check(at->txn, at->undo->space, at->undo->from, error);
+    status = msy_since_check(at->txn, at->undo->space, MSY_FLOORS_ALL, at->undo->from, error);
     if (status == MESHSYNC_OK) {
         status = choose_places(at);
     }

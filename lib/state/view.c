@@ -7,6 +7,7 @@
 #include "log/log.h"
 #include "state/control.h"
 #include "state/merge.h"
+#include "state/since.h"
 #include "state/without.h"
 #include "wire/value.h"
 
@@ -159,8 +160,13 @@ meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection
         status = view_own_number(view, collection);
     }
     if (status == MESHSYNC_OK) {
-        view->schema_known = true;
-        return MESHSYNC_OK;
+        /* Others may keep a longer history than this one. */
+        status = view->cut != NULL && view->schema.collection != 0
+                     ? msy_since_check_cut(view->txn, view->space, view->schema.collection,
+                                           view->cut, error)
+                     : MESHSYNC_OK;
+        view->schema_known = status == MESHSYNC_OK;
+        return status;
     }
     return status == MESHSYNC_E_NOT_FOUND
                ? msy_fail(error, status, "there is no collection \"%.*s\"", (int)collection.len,

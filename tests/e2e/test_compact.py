@@ -169,7 +169,35 @@ def mesh(checks, *options):
             checks.equal(node.stop(), 0, "it ends in order")
 
 
+def by_policy(checks):
+    """Nodes without any option follow the policy of a collection, and leave the others alone."""
+    with Place("compact-policy") as place:
+        nodes = [place.node(name) for name in ("first", "second")]
+        first = nodes[0]
+        first.run("space", "create", "home")
+        for name in ("notes", "audit"):
+            first.run("collection", "home", name, "--type", "register")
+        checks.that(first.start(), "it runs")
+        joins(checks, first, nodes[1])
+        together(checks, nodes, "both are in")
+        told = first.json("collection", "home", "notes", "--history", "1s").one()
+        checks.equal(told.get("history"), "1s", "the policy")
+        version = first.json("put", "home", "audit", "k", "old").one()["version"]
+        for number in range(ROUNDS):
+            writes(checks, place, first, f"round{number}")
+            first.run("put", "home", "audit", "k", f"new{number}")
+        together(checks, nodes, "both have all")
+        for node in nodes:
+            checks.that(until(lambda one=node: len(one.json("history", "home", "notes",
+                                                            "k0").lines()) == 1, 30), "it forgets")
+            checks.equal(node.run("scan", "home", "notes", "--at", version).code, 5, "and says so")
+            checks.equal(node.run("get", "home", "audit", "k", "--at", version).out, "old\n",
+                         "the other collection reads as before")
+        checks.equal(first.run("collection", "home", "notes", "--history", "7").code, 2, "no span")
+
+
 def test(checks):
+    by_policy(checks)
     mesh(checks)
     mesh(checks, "--version", "2", "--compactable")
     doubt(checks)

@@ -8,7 +8,7 @@ wrote over their values before and after a tag, and the node was compacted; it g
 One with due times reads as store-timed.json says, and one that was compacted, upgraded, and lost
 a member then, as store-upgraded.json says. store-final.json is of a member of a compactable space
 that took names, heard of a removal, and compacted what the founder had confirmed.
-store-trimmed.json is of one with a trimmed change and erased values."""
+store-trimmed.json has trimmed changes, erased values, and a collection that keeps all."""
 
 import json
 import os
@@ -130,6 +130,10 @@ def trimmed(checks):
         answers(checks, node, TRIMMED + ".json")
         checks.equal(node.json("erase", "lab", "r", "k01").one()["values"], 1, "a new erasure")
         checks.equal(node.run("verify", "lab").code, 0, "verify after it")
+        node.run("tag", "lab", "v1", "--delete")
+        node.run("collection", "lab", "audit", "--history", "off")
+        checks.that(node.json("space", "compact", "lab").one()["changes"] > 0, "its floor follows")
+        checks.equal(node.run("verify", "lab").code, 0, "verify after that")
 
 
 def test(checks):

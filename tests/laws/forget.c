@@ -85,7 +85,7 @@ static bool stop_enough(struct msy_replica_brake *brake)
     return stop->changes == 0;
 }
 
-static void forget_until(struct lab *lab, uint32_t at, bool all)
+static void forget_until(struct lab *lab, uint32_t at, uint32_t collection, bool all)
 {
     uint64_t last = 0;
     struct msy_store_txn *txn = begin(lab, at, MSY_TXN_READ);
@@ -98,6 +98,7 @@ static void forget_until(struct lab *lab, uint32_t at, bool all)
                                             .lsn = all ? last + 1
                                                        : 1 + msy_prng_below(&lab->prng, last),
                                             .ask_bytes = 1,
+                                            .collection = collection,
                                             .brake = &stop.brake};
     for (bool more = true; more && stop.changes > 0;) {
         const struct msy_replica_effect *effect = answer_to(lab, at, &event);
@@ -109,14 +110,52 @@ static void forget_until(struct lab *lab, uint32_t at, bool all)
     }
 }
 
+/* The floors that a replica has, or is to get. */
+static uint32_t floors_of(struct lab *lab, uint32_t at, uint32_t floors[1 + LAB_COLLECTIONS])
+{
+    struct msy_store_txn *txn = begin(lab, at, MSY_TXN_READ);
+    struct msy_policy policy = {.name = ""};
+    uint32_t count = 1;
+    floors[0] = MSY_FLOORS_OTHERS;
+    while (count <= LAB_COLLECTIONS &&
+           msy_policy_next_history(txn, lab->replicas[at].space, &policy, &floors[count]) ==
+               MESHSYNC_OK) {
+        count += 1;
+    }
+    msy_store_abort(txn);
+    return count;
+}
+
 void forget_some(struct lab *lab, uint32_t at)
 {
-    forget_until(lab, at, msy_prng_below(&lab->prng, 2) == 0);
+    uint32_t floors[1 + LAB_COLLECTIONS];
+    const uint32_t count = floors_of(lab, at, floors);
+    for (uint32_t i = 0; i < count; i++) {
+        if (count == 1 || msy_prng_below(&lab->prng, 2) == 0) {
+            forget_until(lab, at, floors[i], msy_prng_below(&lab->prng, 2) == 0);
+        }
+    }
 }
 
 void forget_everything(struct lab *lab, uint32_t at)
 {
-    forget_until(lab, at, true);
+    uint32_t floors[1 + LAB_COLLECTIONS];
+    for (uint32_t i = floors_of(lab, at, floors); i > 0; i--) {
+        forget_until(lab, at, floors[i - 1], true);
+    }
+}
+
+void forget_divide(struct lab *lab, uint32_t at)
+{
+    static const uint8_t policy[] = {0x97, 1, MSY_HISTORY_LIVE, 0, 0, 0, 0, 0x90};
+    static const uint32_t written[] = {LAB_LWW, LAB_MV, LAB_SET, LAB_MAP, LAB_COUNTER};
+    const char *name = lab_table[written[msy_prng_below(&lab->prng, 5)]].name;
+    struct msy_buf array;
+    msy_buf_init(&array, &lab->alloc, sizeof policy);
+    must(lab, msy_buf_append(&array, policy, sizeof policy), "a policy");
+    lab_note(lab, "%u gives %s a history of its own", at, name);
+    lab_control_put(lab, &lab->replicas[at], "policy", msy_key_name(name), &array);
+    msy_buf_fini(&array);
 }
 
 /* ---- Giving ---- */

@@ -21,7 +21,7 @@ enum forget_rule {
 
 struct forget_reached {
     uint64_t names_made, names_taken, dead, calls, settled, refused, waits, repairs;
-    uint64_t trimmed, partial_taken, erasures, blank_taken;
+    uint64_t trimmed, partial_taken, erasures, blank_taken, kept_reads;
 };
 extern struct forget_reached forget_reached;
 extern uint32_t forget_left_out;               /* Rules. */
@@ -43,6 +43,8 @@ uint32_t forget_owes(struct lab *lab, uint32_t at);
 
 /* Commits some drawn ops; without `deletes` only puts into registers. */
 void forget_commit(struct lab *lab, uint32_t at, bool deletes);
+/* Gives a drawn collection a floor of its own, at all who hear of it. */
+void forget_divide(struct lab *lab, uint32_t at);
 /* Erases a drawn key or field. */
 void forget_erase(struct lab *lab, uint32_t at);
 /* Lets a replica do all that it can for its erasures. True: none waits. */

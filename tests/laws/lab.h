@@ -194,7 +194,10 @@ void lab_check_verify(struct lab *lab, uint32_t replica);
 /* What is read without the changes after an LSN, of which some percent still count, equals what the
  * model says of the others: deep scans, gets, scans both ways, conflicts. */
 void lab_check_without(struct lab *lab, uint32_t replica, uint64_t last, uint32_t percent);
-/* The same when only the changes of a set count. */
+/* A scan of one collection at a drawn version that its floor allows. False: that is no older than
+ * the floor of the space. */
+bool lab_check_kept(struct lab *lab, uint32_t replica, uint32_t collection);
+/* As lab_check_without() when only the changes of a set count. */
 void lab_check_counting(struct lab *lab, uint32_t replica, const struct model_set *counting);
 /* What replica `at` reads at a tag that the maker could have made when its log ended at `last`, its
  * digest included, equals what the model says of the maker's changes then. False: `at` lacks some

@@ -436,6 +436,49 @@ void lab_check_without(struct lab *lab, uint32_t at, uint64_t last, uint32_t per
     lab_check_reads_without(lab, at, &how, NULL);
 }
 
+bool lab_check_kept(struct lab *lab, uint32_t at, uint32_t collection)
+{
+    const uint32_t space = lab->replicas[at].space;
+    const struct lab_some none = {.percent = 0};
+    const uint64_t highest = lab_forgotten(lab, at);
+    struct msy_without without;
+    struct msy_floor floor;
+    struct model_set set;
+    uint32_t number = 0;
+    uint32_t count = 0;
+    reader_open(lab, at);
+    (void)msy_control_number(lab_reader.txn, space, msy_key_name(lab_table[collection].name),
+                             &number);
+    assert_int_equal(msy_floors_read(lab_reader.txn, space, number, &floor), MESHSYNC_OK);
+    reader_close(lab);
+    if (floor.past + 1 >= highest) {
+        return false;
+    }
+    const uint64_t first = floor.past > 0 ? floor.past - 1 : 0;
+    const uint64_t last = first + msy_prng_below(&lab->prng, highest - 1 - first);
+    lab_accepted_at(lab, at, last, &none, &set);
+    lab_show_counting(lab, at, &set, &set);
+    for (uint32_t i = 0; i < lab->lives.count; i++) {
+        lab->lives.items[count] = lab->lives.items[i];
+        count += lab->lives.items[i].collection == collection ? 1 : 0;
+    }
+    lab->lives.count = count;
+    msy_buf_reset(&lab->ours);
+    msy_buf_reset(&lab->theirs);
+    model_show(&lab->lives, lab_table, MODEL_FULL, &lab->ours);
+    reader_open(lab, at);
+    assert_int_equal(msy_without_init(&without, &lab->alloc, lab_reader.txn, space), MESHSYNC_OK);
+    without.from = without.until = last + 1;
+    lab_reader.view.without = &without;
+    if (!show_collection(&lab_reader, collection, &lab->theirs)) {
+        lab_fail(lab, "replica %u at %llu: %s", at, (unsigned long long)last, lab_reader.words);
+    }
+    lab_compare(lab, at, "a scan before the floor of the space");
+    msy_without_fini(&without);
+    reader_close(lab);
+    return true;
+}
+
 static bool lab_counts_lsn(const void *user, uint64_t lsn, bool holds)
 {
     return holds && model_set_has((const struct model_set *)user, (uint32_t)lsn);

@@ -110,7 +110,7 @@ bool show_line(struct show *show, uint32_t collection, const meshsync_entry *ent
     return true;
 }
 
-static bool show_collection(struct show *show, uint32_t at, struct msy_buf *out)
+bool show_collection(struct show *show, uint32_t at, struct msy_buf *out)
 {
     meshsync_scan_options options = {.size = sizeof options, .deep = 1};
     struct msy_walk walk;

@@ -33,7 +33,8 @@ void show_close(struct show *show);
 /* The line of the entry that the view gave last. */
 bool show_line(struct show *show, uint32_t collection, const meshsync_entry *entry,
                struct msy_buf *out);
-/* Every leaf of every collection of the table, by deep scans. */
+/* Every leaf of one collection of the table, by a deep scan; and of all. */
+bool show_collection(struct show *show, uint32_t at, struct msy_buf *out);
 bool show_all(struct show *show, struct msy_buf *out);
 
 #endif

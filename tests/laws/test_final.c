@@ -83,6 +83,9 @@ static void write_some(uint32_t at)
     if (may.level < MSY_FOLD_LEVELS && version_at(at) == 2 && draw(5) == 0) {
         forget_erase(&lab, at);
     }
+    if (may.level < MSY_FOLD_LEVELS && lab.seed % 4 == 1 && draw(5) == 0) {
+        forget_divide(&lab, at);
+    }
     for (uint32_t i = draw(5); i > 0 && may.member && (may.actions & MSY_ACTION_WRITE) != 0; i--) {
         forget_commit(&lab, at, (may.actions & MSY_ACTION_DELETE) != 0);
     }
@@ -452,7 +455,7 @@ static meshsync_status kept_at(uint32_t at, struct msy_cut *cut, bool trusts)
     assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
     assert_int_equal(trusts ? msy_cut_trust(cut, txn, lab.replicas[at].space) : MESHSYNC_OK,
                      MESHSYNC_OK);
-    const meshsync_status status = msy_cut_kept(cut, txn, lab.replicas[at].space);
+    const meshsync_status status = msy_cut_kept(cut, txn, lab.replicas[at].space, MSY_FLOORS_ALL);
     msy_store_abort(txn);
     return status;
 }

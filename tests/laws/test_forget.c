@@ -178,6 +178,8 @@ static void act(struct backup *backup, bool restores, uint32_t forgets)
     const uint32_t what = draw(100);
     if (what < 2) {
         forget_erase(&lab, at);
+    } else if (what < 5 && lab.seed % 4 == 1) {
+        forget_divide(&lab, at);
     } else if (what < 35) {
         for (uint32_t i = draw(6); i > 0; i--) {
             forget_commit(&lab, at, true);
@@ -282,6 +284,9 @@ static void look_back(void)
             assert_null(forget_check_blank(&lab, i, true, erased));
             lab.model.erased = erased;
             lab_check_without(&lab, i, past - 1 + msy_prng_below(&lab.prng, last + 2 - past), 0);
+            for (uint32_t k = 0; k < LAB_COLLECTIONS; k++) {
+                forget_reached.kept_reads += lab_check_kept(&lab, i, k) ? 1 : 0;
+            }
             lab.model.erased = NULL;
             free(erased);
         }
@@ -315,6 +320,9 @@ static void test_all_end_equal(void **state)
                   (unsigned long long)forget_reached.partial_taken,
                   (unsigned long long)forget_reached.erasures,
                   (unsigned long long)forget_reached.blank_taken);
+    print_message("%llu collections read before the floor of their space\n",
+                  (unsigned long long)forget_reached.kept_reads);
+    assert_true(count < 200 || forget_reached.kept_reads > 0);
     assert_true(count < 50 || (forget_reached.dead > 0 && forget_reached.settled > 0 &&
                                forget_reached.partial_taken > 0 && forget_reached.blank_taken > 0));
 }

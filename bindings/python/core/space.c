@@ -274,7 +274,7 @@ static PyObject *space_priority(struct core_space *self, PyObject *args)
     Py_RETURN_NONE;
 }
 
-/* (ttl in ms, guard keys, guard percent) of a collection. */
+/* (ttl in ms, guard keys, guard percent, history in ms) of a collection. */
 static PyObject *space_policy(struct core_space *self, PyObject *args)
 {
     const char *name = NULL;
@@ -286,22 +286,26 @@ static PyObject *space_policy(struct core_space *self, PyObject *args)
     const meshsync_status status =
         meshsync_collection_get_policy(self->handle, name, &policy, &error);
     return status != MESHSYNC_OK ? core_raise(status, &error)
-                                 : Py_BuildValue("KKK", (unsigned long long)policy.ttl_ms,
+                                 : Py_BuildValue("KKKK", (unsigned long long)policy.ttl_ms,
                                                  (unsigned long long)policy.guard_keys,
-                                                 (unsigned long long)policy.guard_percent);
+                                                 (unsigned long long)policy.guard_percent,
+                                                 (unsigned long long)policy.history_ms);
 }
 
 static PyObject *space_set_policy(struct core_space *self, PyObject *args)
 {
     const char *name = NULL;
-    unsigned long long ttl_ms = 0, keys = 0, percent = 0;
+    unsigned long long ttl_ms = 0, keys = 0, percent = 0, history_ms = 0;
     meshsync_error error = {.status = 0};
-    if (!PyArg_ParseTuple(args, "sKKK", &name, &ttl_ms, &keys, &percent) ||
+    if (!PyArg_ParseTuple(args, "sKKKK", &name, &ttl_ms, &keys, &percent, &history_ms) ||
         core_check(self->node) != 0) {
         return NULL;
     }
-    const meshsync_policy policy = {
-        .size = sizeof policy, .guard_keys = keys, .guard_percent = percent, .ttl_ms = ttl_ms};
+    const meshsync_policy policy = {.size = sizeof policy,
+                                    .guard_keys = keys,
+                                    .guard_percent = percent,
+                                    .ttl_ms = ttl_ms,
+                                    .history_ms = history_ms};
     PyThreadState *state = core_release(self->node);
     const meshsync_status status =
         meshsync_collection_set_policy(self->handle, name, &policy, &error);

@@ -328,12 +328,14 @@ class Space(_access.Members):
         return _policy.get(self, table)
 
     def set_policy(self, table: str, *, ttl: _policy.Span | None = None,
-                   guard_keys: int | None = None, guard_percent: int | None = None) -> None:
+                   guard_keys: int | None = None, guard_percent: int | None = None,
+                   history: _policy.History | None = None) -> None:
         """Changes what is given, for all nodes. Values that are written from now on end after
         `ttl`, a timedelta or seconds; math.inf lifts that. No node deletes more than `guard_keys`
         keys and more than `guard_percent` (50) at once, unless it says `mass=True`; 0 keys lift
-        that."""
-        _policy.change(self, table, ttl, guard_keys, guard_percent)
+        that. Nodes keep the table's earlier versions for the span `history`, and forget older ones:
+        "all" keeps all, "live" none, and "off" leaves it to each node."""
+        _policy.change(self, table, ttl, guard_keys, guard_percent, history)
 
     # Writing and reading as a whole.
 

@@ -118,7 +118,26 @@ def test_a_policy_changes_by_its_parts(space):
     assert space.policy("t") == (None, 0, 0)
 
 
-@pytest.mark.parametrize("wrong", [{"ttl": 0}, {"ttl": -1}, {"ttl": math.nan}, {"ttl": True},
+def test_tables_keep_histories_of_their_own(space):
+    audit, samples = space.table("audit"), space.table("samples")
+    space.set_policy("audit", history="all")
+    space.set_policy("samples", history=HOUR, guard_keys=5)
+    space.set_policy("samples", ttl=HOUR)
+    assert [space.policy(name).history for name in ("audit", "samples")] == ["all", HOUR]
+    space.set_policy("samples", history="live")
+    versions = []
+    for number in range(4):
+        audit["k"] = number
+        versions.append(samples.put("k", number))
+    assert space.compact().changes > 0
+    with space.at(versions[1]) as then:
+        assert then.table("audit")["k"] == 1
+        with pytest.raises(ms.Forgotten):
+            then.table("samples")["k"]
+
+
+@pytest.mark.parametrize("wrong", [{"history": 0}, {"history": "some"},
+                                   {"ttl": 0}, {"ttl": -1}, {"ttl": math.nan}, {"ttl": True},
                                    {"guard_keys": -1}, {"guard_percent": 10},
                                    {"guard_keys": 1, "guard_percent": 100}])
 def test_a_wrong_policy_is_named(space, wrong):
