@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What compacting gives back: disk after all keys were written over ten times, or deleted, beside
- * writing them once; how fast it is; what others who commit feel of it; what a newcomer pays for
- * the rest; and what erasing a key costs. */
+ * writing them once; how fast it is; what others who commit feel of it; and what erasing a key
+ * costs. */
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,6 @@
 
 #include <uv.h>
 
-#include "mesh.h"
 #include "own.h"
 
 enum { COMPACT_TIMES = 10 };
@@ -266,69 +265,6 @@ static void latency(struct compact *compact)
     kit_print(&report);
 }
 
-/* ---- Newcomers ---- */
-
-struct arrival {
-    double ms, bytes;
-};
-
-static struct arrival arrive(struct mesh_node *first)
-{
-    struct mesh_node newcomer;
-    meshsync_error error = {0};
-    char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
-    meshsync_digest digests[2] = {{.size = sizeof digests[0]}, {.size = sizeof digests[1]}};
-    kit_ok(meshsync_space_invite(first->space, 0, ticket, &error), &error, "invite");
-    mesh_open(&newcomer);
-    const double start_s = kit_now_s();
-    kit_ok(meshsync_space_join(newcomer.node, ticket, NULL, &newcomer.space, &error), &error,
-           "join");
-    kit_ok(meshsync_space_wait_synced(newcomer.space, MESH_WAIT_MS, &error), &error, "synced");
-    mesh_wait(&newcomer, first);
-    const struct arrival arrival = {(kit_now_s() - start_s) * 1000,
-                                    (double)mesh_stats(&newcomer).bytes_in};
-    kit_ok(meshsync_space_digest(first->space, &digests[0], &error), &error, "digest");
-    kit_ok(meshsync_space_digest(newcomer.space, &digests[1], &error), &error, "digest");
-    if (digests[0].entries > digests[1].entries) {
-        kit_fail("a newcomer", "lacks entries");
-    }
-    mesh_close(&newcomer);
-    return arrival;
-}
-
-static void newcomers(const struct kit_options *options)
-{
-    struct kit_figures figures[4] = {{.count = 0}, {.count = 0}, {.count = 0}, {.count = 0}};
-    for (uint64_t round = 0; round < options->rounds; round++) {
-        struct mesh_node first;
-        mesh_open_all(&first, 1);
-        for (int i = 0; i < COMPACT_TIMES; i++) {
-            write_all(first.space, options->puts, options->batch);
-        }
-        struct arrival arrival = arrive(&first);
-        kit_add(&figures[0], arrival.ms);
-        kit_add(&figures[2], arrival.bytes);
-        forget(first.space);
-        arrival = arrive(&first);
-        kit_add(&figures[1], arrival.ms);
-        kit_add(&figures[3], arrival.bytes);
-        mesh_close(&first);
-    }
-    struct kit_report report = {.bench = "compact",
-                                .what = "a newcomer takes the compacted space",
-                                .unit = "ms",
-                                .against = "the whole log",
-                                .n = options->puts,
-                                .bare = &figures[0],
-                                .meshsync = &figures[1]};
-    kit_print(&report);
-    report.what = "bytes that it receives";
-    report.unit = "bytes";
-    report.bare = &figures[2];
-    report.meshsync = &figures[3];
-    kit_print(&report);
-}
-
 int main(int argc, char **argv)
 {
     static const char *const batches[4] = {"disk, written 11 times in batches", "compacting them",
@@ -344,6 +280,5 @@ int main(int argc, char **argv)
     erasing(&compact);
     disk(&compact.own, compact.options.single, 1, singles);
     latency(&compact);
-    newcomers(&compact.options);
     return 0;
 }

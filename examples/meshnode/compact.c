@@ -113,7 +113,8 @@ static void compact_print(struct cli_context *ctx, const meshsync_compact_report
     if (report->readable_ms == 0) {
         io_text(&ctx->io, "all can be read\n");
     } else {
-        io_text(&ctx->io, "can be read from ");
+        const bool longer = report->held_by == MESHSYNC_HELD_BY_HISTORY && report->name[0] != '\0';
+        io_text(&ctx->io, longer ? "of all collections can be read from " : "can be read from ");
         print_stamp(ctx, report->readable_ms << 16);
         io_text(&ctx->io, " on\n");
     }

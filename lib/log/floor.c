@@ -487,3 +487,22 @@ meshsync_status msy_floor_settle(struct msy_store_txn *txn, uint32_t space,
                                floor_actor_key(key, space, MSY_NAME_ROW_OWED, actor))
                : status;
 }
+
+static meshsync_bytes floor_erased_key(uint8_t key[5], uint32_t space)
+{
+    msy_put_be32(key, space);
+    key[4] = MSY_NAME_ROW_ERASED;
+    return msy_bytes(key, 5);
+}
+
+meshsync_status msy_floor_erased(struct msy_store_txn *txn, uint32_t space, uint64_t lsn)
+{
+    uint8_t key[5];
+    return floor_put_number(txn, floor_erased_key(key, space), lsn);
+}
+
+meshsync_status msy_history_erased(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn)
+{
+    uint8_t key[5];
+    return floor_number(txn, floor_erased_key(key, space), lsn);
+}

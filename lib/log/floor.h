@@ -107,5 +107,11 @@ meshsync_status msy_floor_ground(struct msy_store_txn *txn, uint32_t space,
 /* The next actor after `actor` with such a note; begin with zeros. E_END. */
 meshsync_status msy_history_next_ground(struct msy_store_txn *txn, uint32_t space,
                                         struct msy_actor *actor, uint64_t *seq);
+/*
+ * Values that an erasure has blanked count as dead before the floor comes to the erasure. So the
+ * changes up to its LSN are ground, too, once a floor has moved. 0: there is none.
+ */
+meshsync_status msy_floor_erased(struct msy_store_txn *txn, uint32_t space, uint64_t lsn);
+meshsync_status msy_history_erased(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn);
 
 #endif

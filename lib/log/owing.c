@@ -130,10 +130,14 @@ meshsync_status msy_names_tips(struct msy_store_txn *txn, uint32_t space, struct
     struct msy_actor actor = {{0}};
     uint64_t seq = 0;
     uint64_t stamp = 0;
+    uint64_t erased = 0;
     msy_vector_init(&vector, out->alloc);
     meshsync_status status = owing_stamp(txn, &stamp);
     if (status == MESHSYNC_OK) {
         status = msy_floor_read(txn, space, &floor);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_history_erased(txn, space, &erased);
     }
     if (status == MESHSYNC_OK) {
         status = msy_history_vector(txn, space, &vector);
@@ -141,7 +145,8 @@ meshsync_status msy_names_tips(struct msy_store_txn *txn, uint32_t space, struct
     for (uint32_t i = 0; i < vector.count && status == MESHSYNC_OK; i++) {
         struct msy_tip tip = vector.tips[i];
         bool found = false;
-        status = floor.lsn > 0 ? owing_back(txn, space, floor.lsn - 1, &tip, &found) : status;
+        const uint64_t until = erased >= floor.lsn ? erased : floor.lsn - 1;
+        status = floor.lsn > 0 ? owing_back(txn, space, until, &tip, &found) : status;
         if (status == MESHSYNC_OK && found) {
             status = owing_put(out, &tip.actor, tip.seq, stamp);
         }

@@ -32,10 +32,10 @@ meshsync_status msy_owing_again(struct msy_store_txn *txn, uint32_t space, uint6
  * has exceeds: names do not tell their stamps, and what follows from them must have later ones. */
 enum { MSY_NAMES_HEAD_BYTES = 60 };
 
-/* Appends, in that form, the ground of this node's names: its last changes before the floor, and
- * what it was told with names. Nothing else: a peer waits for each of these, and a change that
- * only this node has may be lost with it. They go before the first names that a peer gets, and
- * again when the floor's `past` has grown since. */
+/* Appends, in that form, the ground of this node's names: its last changes before the floor or up
+ * to msy_history_erased(), and what it was told with names. Nothing else: a peer waits for each of
+ * these, and a change that only this node has may be lost with it. They go before the first names
+ * that a peer gets, and again when the floor's `past` or that LSN has grown since. */
 meshsync_status msy_names_tips(struct msy_store_txn *txn, uint32_t space, struct msy_buf *out);
 
 #endif

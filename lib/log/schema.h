@@ -67,7 +67,8 @@ enum msy_name_row {
     MSY_NAME_ROW_GROUND = 11,    /* actor -> be64 seq (log/floor.h) */
     MSY_NAME_ROW_DUE = 12,       /* be64 Unix ms, be64 LSN -> u8 1 (log/due.h) */
     MSY_NAME_ROW_TRIM = 13,      /* be64 LSN of a change that is to be trimmed -> u8 1 */
-    MSY_NAME_ROW_FLOOR = 14      /* be32 collection -> its floor (log/floors.h) */
+    MSY_NAME_ROW_FLOOR = 14,     /* be32 collection -> its floor (log/floors.h) */
+    MSY_NAME_ROW_ERASED = 15     /* -> be64 LSN of an erasure that is ground */
 };
 
 enum msy_record_flag {

@@ -507,11 +507,11 @@ meshsync_status msy_erasure_again(struct msy_replica *replica, struct msy_space_
                                   uint64_t lsn)
 {
     struct msy_trim trim = {.lsn = lsn, .choose = erasure_choose_dead};
-    struct msy_erased erased;
-    meshsync_status status = msy_erased_init(&erased, replica->alloc, replica->txn, space->number);
-    if (status == MESHSYNC_OK && erased.next > lsn) {
+    uint64_t erased = 0;
+    meshsync_status status =
+        msy_erased_newest(replica->txn, replica->alloc, space->number, &erased);
+    if (status == MESHSYNC_OK && erased > lsn) {
         status = msy_trim(replica, space, &trim);
     }
-    msy_erased_fini(&erased);
     return status == MESHSYNC_E_BUSY ? MESHSYNC_E_STORE_FULL : status;
 }

@@ -490,6 +490,18 @@ static uint64_t forget_ops_max(const struct forget_step *at)
     return fit < FORGET_OPS_MAX ? fit : FORGET_OPS_MAX;
 }
 
+/* Comes before anything is forgotten or trimmed (log/floor.h). */
+static meshsync_status forget_ground(const struct forget_step *at)
+{
+    struct msy_replica *replica = at->replica;
+    uint64_t lsn = 0;
+    meshsync_status status =
+        msy_erased_newest(replica->txn, replica->alloc, at->space->number, &lsn);
+    return status == MESHSYNC_OK && lsn >= at->floor.lsn
+               ? msy_floor_erased(replica->txn, at->space->number, lsn)
+               : status;
+}
+
 /* ---- Trimming ---- */
 
 /* All that the floor has passed goes: what it killed is noted. */
@@ -524,6 +536,7 @@ static meshsync_status forget_trim_some(struct forget_step *at, struct msy_repli
     uint64_t lsn = 0;
     bool enough = at->ops > 0; /* The step has moved the floor. */
     meshsync_status status = msy_history_next_trim(at->replica->txn, at->space->number, &lsn);
+    status = status == MESHSYNC_OK && !enough ? forget_ground(at) : status;
     while (status == MESHSYNC_OK && !enough) {
         at->replica->forgot = true;
         status = forget_trim(at, lsn);
@@ -603,6 +616,7 @@ static meshsync_status forget_step(struct forget_step *at, const struct msy_repl
         at->end = at->floor.lsn; /* Its policy is gone again. */
         return MESHSYNC_OK;
     }
+    status = status == MESHSYNC_OK ? forget_ground(at) : status;
     status = status == MESHSYNC_OK ? forget_new(replica) : status;
     if (status != MESHSYNC_OK) {
         return status;

@@ -18,16 +18,22 @@ meshsync_status msy_erased_add(struct msy_request *request)
     return msy_request_add(request, &intent);
 }
 
+meshsync_status msy_erased_newest(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                  uint32_t space, uint64_t *lsn)
+{
+    struct msy_leaf leaf;
+    msy_leaf_init(&leaf, alloc);
+    meshsync_status status = msy_control_leaf(txn, space, erased_path(), &leaf);
+    *lsn = status == MESHSYNC_OK ? leaf.last_lsn : 0;
+    msy_leaf_fini(&leaf);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_erased_init(struct msy_erased *erased, struct msy_alloc *alloc,
                                 struct msy_store_txn *txn, uint32_t space)
 {
-    struct msy_leaf leaf;
     msy_back_init(&erased->back, alloc, txn, space);
-    msy_leaf_init(&leaf, alloc);
-    meshsync_status status = msy_control_leaf(txn, space, erased_path(), &leaf);
-    erased->next = status == MESHSYNC_OK ? leaf.last_lsn : 0;
-    msy_leaf_fini(&leaf);
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    return msy_erased_newest(txn, alloc, space, &erased->next);
 }
 
 void msy_erased_fini(struct msy_erased *erased)

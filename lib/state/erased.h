@@ -12,6 +12,10 @@
 /* Makes a request an erasure of all that its intents MSY_INTENT_CLEAR cover. */
 meshsync_status msy_erased_add(struct msy_request *request);
 
+/* The LSN of the erasure that came last; 0: there is none. */
+meshsync_status msy_erased_newest(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                  uint32_t space, uint64_t *lsn);
+
 /* Goes back through the erasures, from the newest. */
 struct msy_erased {
     struct msy_back back;

@@ -37,7 +37,7 @@ struct msy_serve_channel {
     bool unordered;                /* Nothing may go before the search ends. */
     bool cut;                      /* The peer lacks changes whose names it could not have. */
     bool told_tips;                /* The peer knows what may have killed the values of names, */
-    uint64_t told_past;            /* from when the floor said this. */
+    uint64_t told_past;            /* at this sum of the floor and the last erasure. */
     struct msy_turns turns;        /* Bytes that the channel got of the link. */
     struct msy_lazy_set lazy;      /* Devices whose changes the peer does not want pushed. */
     struct msy_press *press;       /* Owned: packs what we send, or NULL; serve_packed.c. */

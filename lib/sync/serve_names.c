@@ -62,12 +62,16 @@ static meshsync_status names_put_tips(struct msy_store_txn *txn, struct msy_chan
 {
     struct msy_serve_channel *serve = channel->serve;
     struct msy_floor floor;
+    uint64_t erased = 0;
     meshsync_status status = msy_floor_read(txn, channel->space, &floor);
-    if (status != MESHSYNC_OK || (serve->told_tips && serve->told_past == floor.past)) {
+    if (status == MESHSYNC_OK) {
+        status = msy_history_erased(txn, channel->space, &erased);
+    }
+    if (status != MESHSYNC_OK || (serve->told_tips && serve->told_past == floor.past + erased)) {
         return status;
     }
     serve->told_tips = true;
-    serve->told_past = floor.past;
+    serve->told_past = floor.past + erased;
     return msy_names_tips(txn, channel->space, out);
 }
 

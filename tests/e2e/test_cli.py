@@ -989,8 +989,8 @@ def test(checks):
         control_socket(checks, place)
         open_lines(checks, place)
         demo(checks, shapes, place)
-        # Those are of test_bundle, test_access, test_upgrade and test_ports.
-        others = ("bundle-", "access-", "space-invites", "space-withdraw", "space-upgrade")
+        # Those are of test_bundle, test_access, test_upgrade, test_erase and test_ports.
+        others = ("bundle-", "access-", "space-invites", "space-withdraw", "space-upgrade", "erase")
         unused = sorted(name for name in set(shapes.shapes) - shapes.used
                         if not name.startswith(others) and not name.endswith("mapped"))
         checks.equal(unused, [], "every form in docs/cli.md was seen")

@@ -326,6 +326,9 @@ static void test_all_end_equal(void **state)
                   (unsigned long long)forget_reached.names_made,
                   (unsigned long long)forget_reached.names_taken,
                   (unsigned long long)forget_reached.dead, (unsigned long long)reached.again);
+    print_message("%llu trimmed changes were taken, and %llu with erased values\n",
+                  (unsigned long long)forget_reached.partial_taken,
+                  (unsigned long long)forget_reached.blank_taken);
     assert_true(count < 100 ||
                 (forget_reached.partial_taken > 0 && forget_reached.blank_taken > 0));
     assert_true(count < 100 || (reached.holes > 0 && forget_reached.dead > 0 && reached.again > 0));

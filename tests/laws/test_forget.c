@@ -72,6 +72,9 @@ static bool lacks_a_value(uint32_t at)
     for (uint32_t i = 0; i < lab.lives.count && complete && !lacks; i++) {
         const struct model_live *live = &lab.lives.items[i];
         lacks = live->kind != MSY_OP_ADD && !has(txn, replica->space, live);
+        if (lacks) {
+            lab_note(&lab, "replica %u lacks op %u of change %u", at, live->index, live->change);
+        }
     }
     msy_store_abort(txn);
     return lacks;
@@ -327,6 +330,13 @@ static void test_all_end_equal(void **state)
                                forget_reached.partial_taken > 0 && forget_reached.blank_taken > 0));
 }
 
+/* A node forgets an erased value while its floor is still before the erasure. */
+static void test_an_erasure_is_ground(void **state)
+{
+    (void)state;
+    assert_null(play(27002217));
+}
+
 static void test_each_rule_is_needed(void **state)
 {
     static const struct {
@@ -372,6 +382,7 @@ static int teardown(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_end_equal),
+                                       cmocka_unit_test(test_an_erasure_is_ground),
                                        cmocka_unit_test(test_each_rule_is_needed)};
     return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -131,9 +131,9 @@ def test_tables_keep_histories_of_their_own(space):
         versions.append(samples.put("k", number))
     assert space.compact().changes > 0
     with space.at(versions[1]) as then:
-        assert then.table("audit")["k"] == 1
+        assert then["audit"]["k"] == 1
         with pytest.raises(ms.Forgotten):
-            then.table("samples")["k"]
+            then["samples"]["k"]
 
 
 @pytest.mark.parametrize("wrong", [{"history": 0}, {"history": "some"},
