@@ -5,8 +5,9 @@
  * comes again, a cause that is satisfied, and a victim that is dead.
  *
  * What a forgotten change had killed is noted at the changes that stay: their dead ops. A replay of
- * the log passes over these ops, so it still gives the state. From the floor of a space on its log
- * is whole. Every change before it was looked at, but for collections that lag (log/floors.h).
+ * the log passes over these ops, so it still gives the state. This node has forgotten nothing from
+ * the floor of a space on. All before it was looked at, but for collections that lag behind
+ * (log/floors.h).
  *
  * A change of which little lives is trimmed (wire/change_trim.h). Its ops that are gone or blank
  * are all noted as dead, also those that never were values.
