@@ -335,6 +335,7 @@ static void test_an_erasure_is_ground(void **state)
 {
     (void)state;
     assert_null(play(27002217));
+    lab_end(&lab);
 }
 
 static void test_each_rule_is_needed(void **state)
