@@ -30,9 +30,9 @@ ifeq ($(filter plain asan ubsan tsan coverage fuzz,$(FLAVOUR)),)
 $(error FLAVOUR=$(FLAVOUR) is none of plain asan ubsan tsan coverage fuzz)
 endif
 
-# The user's, with our default where there is none.
+# The user's, with our default where there is none. Reports of sanitizers need only lines: -g1.
 ifeq ($(origin CFLAGS),undefined)
-CFLAGS := $(if $(filter plain,$(FLAVOUR)),-O2 -g,$(if $(filter coverage,$(FLAVOUR)),-O0 -g,-O1 -g))
+CFLAGS := $(if $(filter plain,$(FLAVOUR)),-O2 -g,$(if $(filter coverage,$(FLAVOUR)),-O0 -g,-O1 -g1))
 endif
 
 MSY_CFLAGS = -std=c11 -D_GNU_SOURCE -fPIC -fvisibility=hidden -pthread \

@@ -206,6 +206,7 @@ TEST_SUPPORT := \
     tests/laws/lab.c \
     tests/laws/lab_check.c \
     tests/laws/lab_exclude.c \
+    tests/laws/lab_open.c \
     tests/laws/model.c \
     tests/laws/model_undo.c \
     tests/laws/rules.c \

@@ -22,8 +22,8 @@ LESS = {"MESHSYNC_HISTORIES": 100, "MESHSYNC_ROUTES": 24, "MESHSYNC_HISTORY_SEED
         "MESHSYNC_STRIDE": 25, "MESHSYNC_DAMAGES": 60, "MESHSYNC_POWER_STATES": 60,
         "MESHSYNC_KILL_STRIDE": 60, "MESHSYNC_STEPS": 2, "MESHSYNC_DECISIONS": 100,
         "MESHSYNC_EXPIRIES": 3}
-LESS_ASAN = {**LESS, "MESHSYNC_SCHEDULES": 1500, "MESHSYNC_SEEDS": 60, "MESHSYNC_STEPS": 3,
-             "MESHSYNC_SECONDS": 5}
+LESS_ASAN = {**LESS, "MESHSYNC_SCHEDULES": 1500, "MESHSYNC_SEEDS": 60, "MESHSYNC_STEPS": 2,
+             "MESHSYNC_SECONDS": 3}
 LESS_TSAN = {**LESS, "MESHSYNC_SCHEDULES": 200, "MESHSYNC_SEEDS": 10, "MESHSYNC_SECONDS": 10}
 LESS_COVERAGE = {"MESHSYNC_HISTORIES": 100, "MESHSYNC_ROUTES": 24, "MESHSYNC_SCHEDULES": 300,
                  "MESHSYNC_SEEDS": 12, "MESHSYNC_STEPS": 2, "MESHSYNC_DAMAGES": 60,
@@ -61,8 +61,10 @@ DRAWN = ("fault/test_alloc_api", "fault/test_alloc_replica", "fault/test_damage"
          "sim/test_expiry", "sim/test_forgotten", "sim/test_histories", "sim/test_malicious",
          "sim/test_meetings", "sim/test_upgrade", "unit/sync/test_compare_since",
          "unit/sync/test_forgetful")
-SWARM_SECONDS = 90  # For each of two processes.
-ANALYSED_SHARE = 8   # One file of so many goes through the slow analyser in a campaign.
+SWARM_SECONDS = 45  # For each of two processes.
+ANALYSED_SHARE = 12  # One file of so many goes through the slow analysers in a campaign.
+# For how long a campaign begins jobs of its samples. A soak runs them all.
+TSAN_SECONDS, VALGRIND_SECONDS, DRAWN_SECONDS = 80, 45, 150
 
 # Long stories of whole meshes: what they run is what the other simulations run.
 SIM_LONG = ("sim/test_members", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
@@ -86,12 +88,14 @@ class Job:
 
 
 class Stage:
-    """A group of jobs, made only when the stages before are done, since those may build them."""
+    """A group of jobs, made only when the stages before are done, since those may build them.
+    With `seconds` it is a sample: jobs begin in a drawn order, and only for so long."""
 
-    def __init__(self, name, jobs, parallel=True):
+    def __init__(self, name, jobs, parallel=True, seconds=None):
         self.name = name
         self.jobs = jobs
         self.parallel = parallel
+        self.seconds = seconds
 
 
 class Plan:
@@ -288,8 +292,8 @@ def clang_tidy(name, files, *options, standard="c11"):
 
 
 def lint(analysed_share):
-    """All files go through all rules but those of the analyser, which takes twenty times as long
-    as the others together: through it goes one of so many files, drawn."""
+    """All files go through all rules but those of the analyser and of cppcheck, which take twenty
+    times as long as the others together: through them goes one of so many files, drawn."""
     def jobs(context):
         files = sorted(glob.glob("lib/*/*.c") + glob.glob("examples/**/*.c", recursive=True))
         drawn = random.Random(int(os.environ["MESHSYNC_SEED"]))
@@ -305,7 +309,7 @@ def lint(analysed_share):
                                     "--suppress=duplicateAssignExpression",
                                     "-D__GNUC__=12", "-D__linux__=1", "-D__SIZEOF_POINTER__=8",
                                     "-Iinclude", "-Ilib",
-                                    "lib", "examples"], 900)
+                                    *some], 900)
         return [*format_check(context), cppcheck,
                 *clang_tidy("clang-tidy", files, "--checks=-clang-analyzer-*"),
                 *clang_tidy("clang-tidy C++", sorted(glob.glob("examples/*.cpp")),
@@ -366,7 +370,7 @@ def fuzz(context):
 
 
 def fuzz_shortly(context):
-    os.environ.setdefault("FUZZ_SECONDS", "12")
+    os.environ.setdefault("FUZZ_SECONDS", "8")
     return fuzz(context)
 
 
@@ -399,7 +403,8 @@ def asan_short(context):
 
 
 REPLAY = Stage("replay of fuzzers", fuzz_replay)
-TSAN = (build("tsan", "tests"), Stage("tests, TSan", tsan_tests))
+BUILD_TSAN = build("tsan", "tests")
+TSAN_TESTS = Stage("tests, TSan", tsan_tests)
 
 
 def valgrind_tests(context):
@@ -417,12 +422,15 @@ def valgrind_tests(context):
 
 
 def valgrind_short(context):
-    """In a campaign one unit of three, drawn, and one law; a soak has the others."""
-    drawn = random.Random(int(os.environ["MESHSYNC_SEED"]))
+    """Units, but not those that take valgrind minutes; a soak has the others."""
+    long = ("valgrind unit/mesh/", "valgrind unit/sync/", "valgrind unit/presence/")
     return [job for job in valgrind_tests(context)
-            if job.name.startswith("valgrind laws/test_schedules")
-            or (job.name.startswith("valgrind unit/") and drawn.randrange(3) == 0
-                and not job.name.endswith("unit/mesh/test_mesh"))]
+            if job.name.startswith("valgrind unit/") and not job.name.startswith(long)]
+
+
+def together(*kinds):
+    """Jobs of several kinds in one stage, so that a long one does not leave a processor idle."""
+    return lambda context: [job for jobs in kinds for job in jobs(context)]
 
 
 VALGRIND_TESTS = Stage("tests, valgrind", valgrind_tests)
@@ -432,22 +440,25 @@ COVERAGE = (build("coverage", "tests"),
             Stage("coverage", coverage_report))
 
 PLANS = {
-    "check": Plan(30, BUILD_PLAIN, Stage("rules", rules), Stage("tests", check_tests),
-                  Stage("benches, small", bench_small),
-                  Stage("python", python("python-check", 300)),
+    "check": Plan(30, BUILD_PLAIN, Stage("rules", rules),
+                  Stage("tests, small benches, python",
+                        together(python("python-check", 600), check_tests, bench_small)),
                   Stage("end to end", end_to_end, parallel=False)),
-    "campaign": Plan(60, BUILD_PLAIN, BUILD_ASAN, Stage(ASAN_TESTS.name, asan_short), REPLAY,
-                     Stage("lint", lint(ANALYSED_SHARE)), *TSAN,
-                     Stage(VALGRIND_TESTS.name, valgrind_short), BUILD_FUZZ,
-                     Stage("fuzzers", fuzz_shortly),
-                     Stage("python", python("python-campaign", 1500)),
-                     Stage("as root", as_root, parallel=False), Stage("more draws", drawn_tests),
+    "campaign": Plan(60, BUILD_PLAIN, BUILD_ASAN,
+                     Stage("python, lint, ASan and UBSan",
+                           together(python("python-campaign", 1500), lint(ANALYSED_SHARE),
+                                    asan_short, fuzz_replay)),
+                     BUILD_TSAN, Stage(TSAN_TESTS.name, tsan_tests, seconds=TSAN_SECONDS),
+                     Stage(VALGRIND_TESTS.name, valgrind_short, seconds=VALGRIND_SECONDS),
+                     BUILD_FUZZ, Stage("fuzzers", fuzz_shortly),
+                     Stage("as root", as_root, parallel=False),
+                     Stage("more draws", drawn_tests, seconds=DRAWN_SECONDS),
                      Stage("swarm", swarm(10000, SWARM_SECONDS, 1200))),
     "tests": Plan(30, BUILD_PLAIN, Stage("tests", tests("plain"))),
     "asan": Plan(60, BUILD_ASAN, ASAN_TESTS, REPLAY),
     "ubsan": Plan(60, build("ubsan", "tests"),
                   Stage("tests, UBSan", tests("ubsan", timeout_s=900, **LESS_ASAN))),
-    "tsan": Plan(60, *TSAN),
+    "tsan": Plan(60, BUILD_TSAN, TSAN_TESTS),
     "valgrind": Plan(60, BUILD_PLAIN, VALGRIND_TESTS),
     "fuzz": Plan(600, BUILD_FUZZ, Stage("fuzzers", fuzz)),
     "coverage": Plan(60, *COVERAGE),

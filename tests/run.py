@@ -7,6 +7,7 @@ import argparse
 import concurrent.futures
 import json
 import os
+import random
 import re
 import shutil
 import signal
@@ -180,10 +181,19 @@ def run_stage(stage, context, report, scratch, deadline):
     jobs.sort(key=lambda job: -report.times.get(job.name, 0))
     workers = context.jobs if stage.parallel else 1
     begun = time.monotonic()
+    if stage.seconds is not None:
+        random.Random(os.environ["MESHSYNC_SEED"]).shuffle(jobs)
+
+    def run_in_time(job):
+        in_time = stage.seconds is None or time.monotonic() - begun < stage.seconds
+        if in_time:
+            run_job(job, report, scratch, deadline)
+        return in_time
+
     with concurrent.futures.ThreadPoolExecutor(max_workers=max(1, workers)) as pool:
-        for future in [pool.submit(run_job, job, report, scratch, deadline) for job in jobs]:
-            future.result()
-    report.groups.append((stage.name, time.monotonic() - begun))
+        ran = sum(pool.map(run_in_time, jobs))
+    name = stage.name if ran == len(jobs) else f"{stage.name}, {ran} of {len(jobs)} drawn"
+    report.groups.append((name, time.monotonic() - begun))
 
 
 def main():

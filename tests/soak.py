@@ -25,7 +25,8 @@ FOREVER = 10 ** 9  # Seconds.
 # What tries all that there is to try takes about an hour and a half, before the rounds begin.
 PROOFS_HOURS_MIN = 2
 PROOFS = (plan.Stage("proofs", plan.proofs), plan.VALGRIND_TESTS, plan.BUILD_ASAN,
-          plan.ASAN_TESTS, *plan.COVERAGE, plan.Stage("lint", plan.lint(1)))
+          plan.ASAN_TESTS, plan.BUILD_TSAN, plan.TSAN_TESTS, *plan.COVERAGE,
+          plan.Stage("lint", plan.lint(1)))
 
 
 class SoakReport(run.Report):

@@ -566,8 +566,8 @@ bool forget_replays(struct lab *lab, uint32_t at)
     meshsync_error error = {0};
     struct msy_store_txn *txn = NULL;
     assert_int_equal(msy_store_begin(lab->replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    const meshsync_status status =
-        msy_verify_space(&lab->alloc, txn, lab->replicas[at].space, &report, &error);
+    const meshsync_status status = msy_verify_space_once(&lab->alloc, txn, lab->replicas[at].space,
+                                                         lab->verified, &report, &error);
     msy_store_abort(txn);
     lab_note(lab, "verify of %u: %s %s", at, meshsync_status_name(status), error.message);
     return status == MESHSYNC_OK;

@@ -122,6 +122,7 @@ struct lab {
     uint64_t memory_counted; /* Allocations of the schedule, in steps and openings. */
     bool memory_stays;
     struct msy_prng fail_prng;
+    struct msy_verified *verified; /* NULL, or signatures that need no second look. */
     bool loud;
     int32_t version;     /* Of the space; 0: 1, which stays so. Set before lab_open. */
     bool forks;          /* Some devices fork, which replicas tell. */
@@ -131,7 +132,14 @@ struct lab {
 /* One space, founded by replica 0 and joined by the others with a ticket; collections made, all
  * exchanged. Done once per process. */
 void lab_open(struct lab *lab, const char *program);
+/* From now on each signature is checked once for all replicas, which halves the time. */
+void lab_remember_signatures(struct lab *lab);
 void lab_close(struct lab *lab);
+void lab_must(struct lab *lab, meshsync_status status, const char *what);
+void lab_machine_open(struct lab *lab, struct lab_replica *replica);
+/* The effect of the last step that answers an event. */
+const struct msy_replica_effect *lab_answer(struct lab *lab, uint64_t id,
+                                            enum msy_replica_effect_type type);
 /* Fresh replicas on clones of the common stores. */
 void lab_begin(struct lab *lab, uint64_t seed, uint32_t replicas_count);
 void lab_end(struct lab *lab);

@@ -616,7 +616,8 @@ void lab_check_verify(struct lab *lab, uint32_t at)
         msy_store_abort(txn);
         return;
     }
-    meshsync_status status = msy_verify_space(&lab->alloc, txn, replica->space, &report, &error);
+    meshsync_status status =
+        msy_verify_space_once(&lab->alloc, txn, replica->space, lab->verified, &report, &error);
     msy_store_abort(txn);
     if (status != MESHSYNC_OK || report.changes != model_set_count(&replica->accepted)) {
         lab_fail(lab, "verify of replica %u: %s: %s; %llu changes of %u", at,

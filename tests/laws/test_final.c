@@ -513,6 +513,7 @@ static int setup(void **state)
     (void)state;
     lab.version = 2;
     lab_open(&lab, "build/tests/laws/test_final");
+    lab_remember_signatures(&lab);
     return 0;
 }
 
@@ -521,6 +522,7 @@ static int setup_upgraded(void **state)
     (void)state;
     lab.version = 1;
     lab_open(&lab, "build/tests/laws/test_final");
+    lab_remember_signatures(&lab);
     return 0;
 }
 

@@ -370,6 +370,7 @@ static int setup(void **state)
 {
     (void)state;
     lab_open(&lab, "build/tests/laws/test_forget");
+    lab_remember_signatures(&lab);
     return 0;
 }
 

@@ -959,6 +959,7 @@ static int setup_upgraded(void **state)
     memset(&reached, 0, sizeof reached);
     lab.version = 1;
     lab_open(&lab, "build/tests/laws/test_removal");
+    lab_remember_signatures(&lab);
     return 0;
 }
 
@@ -967,6 +968,7 @@ static int setup(void **state)
     (void)state;
     lab.version = 2;
     lab_open(&lab, "build/tests/laws/test_removal");
+    lab_remember_signatures(&lab);
     return 0;
 }
 
