@@ -265,6 +265,42 @@ static void latency(struct compact *compact)
     kit_print(&report);
 }
 
+/* A writer that never rests, so many puts in a commit, and a space that is compacted meanwhile. */
+static void keeping_up(struct compact *compact, uint64_t keys, uint64_t batch, const char *what)
+{
+    struct kit_figures figures[2] = {{.count = 0}, {.count = 0}};
+    struct beside beside = {.over = false};
+    uv_thread_t thread;
+    uint64_t written = 0;
+    own_open(&compact->own);
+    for (int i = 0; i < COMPACT_TIMES; i++) {
+        write_all(compact->own.space, keys, batch);
+    }
+    beside.space = compact->own.space;
+    const double start_s = kit_now_s();
+    if (uv_thread_create(&thread, beside_run, &beside) != 0) {
+        kit_fail("uv_thread_create", "failed");
+    }
+    do {
+        own_commit(compact->own.space, 1, written % keys, batch, NULL);
+        written += batch;
+    } while (!atomic_load(&beside.over));
+    const double seconds = kit_now_s() - start_s;
+    (void)uv_thread_join(&thread);
+    own_close(&compact->own);
+    kit_add(&figures[0], (double)written / seconds);
+    kit_add(&figures[1], (double)(keys * COMPACT_TIMES) / seconds);
+    const struct kit_report report = {.bench = "compact",
+                                      .what = what,
+                                      .unit = "puts/s",
+                                      .against = "what is written meanwhile",
+                                      .n = keys * COMPACT_TIMES,
+                                      .larger_is_better = true,
+                                      .bare = &figures[0],
+                                      .meshsync = &figures[1]};
+    kit_print(&report);
+}
+
 int main(int argc, char **argv)
 {
     static const char *const batches[4] = {"disk, written 11 times in batches", "compacting them",
@@ -280,5 +316,7 @@ int main(int argc, char **argv)
     erasing(&compact);
     disk(&compact.own, compact.options.single, 1, singles);
     latency(&compact);
+    keeping_up(&compact, compact.options.puts, compact.options.batch, "beside batches");
+    keeping_up(&compact, compact.options.single, 1, "beside single commits");
     return 0;
 }

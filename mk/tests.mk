@@ -178,6 +178,7 @@ TESTS := \
     tests/unit/node/test_node.c \
     tests/unit/net/test_remember.c \
     tests/unit/node/test_steady.c \
+    tests/unit/node/test_steps.c \
     tests/unit/store/test_journal.c \
     tests/unit/store/test_memtable.c \
     tests/unit/wire/test_msgpack.c \

@@ -120,7 +120,7 @@ static meshsync_status admin_sweep(meshsync_node *node, struct msy_answer *answe
     while (status == MESHSYNC_OK && answer->space != 0) {
         msy_steps_begin(&steps);
         status = admin_call(node, &event, "", answer, error);
-        msy_steps_end(&steps);
+        msy_steps_end(&steps, 0);
     }
     return status;
 }

@@ -153,7 +153,7 @@ static meshsync_status compact_run(meshsync_space *space, const struct compact_p
         status = msy_compact_step(space->node, &event, &answer, error);
         report->changes += status == MESHSYNC_OK ? answer.received.accepted : 0;
         report->trimmed += status == MESHSYNC_OK ? answer.received.duplicate : 0;
-        msy_steps_end(&steps);
+        msy_steps_end(&steps, status == MESHSYNC_OK ? answer.received.pending : 0);
     }
     return status;
 }

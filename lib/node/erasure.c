@@ -90,7 +90,7 @@ static meshsync_status erasure_steps(meshsync_space *space, struct msy_answer *a
     while (status == MESHSYNC_OK && answer->space != 0) {
         msy_steps_begin(&steps);
         status = msy_compact_step(space->node, &event, answer, error);
-        msy_steps_end(&steps);
+        msy_steps_end(&steps, 0);
     }
     return status;
 }

@@ -17,7 +17,7 @@ struct msy_answer {
     uint32_t space;
     struct {
         uint32_t accepted, duplicate, pending, rejected;
-    } received; /* CHANGES; FORGET: changes that were forgotten are accepted. */
+    } received; /* CHANGES; FORGET: forgotten changes are accepted, passed ops pending. */
     meshsync_error error;
 };
 

@@ -698,6 +698,7 @@ meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *
         effect->lsn_first = at.floor.lsn;
         effect->accepted = at.forgotten;
         effect->duplicate = at.trimmed;
+        effect->pending = at.ops;
     }
     return status;
 }
