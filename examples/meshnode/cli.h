@@ -76,6 +76,7 @@ enum cli_option {
     CLI_OPT_COLLECTION,
     CLI_OPT_VERSION,
     CLI_OPT_PEERS,
+    CLI_OPT_AGREED,
     CLI_OPT_KEEP,
     CLI_OPT_SINCE,
     CLI_OPT_AT,

@@ -287,7 +287,8 @@ int cmd_wait(struct cli_context *ctx, int argc, char **argv)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
     uint64_t timeout_ms = 0;
-    uint64_t peers = 0;
+    const bool agreed = cli_given(&ctx->args, CLI_OPT_AGREED);
+    uint64_t peers = agreed ? 1 : 0;
     const char *peers_text = cli_text(&ctx->args, CLI_OPT_PEERS);
     const char *version_text = cli_text(&ctx->args, CLI_OPT_VERSION);
     if (peers_text != NULL && !parse_u64(peers_text, 1000000, &peers)) {
@@ -312,7 +313,8 @@ int cmd_wait(struct cli_context *ctx, int argc, char **argv)
         status = wait_in_slices(ctx, space, &token, (uint32_t)peers, timeout_ms, &error);
     }
     if (status == MESHSYNC_E_TIMEOUT) {
-        return cli_error_token(ctx, status, "not in sync yet when the time was over", &token);
+        return cli_error_token(
+            ctx, status, agreed ? error.message : "not in sync yet when the time was over", &token);
     }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);

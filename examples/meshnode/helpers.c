@@ -159,7 +159,9 @@ meshsync_status wait_in_slices(struct cli_context *ctx, meshsync_space *space,
         uint64_t spent_ms = monotonic_ms() - begin_ms;
         uint64_t left_ms = timeout_ms > spent_ms ? timeout_ms - spent_ms : 0;
         uint64_t slice_ms = left_ms < HELPERS_SLICE_MS ? left_ms : HELPERS_SLICE_MS;
-        meshsync_status status = meshsync_wait(space, token, peers, slice_ms, error);
+        meshsync_status status = cli_given(&ctx->args, CLI_OPT_AGREED)
+                                     ? meshsync_wait_agreed(space, token, peers, slice_ms, error)
+                                     : meshsync_wait(space, token, peers, slice_ms, error);
         if (status != MESHSYNC_E_TIMEOUT || left_ms <= HELPERS_SLICE_MS) {
             return status;
         }

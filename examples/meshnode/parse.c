@@ -100,6 +100,7 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_COLLECTION] = {"collection", "C", "only this collection", 0},
     [CLI_OPT_VERSION] = {"version", "TOKEN", "version to wait for (default: that of now)", 0},
     [CLI_OPT_PEERS] = {"peers", "K", "until K peers hold it durably", 0},
+    [CLI_OPT_AGREED] = {"agreed", NULL, "and these have shown the same content by digest", 0},
     [CLI_OPT_SINCE] = {"since", "BUNDLE", "leave out what the maker of this bundle held", 0},
     [CLI_OPT_AT] = {"at", "VERSION",
                     "as it was at this version: a tag, a token, or a time as 2026-07-01T12:00Z", 0},

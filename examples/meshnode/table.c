@@ -256,8 +256,9 @@ static const struct cli_command commands[] = {
      CLI_BIT(CLI_OPT_FIELD) | CLI_BIT(CLI_OPT_WHY), CLI_WRITES | CLI_STAYS | CLI_ANY_ARGS, 1, 1,
      cmd_erase},
     {"wait", "SPACE", "Wait until a version is here, or at K peers", NULL,
-     CLI_BIT(CLI_OPT_VERSION) | CLI_BIT(CLI_OPT_PEERS) | CLI_BIT(CLI_OPT_TIMEOUT), CLI_STAYS, 1, 1,
-     cmd_wait},
+     CLI_BIT(CLI_OPT_VERSION) | CLI_BIT(CLI_OPT_PEERS) | CLI_BIT(CLI_OPT_AGREED) |
+         CLI_BIT(CLI_OPT_TIMEOUT),
+     CLI_STAYS, 1, 1, cmd_wait},
     {"digest", "SPACE", "Print the digest, which is equal where the data is", NULL, 0, 0, 1, 1,
      cmd_digest},
     {"verify", "SPACE", "Rebuild the state from the log and compare; check every signature", NULL,

@@ -228,6 +228,14 @@ class space
             return meshsync_wait_peer(raw_, &version, peer, detail::count(timeout), error);
         });
     }
+    /** Waits until so many peers have shown the same content, at this version or a later one. */
+    result<void> wait_agreed(const meshsync_token &version, milliseconds timeout,
+                             std::uint32_t peers) const
+    {
+        return detail::done([&](auto *error) {
+            return meshsync_wait_agreed(raw_, &version, peers, detail::count(timeout), error);
+        });
+    }
     /** Waits until a space that was joined has its first data. */
     result<void> wait_synced(milliseconds timeout) const
     {

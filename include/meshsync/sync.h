@@ -319,6 +319,29 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_peer(
     uint64_t timeout_ms, meshsync_error *error);
 
 /**
+ * Wait until this node holds a version, and k peers vouch for its content: since then each has
+ * shown the same digest for the same changes. Peers in session compare when nothing was written for
+ * 2 seconds. A node that joined a compacted space has taken one member's word for what was
+ * forgotten; with k = 2 a second one confirms it.
+ *
+ * @param[in] token       NULL or empty: the current version.
+ * @param[in] timeout_ms  0: answer at once.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_TIMEOUT      The time is up. The message names a peer whose content differs.
+ * @retval MESHSYNC_E_UNREACHABLE  k is 1 or more, and the node is not started.
+ * @retval MESHSYNC_E_INVALID      Not a token of this space.
+ * @threads Any but the network thread; with timeout_ms 0 any, also in callbacks. Blocks up to
+ * timeout_ms.
+ * @since 0.1
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_agreed(meshsync_space *space,
+                                                                     const meshsync_token *token,
+                                                                     uint32_t k,
+                                                                     uint64_t timeout_ms,
+                                                                     meshsync_error *error);
+
+/**
  * Wait until a space that was joined has its first data: all that one peer had, with the
  * collections. Returns at once for a space that was created here, or joined in an earlier run. On a
  * loop, MESHSYNC_EVENT_SYNCED of a queue tells the same.

@@ -203,6 +203,12 @@ meshsync_status meshsync_wait_peer(meshsync_space *space, const meshsync_token *
                : status;
 }
 
+meshsync_status meshsync_wait_agreed(meshsync_space *space, const meshsync_token *token, uint32_t k,
+                                     uint64_t timeout_ms, meshsync_error *error)
+{
+    return sync_wait(space, token, (struct msy_wait){.k = k, .agreed = true}, timeout_ms, error);
+}
+
 meshsync_status meshsync_space_wait_synced(meshsync_space *space, uint64_t timeout_ms,
                                            meshsync_error *error)
 {

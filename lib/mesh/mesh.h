@@ -12,6 +12,7 @@
 #include "peer/events.h"
 #include "peer/peer.h"
 #include "presence/peer_time.h"
+#include "sync/compare_state.h"
 #include "sync/pace_metered.h"
 
 meshsync_status msy_mesh_open(const struct msy_mesh_options *options, uint64_t now_ms,
@@ -29,6 +30,9 @@ meshsync_status msy_mesh_step(struct msy_mesh *mesh, const struct msy_mesh_event
  * this device is asked about; NULL: all. */
 meshsync_status msy_mesh_holders(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  const uint8_t *peer, uint32_t *count);
+/* What peers in session have shown by their digests, since the record at an LSN is here. */
+void msy_mesh_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
+                        struct msy_agreement *agreement);
 /* Do more of the peers in session lack it than hold it, by their word? */
 meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  bool *lacking);

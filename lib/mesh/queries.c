@@ -76,6 +76,12 @@ meshsync_status msy_mesh_holders(struct msy_mesh *mesh, uint32_t space, const st
     return msy_holds_count(mesh, space, tip, peer, count);
 }
 
+void msy_mesh_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
+                        struct msy_agreement *agreement)
+{
+    msy_digest_agreement(mesh, space, lsn, agreement);
+}
+
 meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  bool *lacking)
 {

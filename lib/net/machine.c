@@ -158,6 +158,17 @@ meshsync_status msy_network_holders(struct msy_network *net, uint32_t space,
     return status;
 }
 
+void msy_network_agreement(struct msy_network *net, uint32_t space, uint64_t lsn,
+                           struct msy_agreement *agreement)
+{
+    *agreement = (struct msy_agreement){.agree = 0};
+    (void)pthread_mutex_lock(&net->mesh_lock);
+    if (net->mesh != NULL) {
+        msy_mesh_agreement(net->mesh, space, lsn, agreement);
+    }
+    (void)pthread_mutex_unlock(&net->mesh_lock);
+}
+
 bool msy_network_lacking(struct msy_network *net, uint32_t space, const struct msy_tip *tip)
 {
     (void)pthread_mutex_lock(&net->mesh_lock);

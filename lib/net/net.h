@@ -110,6 +110,9 @@ meshsync_status msy_network_get_round(struct msy_network *net, uint64_t id,
 bool msy_network_lacking(struct msy_network *net, uint32_t space, const struct msy_tip *tip);
 /* The time of day at the peers. */
 void msy_network_get_peer_time(struct msy_network *net, struct msy_peer_time *at_peers);
+/* Calls msy_mesh_agreement(). Nobody agrees while there is no mesh machine. */
+void msy_network_agreement(struct msy_network *net, uint32_t space, uint64_t lsn,
+                           struct msy_agreement *agreement);
 /* Calls msy_mesh_holders(). E_UNREACHABLE while there is no mesh machine. */
 meshsync_status msy_network_holders(struct msy_network *net, uint32_t space,
                                     const struct msy_tip *tip, const uint8_t *peer,

@@ -32,6 +32,29 @@ static meshsync_status wait_here(meshsync_node *node, uint32_t space, const stru
     return status;
 }
 
+/* What peers have shown since the tips came, which are here. */
+static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
+                                      const struct msy_wait *wait, struct msy_agreement *agreement)
+{
+    struct msy_store_txn *txn = NULL;
+    uint64_t last = 1;
+    *agreement = (struct msy_agreement){.agree = 0};
+    meshsync_status status = msy_node_begin_read(node, &txn, NULL);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    for (uint32_t i = 0; i < wait->count && status == MESHSYNC_OK; i++) {
+        uint64_t lsn = 0;
+        status = msy_history_find(txn, space, &wait->tips[i].actor, wait->tips[i].seq, NULL, &lsn);
+        last = lsn > last ? lsn : last;
+    }
+    msy_node_end_read(txn);
+    if (status == MESHSYNC_OK) {
+        msy_network_agreement(node->network, space, last, agreement);
+    }
+    return status;
+}
+
 /* Checks whether k peers have each of the tips, which are here. */
 static meshsync_status wait_held(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
                                  bool *held)
@@ -40,6 +63,12 @@ static meshsync_status wait_held(meshsync_node *node, uint32_t space, const stru
     bool ours = wait->peer != NULL && memcmp(wait->peer, node->id, sizeof node->id) == 0;
     uint32_t k = ours ? 0 : wait->k;
     *held = true;
+    if (wait->agreed) {
+        struct msy_agreement agreement;
+        status = wait_agreement(node, space, wait, &agreement);
+        *held = agreement.agree >= k;
+        return status;
+    }
     for (uint32_t i = 0; i < wait->count && k > 0 && *held && status == MESHSYNC_OK; i++) {
         uint32_t holders = 0;
         status = msy_network_holders(node->network, space, &wait->tips[i], wait->peer, &holders);
@@ -222,6 +251,24 @@ meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
                                             meshsync_strerror(status));
 }
 
+static meshsync_status wait_not_agreed(meshsync_space *space, const struct msy_wait *wait,
+                                       meshsync_error *error)
+{
+    struct msy_agreement agreement;
+    (void)wait_agreement(space->node, space->number, wait, &agreement); /* It was just read. */
+    if (agreement.differs) {
+        return msy_fail(error, MESHSYNC_E_TIMEOUT,
+                        "peer %016llx holds the same changes and has another content, %u agree: "
+                        "erase the space where it is wrong, and join it again through the other",
+                        (unsigned long long)msy_get_be64(agreement.device),
+                        (unsigned)agreement.agree);
+    }
+    return msy_fail(error, MESHSYNC_E_TIMEOUT,
+                    "%u of %u peers have shown the same content in time: peers in session compare "
+                    "once nothing was written for 2 seconds",
+                    (unsigned)agreement.agree, (unsigned)wait->k);
+}
+
 static meshsync_status wait_over(const struct msy_wait *wait, bool here, meshsync_error *error)
 {
     if (here && wait->peer != NULL) {
@@ -262,7 +309,8 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
                      : msy_wait_news(node, here ? MSY_NEWS_PEERS : MSY_NEWS_COMMITS, version,
                                      wait->deadline_ms);
         if (status == MESHSYNC_E_TIMEOUT) {
-            return wait_over(wait, here, error);
+            return here && wait->agreed ? wait_not_agreed(space, wait, error)
+                                        : wait_over(wait, here, error);
         }
         if (status != MESHSYNC_OK) {
             return msy_fail(error, status, "the node is closing");

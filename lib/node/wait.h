@@ -36,6 +36,7 @@ struct msy_wait {
     uint32_t k;
     const uint8_t *peer; /* 32 bytes, lent for the call: only this device counts, and k is 1. It may
                             be our own. NULL: all peers count. */
+    bool agreed;         /* Only peers count whose digest was equal since the tips are here. */
     uint64_t deadline_ms;
 };
 

@@ -45,6 +45,9 @@ struct msy_compare_channel {
     uint64_t digest_out_ms;   /* When we last sent a DIGEST. */
     uint32_t digest_differs;  /* How many in a row differed at equal vectors. */
     uint64_t digest_again_ms; /* When to send ours again after a difference. */
+    uint64_t agreed_lsn;      /* Our last record when they were last equal; 0: they were not. */
+    bool digest_waits;        /* The peer's last DIGEST came when we could not compare it: */
+    uint8_t digest_theirs[2][32];
 };
 
 struct msy_compare_link {

@@ -64,6 +64,89 @@ static void digest_unread(struct msy_mesh *mesh, uint32_t space, meshsync_status
     msy_mesh_fail(mesh, status);
 }
 
+/* We take the peer's vector for our own, but the peer has another one: a tip whose hash it left out
+ * is another change. Its whole vector says which. */
+static meshsync_status digest_doubt(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                    struct msy_channel *channel)
+{
+    struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    if (!channel->compare->learn.assumed || !channel->told || space == NULL || space->stale ||
+        !digest_equal(&channel->durable, &space->vector)) {
+        return MESHSYNC_OK;
+    }
+    channel->compare->learn.assumed = false;
+    return msy_learn_ask(mesh, link, channel);
+}
+
+/* Either side may be wrong. Each compares its state with its log, and both send their digests again
+ * after a while, ever more seldom. */
+static void digest_differs(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                           struct msy_channel *channel)
+{
+    struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    uint64_t wait_ms = DIGEST_AGAIN_MS_MIN;
+    char words[96];
+    for (uint32_t i = 0; i < channel->compare->digest_differs && wait_ms < DIGEST_AGAIN_MS_MAX;
+         i++) {
+        wait_ms *= 2;
+    }
+    channel->compare->digest_differs += 1;
+    channel->compare->agreed_lsn = 0;
+    channel->compare->digest_again_ms = mesh->now_ms + msy_min_u64(wait_ms, DIGEST_AGAIN_MS_MAX);
+    msy_store_doubt(mesh->store, channel->space);
+    (void)snprintf(words, sizeof words,
+                   "peer %02x%02x%02x%02x holds the same changes and has another content",
+                   link->device[0], link->device[1], link->device[2], link->device[3]);
+    msy_effect_alarm(mesh, channel->space, words);
+    if (space != NULL) {
+        msy_space_wake(mesh, &space->digest_at_ms, channel->compare->digest_again_ms);
+    }
+}
+
+/* Compares the peer's last DIGEST with our own, now or in a moment. */
+static meshsync_status digest_judge(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                    struct msy_channel *channel, struct msy_mesh_space *space)
+{
+    struct msy_compare_channel *compare = channel->compare;
+    uint8_t ours[2][32];
+    struct msy_base base = {.heard = true};
+    if (compare->digest_ms != 0 && mesh->now_ms - compare->digest_ms < DIGEST_LOOK_MS) {
+        msy_space_wake(mesh, &space->digest_at_ms, compare->digest_ms + DIGEST_LOOK_MS);
+        return MESHSYNC_OK;
+    }
+    compare->digest_waits = false;
+    compare->digest_ms = mesh->now_ms;
+    meshsync_status status = digest_own(mesh, channel->space, ours, &base);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (memcmp(ours[0], compare->digest_theirs[0], sizeof ours[0]) != 0) {
+        return digest_doubt(mesh, link, channel);
+    }
+    msy_since_note(mesh, link, channel->space, &base);
+    if (memcmp(ours[1], compare->digest_theirs[1], sizeof ours[1]) != 0) {
+        digest_differs(mesh, link, channel);
+    } else {
+        compare->digest_differs = 0;
+        compare->agreed_lsn = base.lsn;
+        mesh->held = true; /* Callers that wait look again. */
+    }
+    return MESHSYNC_OK;
+}
+
+/* A peer tells its digest only once, also to a node that is in the middle of a roll call. */
+static void digest_judge_waiting(struct msy_mesh *mesh, struct msy_mesh_space *space)
+{
+    uint32_t at = 0;
+    struct msy_mesh_link *link = NULL;
+    struct msy_channel *channel = NULL;
+    while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_BOTH, &at, &link)) != NULL) {
+        if (channel->compare->digest_waits) {
+            digest_unread(mesh, space->number, digest_judge(mesh, link, channel, space));
+        }
+    }
+}
+
 void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     uint64_t changed_ms = space->compare->changed_ms > space->compare->compared_ms
@@ -83,6 +166,7 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
     if (!msy_want_is_idle(space) || space->stale || msy_want_owes(space)) {
         return; /* The changes that come will wake us, or the end of a roll call. */
     }
+    digest_judge_waiting(mesh, space);
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_BOTH, &at, &link)) != NULL) {
         bool rare = msy_pace_metered_cost(mesh, link) && channel->compare->digest_out_ms != 0 &&
                     mesh->now_ms - channel->compare->digest_out_ms < MSY_METERED_DIGEST_MS;
@@ -140,82 +224,63 @@ void msy_digest_part(struct msy_mesh *mesh, const struct msy_mesh_link *link)
     msy_store_abort(txn);
 }
 
-/* We take the peer's vector for our own, but the peer has another one: a tip whose hash it left out
- * is another change. Its whole vector says which. */
-static meshsync_status digest_doubt(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                    struct msy_channel *channel)
-{
-    struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-    if (!channel->compare->learn.assumed || !channel->told || space == NULL || space->stale ||
-        !digest_equal(&channel->durable, &space->vector)) {
-        return MESHSYNC_OK;
-    }
-    channel->compare->learn.assumed = false;
-    return msy_learn_ask(mesh, link, channel);
-}
-
-/* Either side may be wrong. Each compares its state with its log, and both send their digests again
- * after a while, ever more seldom. */
-static void digest_differs(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                           struct msy_channel *channel)
-{
-    struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-    uint64_t wait_ms = DIGEST_AGAIN_MS_MIN;
-    char words[96];
-    for (uint32_t i = 0; i < channel->compare->digest_differs && wait_ms < DIGEST_AGAIN_MS_MAX;
-         i++) {
-        wait_ms *= 2;
-    }
-    channel->compare->digest_differs += 1;
-    channel->compare->digest_again_ms = mesh->now_ms + msy_min_u64(wait_ms, DIGEST_AGAIN_MS_MAX);
-    msy_store_doubt(mesh->store, channel->space);
-    (void)snprintf(words, sizeof words,
-                   "peer %02x%02x%02x%02x holds the same changes and has another content",
-                   link->device[0], link->device[1], link->device[2], link->device[3]);
-    msy_effect_alarm(mesh, channel->space, words);
-    if (space != NULL) {
-        msy_space_wake(mesh, &space->digest_at_ms, channel->compare->digest_again_ms);
-    }
-}
-
 meshsync_status msy_digest_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
                               meshsync_bytes content)
 {
     uint64_t number = 0;
     uint8_t theirs[2][32];
-    uint8_t ours[2][32];
-    struct msy_base base = {.heard = true};
     struct msy_channel *channel = NULL;
     if (!msy_message_get_hashes(content, &number, theirs, 2)) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, number, MSY_WAY_BOTH, &channel);
-    if (status != MESHSYNC_OK || channel == NULL) {
+    struct msy_mesh_space *space =
+        status == MESHSYNC_OK && channel != NULL ? msy_space_find(mesh, channel->space) : NULL;
+    if (space == NULL) {
         return status;
     }
-    if (channel->compare->digest_ms != 0 &&
-        mesh->now_ms - channel->compare->digest_ms < DIGEST_LOOK_MS) {
-        return MESHSYNC_OK;
+    memcpy(channel->compare->digest_theirs, theirs, sizeof theirs);
+    channel->compare->digest_waits = true;
+    /* While we owe, some of our values may be dead. */
+    return msy_want_owes(space) ? MESHSYNC_OK : digest_judge(mesh, link, channel, space);
+}
+
+static bool digest_agrees(const struct msy_channel *channel, uint64_t lsn)
+{
+    return channel->compare->agreed_lsn >= lsn;
+}
+
+/* A device counts once, however many sessions it has, and a copy of this one not at all. */
+static bool digest_counts(struct msy_mesh *mesh, uint32_t space, const struct msy_mesh_link *link,
+                          uint64_t lsn)
+{
+    uint32_t at = 0;
+    struct msy_mesh_link *other = NULL;
+    const struct msy_channel *channel = NULL;
+    while ((channel = msy_channel_next(mesh, space, MSY_WAY_BOTH, &at, &other)) != NULL) {
+        if (digest_agrees(channel, lsn) &&
+            memcmp(other->device, link->device, sizeof link->device) == 0) {
+            return other == link && memcmp(link->device, mesh->device, sizeof link->device) != 0;
+        }
     }
-    const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-    if (space == NULL || msy_want_owes(space)) {
-        return MESHSYNC_OK; /* Some of our values may be dead. */
+    return false;
+}
+
+void msy_digest_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
+                          struct msy_agreement *agreement)
+{
+    uint32_t at = 0;
+    struct msy_mesh_link *link = NULL;
+    const struct msy_channel *channel = NULL;
+    *agreement = (struct msy_agreement){.agree = 0};
+    while ((channel = msy_channel_next(mesh, space, MSY_WAY_BOTH, &at, &link)) != NULL) {
+        if (channel->compare->digest_differs > 0) {
+            agreement->differs = true;
+            memcpy(agreement->device, link->device, sizeof agreement->device);
+        } else if (digest_agrees(channel, lsn) && digest_counts(mesh, space, link, lsn)) {
+            agreement->agree += 1;
+        }
     }
-    channel->compare->digest_ms = mesh->now_ms;
-    status = digest_own(mesh, channel->space, ours, &base);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    if (memcmp(ours[0], theirs[0], sizeof ours[0]) != 0) {
-        return digest_doubt(mesh, link, channel);
-    }
-    msy_since_note(mesh, link, channel->space, &base);
-    if (memcmp(ours[1], theirs[1], sizeof ours[1]) != 0) {
-        digest_differs(mesh, link, channel);
-    } else {
-        channel->compare->digest_differs = 0;
-    }
-    return MESHSYNC_OK;
 }
 
 void msy_digest_changed(struct msy_mesh *mesh, struct msy_mesh_space *space)

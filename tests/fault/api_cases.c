@@ -712,6 +712,14 @@ static meshsync_status case_wait_peer(struct api_world *world)
                : status;
 }
 
+/* Digests take seconds to come, and two nodes have no two peers. */
+static meshsync_status case_wait_agreed(struct api_world *world)
+{
+    const meshsync_status status =
+        meshsync_wait_agreed(world->spaces[0], NULL, 2, 0, &world->error);
+    return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
+}
+
 /* Takes the result of a wait from the queue, and closes that. */
 static meshsync_status case_reached(struct api_world *world, meshsync_queue *queue,
                                     meshsync_status status)
@@ -852,6 +860,7 @@ const struct api_case api_cases[] = {
     {"meshsync_member_at", case_member_at},
     {"meshsync_wait", case_sync},
     {"meshsync_wait_peer", case_wait_peer},
+    {"meshsync_wait_agreed", case_wait_agreed},
     {"meshsync_wait_queued", case_wait_queued},
     {"meshsync_wait_peer_queued", case_wait_peer_queued},
 };

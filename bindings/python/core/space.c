@@ -115,28 +115,31 @@ static PyObject *space_version(struct core_space *self, PyObject *args)
     return PyUnicode_FromString(text);
 }
 
-/* One slice of a wait: True when the version is there. */
+/* One slice of a wait: None when the version is there, else why it is not. */
 static PyObject *space_wait(struct core_space *self, PyObject *args)
 {
     const char *text = NULL;
     unsigned int peers = 0;
     unsigned long long wait_ms = 0;
+    int agreed = 0;
     meshsync_token token = {.len = 0};
     meshsync_error error = {.status = 0};
-    if (!PyArg_ParseTuple(args, "zIK", &text, &peers, &wait_ms) || core_check(self->node) != 0) {
+    if (!PyArg_ParseTuple(args, "zIpK", &text, &peers, &agreed, &wait_ms) ||
+        core_check(self->node) != 0) {
         return NULL;
     }
     meshsync_status status =
         text == NULL ? MESHSYNC_OK : meshsync_token_parse(text, &token, &error);
     if (status == MESHSYNC_OK) {
         PyThreadState *state = core_release(self->node);
-        status = meshsync_wait(self->handle, &token, peers, wait_ms, &error);
+        status = agreed ? meshsync_wait_agreed(self->handle, &token, peers, wait_ms, &error)
+                        : meshsync_wait(self->handle, &token, peers, wait_ms, &error);
         core_regain(self->node, state);
     }
     if (status != MESHSYNC_OK && status != MESHSYNC_E_TIMEOUT) {
         return core_raise(status, &error);
     }
-    return PyBool_FromLong(status == MESHSYNC_OK);
+    return Py_BuildValue("z", status == MESHSYNC_OK ? NULL : error.message);
 }
 
 /* One slice of the wait for the first data of a space that was joined. */

@@ -445,12 +445,23 @@ class Space(_access.Members):
             if left <= 0:
                 raise Timeout(f"{late} after {timeout:g} s: node.peers() tells who is in touch")
 
-    def wait(self, version: str | None = None, *, timeout: float = 30, peers: int = 0) -> None:
-        """Returns when this node has a version, and with `peers=k` when k peers have it, too. After
-        a Timeout the version stays valid."""
+    def wait(self, version: str | None = None, *, timeout: float = 30, peers: int = 0,
+             agreed: bool = False) -> None:
+        """Returns when this node has a version, and with `peers=k` when k peers have it, too. With
+        `agreed` these, at least one, must have shown the same content by digest, which they do once
+        nothing was written for 2 seconds. After a Timeout the version stays valid."""
+        count = max(peers, 1) if agreed else peers
+        why: str | None = None
+
+        def there(wait_ms: int) -> bool:
+            nonlocal why
+            why = self._wait(version, count, agreed, wait_ms)
+            return why is None
         try:
-            self._wait_for(lambda ms: self._wait(version, peers, ms), timeout, "not there")
+            self._wait_for(there, timeout, "not there")
         except Timeout as late:
+            if agreed:
+                late.args = (why,)
             late.version = version
             raise
 

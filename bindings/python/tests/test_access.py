@@ -30,3 +30,11 @@ def test_explaining(space):
     with pytest.raises(ms.NotFound, match="no device of the space"):
         space.explain("x", "read")
     assert [space.explain(one, "read").device for one in space.access()] == [space.node.id]
+
+
+def test_a_peer_vouches_for_the_content(pair):
+    here, there = pair
+    version = there.table("notes").put("key", 1)
+    here.wait(version, agreed=True)
+    with pytest.raises(ms.Timeout, match="1 of 2 peers have shown the same content"):
+        here.wait(version, agreed=True, peers=2, timeout=0)

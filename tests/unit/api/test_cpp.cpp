@@ -319,6 +319,7 @@ static void test_pair(meshsync::node &first, meshsync::space &home, const std::s
     const auto version = home.version();
     CHECK(version && joined->wait(*version, seconds(30)));
     CHECK(home.wait_peer(*version, first.peers()->at(0).id, seconds(30)));
+    CHECK(home.wait_agreed(*version, seconds(30), 1) && !home.wait_agreed(*version, seconds(0), 2));
     CHECK(*joined->pin()->get("notes", "a/1")->as<std::string>() == "one");
     CHECK(!first.peers()->empty() && first.members()->size() == 2 && first.stats()->sessions == 1);
     CHECK(meshsync::text(*version).size() > 10);

@@ -754,6 +754,13 @@ void rig_forget(struct rig *rig, uint32_t index)
     } while (floor.lsn != before);
 }
 
+void rig_tell(struct rig *rig, uint32_t index, struct msy_replica_event *event)
+{
+    event->space = rig->nodes[index].space;
+    event->id = 1;
+    node_commit(&rig->nodes[index], event);
+}
+
 /* Records in the log; those that are only names are counted in *names, too. */
 static uint64_t rig_records(struct rig *rig, uint32_t node, uint64_t *names)
 {

@@ -136,6 +136,8 @@ void rig_commit(struct rig *rig, uint32_t node, struct msy_request *request);
 bool rig_lives(struct rig *rig, uint32_t node, const char *key);
 /* A node forgets all that it may. */
 void rig_forget(struct rig *rig, uint32_t node);
+/* Gives the node's replica an event in its space, as a changed program could. */
+void rig_tell(struct rig *rig, uint32_t node, struct msy_replica_event *event);
 /* How many changes are only names at a node. */
 uint64_t rig_names(struct rig *rig, uint32_t node);
 /* Does it owe answers for names that it took? */

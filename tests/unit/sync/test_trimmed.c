@@ -135,11 +135,11 @@ static void fall_asleep(void)
     assert_true(rig_settle(&rig, SETTLE_MS));
     rig_break(&rig, 0, 1, true);
     rig_run(&rig, 1000);
+    rig.nodes[0].went = rig.nodes[1].went = 0;
 }
 
 static void wake(void)
 {
-    rig.nodes[0].went = rig.nodes[1].went = 0;
     rig_heal(&rig, 0, 1);
     rig_dial(&rig, 1, 0);
 }
@@ -270,6 +270,102 @@ static void a_value_that_is_withheld_raises_an_alarm(void **state)
     assert_true(rig.nodes[1].alarms > 0);
 }
 
+static struct msy_agreement agreement_at(uint32_t node)
+{
+    struct msy_agreement agreement;
+    struct msy_store_txn *txn = begin(node, MSY_TXN_READ);
+    uint64_t lsn = 0;
+    assert_int_equal(msy_history_last_lsn(txn, &lsn), MESHSYNC_OK);
+    msy_store_abort(txn);
+    msy_mesh_agreement(rig.nodes[node].mesh, rig.nodes[node].space, lsn, &agreement);
+    return agreement;
+}
+
+/* Node 0 compacts, and node 1 sleeps meanwhile. Then node 2 joins through node 0. */
+static void two_members_vouch_for_a_newcomer(void **state)
+{
+    (void)state;
+    put_from(0, 0, "older");
+    put_from(0, 0, "first");
+    fall_asleep();
+    put_from(0, 3, "second");
+    put_from(0, 19, "last");
+    rig_forget(&rig, 0);
+    join(2, 0);
+    check_equal(0, 2);
+    assert_int_equal(agreement_at(2).agree, 1);
+    rig_heal(&rig, 0, 1);
+    rig_dial(&rig, 2, 1);
+    check_equal(1, 2);
+    assert_true(agreement_at(2).agree == 2 && !agreement_at(2).differs);
+    put_from(2, 19, "own"); /* Nobody has vouched for this yet. */
+    assert_int_equal(agreement_at(2).agree, 0);
+    check_equal(0, 2);
+    assert_int_equal(agreement_at(2).agree, 2);
+}
+
+/* The peer's digest comes while the newcomer's disk is busy with the end of the roll call. */
+static void a_digest_waits_for_the_roll_call(void **state)
+{
+    (void)state;
+    put_from(0, 0, "older");
+    put_from(0, 0, "first");
+    put_from(0, 19, "last");
+    rig_forget(&rig, 0);
+    join(1, 0);
+    for (uint32_t i = 0; i < 1000 && !(rig_owes(&rig, 1) && find(1, "last 19.") != 0); i++) {
+        rig_run(&rig, 1);
+    }
+    rig.nodes[1].busy = true;
+    rig_seconds(&rig, 6);
+    assert_true(rig_owes(&rig, 1) && agreement_at(1).agree == 0);
+    rig.nodes[1].busy = false;
+    rig_rest(&rig, 1);
+    check_equal(0, 1);
+    assert_int_equal(agreement_at(1).agree, 1);
+}
+
+static void take_k3_for_dead(uint32_t node)
+{
+    uint8_t path[32];
+    uint8_t bytes[14 + MSY_KEY_BYTES_MAX];
+    size_t len = 0;
+    uint32_t collection = 0;
+    const uint32_t space = rig.nodes[node].space;
+    msy_put_be64(bytes, find(node, "first 3."));
+    msy_put_be32(bytes + 8, 3);
+    struct msy_store_txn *txn = begin(node, MSY_TXN_READ);
+    assert_int_equal(msy_control_number(txn, space, msy_key_name("c"), &collection), MESHSYNC_OK);
+    msy_store_abort(txn);
+    assert_true(msy_path_append(path, &len, sizeof path, msy_key_name("k3")));
+    len = msy_key_state(bytes + 14, space, collection, msy_bytes(path, len)).len;
+    bytes[12] = 0;
+    bytes[13] = (uint8_t)len;
+    struct msy_replica_event event = {.type = MSY_REPLICA_DEAD, .bytes = {bytes, 14 + len}};
+    rig_tell(&rig, node, &event);
+}
+
+/* Node 0 takes a value for dead, by a roll call that it made up, and tells a newcomer so. */
+static void a_second_member_contradicts_a_liar(void **state)
+{
+    (void)state;
+    put_from(0, 0, "older");
+    put_from(0, 0, "first");
+    put_from(0, 19, "last");
+    fall_asleep();
+    take_k3_for_dead(0);
+    rig_forget(&rig, 0);
+    join(2, 0);
+    check_equal(0, 2);
+    assert_true(!rig_lives(&rig, 2, "k3") && rig_lives(&rig, 1, "k3"));
+    assert_true(agreement_at(2).agree == 1 && !agreement_at(2).differs);
+    rig_dial(&rig, 2, 1);
+    rig_seconds(&rig, 20);
+    const struct msy_agreement agreement = agreement_at(2);
+    assert_true(agreement.agree == 1 && agreement.differs && rig.nodes[2].alarms > 0);
+    assert_memory_equal(agreement.device, rig.nodes[1].mesh->device, sizeof agreement.device);
+}
+
 static void a_trimmed_change_that_is_not_told_as_such_is_a_breach(void **state)
 {
     (void)state;
@@ -368,6 +464,9 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(an_earlier_version_asks_others, setup, teardown),
         cmocka_unit_test_setup_teardown(a_value_that_is_withheld_raises_an_alarm, setup, teardown),
+        cmocka_unit_test_setup_teardown(two_members_vouch_for_a_newcomer, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_digest_waits_for_the_roll_call, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_second_member_contradicts_a_liar, setup, teardown),
         cmocka_unit_test_setup_teardown(a_trimmed_change_that_is_not_told_as_such_is_a_breach,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(a_record_comes_back_in_another_form, setup, teardown),
