@@ -232,6 +232,13 @@ def end_to_end(context):
             for path in sorted(glob.glob("tests/e2e/test_*.py"))]
 
 
+def released(context):
+    """With the released meshnode, which is built for that."""
+    del context
+    return [Job("e2e released", [sys.executable, "tests/e2e/released.py"], 600,
+                environment_of("plain", PYTHONDONTWRITEBYTECODE=1))]
+
+
 def python(goal, timeout_s):
     """The Python package, by the rules of mk/python.mk."""
     def jobs(context):
@@ -446,8 +453,8 @@ PLANS = {
                   Stage("end to end", end_to_end, parallel=False)),
     "campaign": Plan(60, BUILD_PLAIN, BUILD_ASAN,
                      Stage("python, lint, ASan and UBSan",
-                           together(python("python-campaign", 1500), lint(ANALYSED_SHARE),
-                                    asan_short, fuzz_replay)),
+                           together(python("python-campaign", 1500), released,
+                                    lint(ANALYSED_SHARE), asan_short, fuzz_replay)),
                      BUILD_TSAN, Stage(TSAN_TESTS.name, tsan_tests, seconds=TSAN_SECONDS),
                      Stage(VALGRIND_TESTS.name, valgrind_short, seconds=VALGRIND_SECONDS),
                      BUILD_FUZZ, Stage("fuzzers", fuzz_shortly),

@@ -64,7 +64,8 @@ int await_peers(struct cli_context *ctx, meshsync_space *space, const struct wri
 /* Both, then prints the answer of a write: {"version"}, nothing without --json. */
 int commit_write(struct cli_context *ctx, meshsync_space *space, meshsync_txn *txn,
                  const struct write_ack *ack);
-/* Waits in slices for a version here and at k peers, with --agreed for their digests; E_CANCELLED when the asker is gone. */
+/* Waits in slices for a version here and at k peers, with --agreed for their digests. E_CANCELLED
+ * when the asker is gone. */
 meshsync_status wait_in_slices(struct cli_context *ctx, meshsync_space *space,
                                const meshsync_token *token, uint32_t peers, uint64_t timeout_ms,
                                meshsync_error *error);

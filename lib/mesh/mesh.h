@@ -12,7 +12,6 @@
 #include "peer/events.h"
 #include "peer/peer.h"
 #include "presence/peer_time.h"
-#include "sync/compare_state.h"
 #include "sync/pace_metered.h"
 
 meshsync_status msy_mesh_open(const struct msy_mesh_options *options, uint64_t now_ms,

@@ -215,4 +215,11 @@ struct msy_mesh_stats {
     uint64_t parts_in;         /* Parts of what was fetched from several peers. */
 };
 
+/* What the digests of the peers in session have shown. */
+struct msy_agreement {
+    uint32_t agree;     /* Devices with the same content. */
+    bool differs;       /* One has the same changes and another content: */
+    uint8_t device[32]; /* this one. */
+};
+
 #endif

@@ -3,14 +3,7 @@
 #ifndef MSY_SYNC_COMPARE_STATE_H
 #define MSY_SYNC_COMPARE_STATE_H
 
-#include "peer/peer.h"
-
-/* What the digests of the peers in session have shown. */
-struct msy_agreement {
-    uint32_t agree;     /* Devices with the same content. */
-    bool differs;       /* One has the same changes and another content: */
-    uint8_t device[32]; /* this one. */
-};
+#include "sync/compare.h"
 
 void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
 /* Remembers what both sides hold at the end of a session, which may be too short to compare. */

@@ -66,9 +66,10 @@ class Answer:
         return f"code {self.code}, out {self.out[:300]!r}, err {self.err[:300]!r}"
 
 
-def command(folder, *words, data=None, cwd=None, env=None, seconds=COMMAND_SECONDS):
+def command(folder, *words, data=None, cwd=None, env=None, seconds=COMMAND_SECONDS,
+            program=MESHNODE):
     """Runs meshnode on a folder. data: bytes or text for its standard input."""
-    argv = [MESHNODE, *[str(word) if not isinstance(word, bytes) else word for word in words]]
+    argv = [program, *[str(word) if not isinstance(word, bytes) else word for word in words]]
     if folder is not None:
         argv[1:1] = ["-d", folder]
     if isinstance(data, str):
@@ -87,6 +88,7 @@ class Node:
 
     def __init__(self, folder):
         self.folder = folder
+        self.program = MESHNODE
         self.process = None
         self.addresses = []
         self.pending = b""  # Of its standard output: what came after it was ready.
@@ -94,13 +96,13 @@ class Node:
         self.within = ()  # A command that starts others elsewhere, as in another network.
 
     def run(self, *words, **more):
-        return command(self.folder, *words, **more)
+        return command(self.folder, *words, program=self.program, **more)
 
     def json(self, *words, **more):
-        return command(self.folder, "--json", *words, **more)
+        return self.run("--json", *words, **more)
 
     def start(self, listen=("127.0.0.1:0",), peers=(), extra=()):
-        argv = [*self.within, MESHNODE, "-d", self.folder, "run", "--json", *extra]
+        argv = [*self.within, self.program, "-d", self.folder, "run", "--json", *extra]
         for address in listen:
             argv += ["--listen", address]
         for address in peers:

@@ -1,0 +1,123 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Shows that this meshnode and the released one, built from its commit, share a space: with tags,
+policies and values that end, while the newer compacts and erases. That the older refuses in words
+what it cannot read, and that the newer goes on with its folder. Skipped without that commit."""
+
+import json
+import os
+import subprocess
+import sys
+
+from support import ROOT, Place, converged, digests, main, until
+
+COMMIT = "7d4a990"
+SOURCES = os.path.join(os.environ.get("MESHSYNC_BUILD", os.path.join(ROOT, "build")), "released")
+RELEASED = os.path.join(SOURCES, "build", "meshnode")
+SKIPPED_CODE = 77
+KEYS = 200
+
+
+def build():
+    """Not optimised, for that takes a minute."""
+    if os.path.exists(RELEASED):
+        return
+    archive = subprocess.run(["git", "-C", ROOT, "archive", COMMIT], capture_output=True,
+                             check=False)
+    if archive.returncode != 0:
+        print(f"commit {COMMIT} is not here")
+        sys.exit(SKIPPED_CODE)
+    os.makedirs(SOURCES, exist_ok=True)
+    subprocess.run(["tar", "-x", "-C", SOURCES], input=archive.stdout, check=True)
+    subprocess.run(["make", "-s", "-C", SOURCES, "CFLAGS=-O0", "meshnode"], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+def joins(checks, member, node, space="home"):
+    node.run("init")
+    checks.that(node.start(), "it runs")
+    return node.run("space", "join", "-", data=member.run("space", "invite", space).out)
+
+
+def writes(checks, node, word, first=0):
+    rows = "".join(json.dumps({"key": f"k{i}", "value": f"{word} {i}"}) + "\n"
+                   for i in range(first, KEYS))
+    answer = node.run("import", "home", "notes", "-", data=rows)
+    checks.equal(answer.code, 0, f"{word}: {answer}")
+
+
+def content(node):
+    return {row["key"]: row["value"] for row in node.json("scan", "home", "notes").lines()}
+
+
+def together(checks, nodes, words):
+    checks.that(converged(nodes, "home", 60), words, digests(nodes, "home"))
+    checks.that(all(content(node) == content(nodes[0]) for node in nodes), f"{words}, by scans")
+
+
+def share(checks, old, new):
+    old.run("space", "create", "home")
+    old.run("collection", "home", "notes", "--type", "register")
+    checks.that(old.start(), "the older runs")
+    checks.equal(joins(checks, old, new).code, 0, "the newer joins")
+    together(checks, (old, new), "they are equal")
+    writes(checks, old, "first")
+    together(checks, (old, new), "the newer has the older's rows")
+    checks.equal(new.run("tag", "home", "v1").code, 0, "a tag")
+    checks.equal(new.run("collection", "home", "notes", "--guard", "1000", "50").code, 0, "a policy")
+    writes(checks, new, "wrong")
+    checks.equal(new.run("undo", "home", "--to", "v1").code, 0, "an undo")
+    new.run("put", "home", "notes", "short", "lived", "--ttl", "1s")
+    checks.that(until(lambda: len(new.json("history", "home", "notes", "short").lines()) == 2, 30),
+                "a value ends")
+    together(checks, (old, new), "the older takes all that")
+    checks.equal(content(old), {f"k{i}": f"first {i}" for i in range(KEYS)}, "as it is meant")
+    answer = new.run("wait", "home", "--agreed")
+    checks.equal(answer.code, 0, f"the older vouches: {answer}")
+
+
+def forget(checks, old, new, late):
+    new.run("tag", "home", "v1", "--delete")
+    for word, first in (("second", 0), ("third", 0), ("fourth", KEYS // 10)):
+        writes(checks, new, word, first)
+    new.run("wait", "home", "--peers", "1")
+    told = new.json("space", "compact", "home").one()
+    checks.that(told.get("changes") and told.get("trimmed"), "the newer forgets and trims", told)
+    checks.that(new.json("erase", "home", "notes", "k0").one().get("values"), "and erases")
+    together(checks, (old, new), "the older stays equal")
+    checks.that("k0" not in content(old), "and deletes what was erased")
+    checks.equal(joins(checks, new, late).code, 0, "another old node joins through the newer")
+    together(checks, (old, new, late), "it gets from the older what the newer has forgotten")
+    late.run("put", "home", "notes", "k1", "late")
+    together(checks, (old, new, late), "and writes")
+
+
+def refusals(checks, old, new, late):
+    new.run("space", "create", "ruled", "--version", "2")
+    answer = old.run("space", "join", "-", data=new.run("space", "invite", "ruled").out)
+    checks.that(answer.code != 0 and "mst2" in answer.err, "no space of version 2", answer)
+    for node in (old, new, late):
+        checks.equal(node.run("verify", "home").code, 0, "its log is sound")
+        checks.equal(node.stop(), 0, "it ends")
+    before = content(new)
+    new.program, current = RELEASED, new.program
+    answer = new.run("scan", "home", "notes")
+    checks.that(answer.code != 0 and "format" in answer.err, "no store that has forgotten", answer)
+    new.program = old.program = current
+    checks.that(content(new) == content(old) == before, "the newer reads both folders")
+    checks.equal(old.run("space", "upgrade", "home").code, 0, "and upgrades the older's space")
+    checks.equal(old.run("verify", "home").code, 0, "which stays sound")
+
+
+def test(checks):
+    with Place("released") as place:
+        old, new, late = (place.node(name) for name in ("old", "new", "late"))
+        old.program = late.program = RELEASED
+        share(checks, old, new)
+        forget(checks, old, new, late)
+        refusals(checks, old, new, late)
+
+
+if __name__ == "__main__":
+    build()
+    main(test)
