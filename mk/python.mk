@@ -54,7 +54,7 @@ PYTHON_TEST_WHEEL = PYTHONDONTWRITEBYTECODE=1 MESHSYNC_WITH_ALL=1 MESHSYNC_ROWS=
     MESHSYNC_EXAMPLES=100 python -m pytest -q -p no:cacheprovider
 PYTHON_INSTALL_WHEEL = install -q --no-index --force-reinstall --no-deps $(O)/wheel/*.whl
 python-campaign: wheel $(PYTHON_VENV)/packages $(PYTHON_VENV_NEW)/packages
-	@$(PYTHON_VENV)/bin/ruff check -q --no-cache setup.py bindings
+	@$(PYTHON_VENV)/bin/ruff check -q --no-cache setup.py bindings examples tests bench
 	@$(PYTHON_VENV)/bin/mypy --cache-dir $(O)/mypy
 	@PYTHONPATH=$(O)/python $(PYTHON_VENV)/bin/python -m mypy.stubtest meshsync._core \
 	    --ignore-disjoint-bases

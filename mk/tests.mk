@@ -20,6 +20,7 @@ TESTS := \
     tests/fault/test_join_power.c \
     tests/fault/test_journal.c \
     tests/fault/test_kill_syscalls.c \
+    tests/fault/test_load.c \
     tests/fault/test_mend_store.c \
     tests/fault/test_mesh_fails.c \
     tests/fault/test_pages.c \
@@ -240,4 +241,4 @@ TEST_TSAN := tests/tsan_descriptors.c
 TEST_INTERPOSE := tests/fault/disk.c tests/fault/interpose.c
 TESTS_INTERPOSED := tests/conform/test_store_upgrade.c tests/fault/test_join_power.c \
     tests/fault/test_kill_syscalls.c tests/fault/test_pages.c tests/fault/test_power.c \
-    tests/fault/test_shrink.c
+    tests/fault/test_load.c tests/fault/test_shrink.c

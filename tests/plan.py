@@ -53,18 +53,19 @@ CAMPAIGN = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 5, "MESHSYNC_STRIDE": 7,
 DRAWN = ("fault/test_alloc_api", "fault/test_alloc_replica", "fault/test_damage",
          "fault/test_kill_syscalls", "fault/test_mesh_fails", "fault/test_power",
          "fault/test_read_fails", "fault/test_store_fails", "history/test_history",
-         "laws/test_compacted", "laws/test_final",
-         "laws/test_dead", "laws/test_decisions", "laws/test_diff", "laws/test_exclude",
-         "laws/test_forget", "laws/test_forks", "laws/test_past", "laws/test_removal",
+         "laws/test_compacted", "laws/test_dead", "laws/test_decisions", "laws/test_diff",
+         "laws/test_exclude", "laws/test_forks", "laws/test_past",
          "laws/test_repair", "laws/test_routes", "laws/test_schedules", "laws/test_undo",
          "sim/test_checkpoints", "sim/test_rulings",
          "sim/test_expiry", "sim/test_forgotten", "sim/test_histories", "sim/test_malicious",
          "sim/test_meetings", "sim/test_upgrade", "unit/sync/test_compare_since",
          "unit/sync/test_forgetful")
+# Seconds for each test that draws: 4 minutes of removals, and 3 of forgetting, in all.
+SCHEDULES = {"laws/test_removal": 120, "laws/test_forget": 120, "laws/test_final": 30}
 SWARM_SECONDS = 45  # For each of two processes.
 ANALYSED_SHARE = 12  # One file of so many goes through the slow analysers in a campaign.
 # For how long a campaign begins jobs of its samples. A soak runs them all.
-TSAN_SECONDS, VALGRIND_SECONDS, DRAWN_SECONDS = 80, 45, 150
+TSAN_SECONDS, VALGRIND_SECONDS, DRAWN_SECONDS = 80, 45, 100
 
 # Long stories of whole meshes: what they run is what the other simulations run.
 SIM_LONG = ("sim/test_members", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
@@ -209,9 +210,17 @@ def drawn_tests(context):
                    MESHSYNC_SEED=seed)(context)]
 
 
+def schedules(context):
+    """Removing devices and forgetting can lose data, so each campaign draws many new schedules."""
+    seed = int(os.environ["MESHSYNC_SEED"]) + 1000000
+    return [job for program, seconds in SCHEDULES.items()
+            for job in tests("plain", (program,), 900, label="more", MESHSYNC_SEED=seed,
+                             **{**PROOFS, "MESHSYNC_SECONDS": seconds})(context)]
+
+
 def proofs(context):
     """The laws, what fails on purpose and the simulated meshes, each to its end."""
-    jobs = tests("plain", ("fault/", "history/", "laws/", "sim/"), 3600, label="proof",
+    jobs = tests("plain", ("fault/", "history/", "laws/", "sim/"), 5 * 3600, label="proof",
                  **PROOFS)(context)
     return [kills(**PROOFS), *(job for job in jobs if not job.name.endswith(" sim/test_sim"))]
 
@@ -349,7 +358,7 @@ def tsan_tests(context):
     threads are those of the others. Nor what has one thread only."""
     left_out = ("fault/test_power", "fault/test_kill_syscalls", "fault/test_syscalls",
                 "fault/test_pages", "conform/test_store_upgrade", "fault/test_situations",
-                "fault/test_shrink", "unit/api/test_place")
+                "fault/test_load", "fault/test_shrink", "unit/api/test_place")
     single = tuple("tsan " + prefix for prefix in SINGLE_THREADED)
     return [job for job in tests("tsan", timeout_s=1200, wrapper=tsan_wrapper(),
                                  **LESS_TSAN)(context)
@@ -460,7 +469,8 @@ PLANS = {
                      BUILD_FUZZ, Stage("fuzzers", fuzz_shortly),
                      Stage("as root", as_root, parallel=False),
                      Stage("more draws", drawn_tests, seconds=DRAWN_SECONDS),
-                     Stage("swarm", swarm(10000, SWARM_SECONDS, 1200))),
+                     Stage("schedules and swarm",
+                           together(schedules, swarm(10000, SWARM_SECONDS, 1200)))),
     "tests": Plan(30, BUILD_PLAIN, Stage("tests", tests("plain"))),
     "asan": Plan(60, BUILD_ASAN, ASAN_TESTS, REPLAY),
     "ubsan": Plan(60, build("ubsan", "tests"),

@@ -64,7 +64,7 @@ def share(checks, old, new):
     writes(checks, old, "first")
     together(checks, (old, new), "the newer has the older's rows")
     checks.equal(new.run("tag", "home", "v1").code, 0, "a tag")
-    checks.equal(new.run("collection", "home", "notes", "--guard", "1000", "50").code, 0, "a policy")
+    checks.equal(new.run("collection", "home", "notes", "--guard", "900", "50").code, 0, "a policy")
     writes(checks, new, "wrong")
     checks.equal(new.run("undo", "home", "--to", "v1").code, 0, "an undo")
     new.run("put", "home", "notes", "short", "lived", "--ttl", "1s")

@@ -9,7 +9,7 @@ import signal
 import subprocess
 import sys
 
-from support import MESHNODE, Place, main, until
+from support import MESHNODE, Place, main
 
 USER = 65534
 

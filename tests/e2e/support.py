@@ -14,6 +14,7 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 MESHNODE = os.path.abspath(os.environ.get("MESHNODE", os.path.join(ROOT, "build", "meshnode")))
+CLI_DOCUMENT = os.path.join(ROOT, "docs", "cli.md")
 COMMAND_SECONDS = 60
 
 
@@ -212,7 +213,7 @@ class Shapes:
     MEMBERS = re.compile(r"<!-- members: (\w+)\.(\w+) \w+ -->\n(.*?)\n\n", re.DOTALL)
     MARK = re.compile(r"<!-- shape: (\S+)((?: optional:| nullable:|(?: [a-z_]+))*) -->")
 
-    def __init__(self, path=os.path.join(ROOT, "docs", "cli.md")):
+    def __init__(self, path=CLI_DOCUMENT):
         self.shapes = {}
         self.used = set()
         with open(path, encoding="utf-8") as file:

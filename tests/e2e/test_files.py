@@ -271,7 +271,7 @@ def jsons(files):
         files.node.run("put", "s", "values", "n", "--json-value", given)
         files.checks.equal(files.node.run("get", "s", "values", "n").out, wanted,
                            f"{given} comes back")
-        line = '{"key":"n","value":%s}\n' % given
+        line = f'{{"key":"n","value":{given}}}\n'
         name = files.fresh()
         files.node.run("import", "s", name, "-", data=line)
         files.checks.equal(files.node.run("get", "s", name, "n").out, wanted,

@@ -103,6 +103,10 @@ void disk_unlinked(int dir_fd, const char *path);
  * that changes files below root; 0: never. How many such calls there were, times two. */
 void interpose_kill_at(const char *root, uint64_t n);
 uint64_t interpose_calls(void);
+/* interpose.c: from the n-th write below root on all fail for lack of room, until room is made. */
+void interpose_full_at(const char *root, uint64_t n);
+bool interpose_is_full(void);
+void interpose_make_room(void);
 /* interpose.c: syncs return at once, since nothing here needs to survive the machine. */
 void interpose_fast_syncs(bool fast);
 

@@ -27,6 +27,8 @@ static bool syncs_fast;
 static char kill_root[DISK_PATH_BYTES_MAX];
 static uint64_t kill_at;
 static uint64_t calls;
+static uint64_t full_at;
+static uint64_t writes;
 
 void interpose_fast_syncs(bool fast)
 {
@@ -38,6 +40,35 @@ void interpose_kill_at(const char *root, uint64_t n)
     (void)snprintf(kill_root, sizeof kill_root, "%s", root);
     __atomic_store_n(&calls, 0, __ATOMIC_SEQ_CST);
     kill_at = n;
+}
+
+void interpose_full_at(const char *root, uint64_t n)
+{
+    interpose_kill_at(root, 0);
+    __atomic_store_n(&writes, 0, __ATOMIC_SEQ_CST);
+    __atomic_store_n(&full_at, n, __ATOMIC_SEQ_CST);
+}
+
+bool interpose_is_full(void)
+{
+    const uint64_t at = __atomic_load_n(&full_at, __ATOMIC_SEQ_CST);
+    return at != 0 && __atomic_load_n(&writes, __ATOMIC_SEQ_CST) >= at;
+}
+
+void interpose_make_room(void)
+{
+    __atomic_store_n(&full_at, 0, __ATOMIC_SEQ_CST);
+}
+
+/* Counts a write. True, with errno: there is no room for it. */
+static bool no_room(bool counts)
+{
+    if (counts) {
+        (void)__atomic_add_fetch(&writes, 1, __ATOMIC_SEQ_CST);
+    }
+    const bool refused = counts && interpose_is_full();
+    errno = refused ? ENOSPC : errno;
+    return refused;
 }
 
 uint64_t interpose_calls(void)
@@ -99,7 +130,7 @@ SEEN ssize_t pwrite(int fd, const void *data, size_t len, off_t offset)
 {
     bool counts = counts_fd(fd);
     step(counts);
-    ssize_t n = write_there(fd, data, len, offset);
+    ssize_t n = no_room(counts) ? -1 : write_there(fd, data, len, offset);
     step(counts);
     return n;
 }
@@ -121,6 +152,9 @@ static ssize_t write_here(int fd, const void *data, size_t len)
     }
     bool counts = counts_fd(fd);
     bool dsync = is_dsync(fd);
+    if (no_room(counts)) {
+        return -1;
+    }
     step(counts);
     int32_t at = disk_before_write(fd, data, len, (uint64_t)offset, dsync);
     ssize_t n = syscall(SYS_write, fd, data, len);
@@ -157,6 +191,9 @@ SEEN ssize_t pwritev(int fd, const struct iovec *pieces, int count, off_t offset
 {
     ssize_t sum = 0;
     bool counts = counts_fd(fd);
+    if (no_room(counts)) {
+        return -1;
+    }
     step(counts);
     for (int i = 0; i < count && i < INTERPOSE_PIECES_MAX; i++) {
         ssize_t n = write_there(fd, pieces[i].iov_base, pieces[i].iov_len, offset + sum);

@@ -113,7 +113,7 @@ def owners(source, paths):
 
 # Where a function is declared.
 
-@functools.lru_cache(maxsize=None)
+@functools.cache
 def headers_of_functions():
     """The headers of lib/ that declare each function, by name."""
     headers = {}
@@ -152,7 +152,7 @@ def declared_in_own_header(source, paths):
 NAMES = re.compile(r"\b(?:msy|meshsync)_\w+")
 
 
-@functools.lru_cache(maxsize=None)
+@functools.cache
 def files_called():
     """The file of lib/ that defines each function, and the files that each file calls."""
     homes = {}
