@@ -163,7 +163,7 @@ static uint64_t compact_used(meshsync_node *node)
 {
     struct msy_store_stats stats;
     (void)msy_store_rest(node->store); /* The next commit reports an error. */
-    return msy_store_get_stats(node->store, &stats) == MESHSYNC_OK ? stats.used_bytes : 0;
+    return msy_store_get_room(node->store, &stats) == MESHSYNC_OK ? stats.used_bytes : 0;
 }
 
 static meshsync_status compact_since(meshsync_space *space, uint64_t *ms, meshsync_error *error)

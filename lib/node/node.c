@@ -513,7 +513,7 @@ meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
     struct msy_mesh_stats mesh = {0};
     struct msy_store_stats store = {0};
     struct msy_store_txn *txn = NULL;
-    meshsync_status status = msy_store_get_stats(node->store, &store);
+    meshsync_status status = msy_store_get_room(node->store, &store);
     if (status == MESHSYNC_OK) {
         status = msy_node_begin_read(node, &txn, NULL);
     }

@@ -159,6 +159,28 @@ meshsync_status msy_control_header(const struct msy_record *record,
     return memcmp(hash, record->hash, sizeof hash) == 0 ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
 }
 
+/* A walk over the state meets a large change for each of its values, so its checksum would make the
+ * walk quadratic. There the header proves the hash, and the index that the record is in its place. */
+meshsync_status msy_control_named(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                  struct msy_record *record, struct msy_change_header *scratch)
+{
+    enum { CHECKED_BYTES_MAX = 4096 };
+    uint64_t indexed = lsn;
+    meshsync_status status = msy_history_record_raw(txn, lsn, record);
+    if (status == MESHSYNC_OK && record->all.len <= CHECKED_BYTES_MAX) {
+        indexed = msy_record_sound(record, lsn) ? lsn : 0;
+    } else if (status == MESHSYNC_OK) {
+        status = msy_control_header(record, scratch);
+        if (status == MESHSYNC_OK) {
+            status =
+                msy_history_find(txn, space, &scratch->actor, scratch->seq, record->hash, &indexed);
+        }
+    }
+    const bool damaged =
+        status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && indexed != lsn);
+    return msy_store_suspect(txn, lsn, damaged ? MESHSYNC_E_STORE_CORRUPT : status);
+}
+
 meshsync_status msy_control_stamp(struct msy_store_txn *txn, uint64_t lsn, uint64_t *hlc)
 {
     struct msy_record record;

@@ -40,6 +40,10 @@ bool msy_control_second(meshsync_bytes path, meshsync_bytes payload);
 /* Reads the header of a record of the log. E_STORE_CORRUPT if it does not match its hash. */
 meshsync_status msy_control_header(const struct msy_record *record,
                                    struct msy_change_header *header);
+/* Reads a record that a leaf names, at a cost that does not grow with its size. Only its hash and
+ * header may be believed. scratch is written to. E_STORE_CORRUPT. */
+meshsync_status msy_control_named(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                  struct msy_record *record, struct msy_change_header *scratch);
 /* Gets the stamp of the change at an LSN. */
 meshsync_status msy_control_stamp(struct msy_store_txn *txn, uint64_t lsn, uint64_t *hlc);
 

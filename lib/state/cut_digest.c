@@ -116,12 +116,13 @@ static meshsync_status sum_entry(struct sum *sum, const struct msy_leaf_entry *e
     struct sum_name *name = &sum->names[entry->lsn & (SUM_NAMES - 1)];
     if (name->lsn != entry->lsn) {
         struct msy_record record;
-        meshsync_status status = msy_history_record(sum->txn, entry->lsn, &record);
+        meshsync_status status =
+            msy_control_named(sum->txn, sum->space, entry->lsn, &record, &sum->header);
         if (status == MESHSYNC_OK) {
             status = msy_control_header(&record, &sum->header);
         }
         if (status != MESHSYNC_OK) {
-            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+            return status;
         }
         *name = (struct sum_name){
             .lsn = entry->lsn, .actor = sum->header.actor, .seq = sum->header.seq};

@@ -97,9 +97,10 @@ static meshsync_status living_dot(struct living_walk *walk, const struct msy_lea
     uint8_t bytes[sizeof name->hash + 4];
     if (name->lsn != entry->lsn) {
         struct msy_record record;
-        meshsync_status status = msy_history_record(walk->txn, entry->lsn, &record);
+        meshsync_status status =
+            msy_control_named(walk->txn, walk->space, entry->lsn, &record, &walk->header);
         if (status != MESHSYNC_OK) {
-            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+            return status;
         }
         name->lsn = entry->lsn;
         memcpy(name->hash, record.hash, sizeof name->hash);
@@ -417,7 +418,7 @@ static int living_order(const void *a, const void *b)
 static meshsync_status living_covered(struct living_walk *walk, uint64_t lsn, bool *covers)
 {
     struct msy_record record;
-    meshsync_status status = msy_history_record(walk->txn, lsn, &record);
+    meshsync_status status = msy_control_named(walk->txn, walk->space, lsn, &record, &walk->header);
     if (status == MESHSYNC_OK) {
         status = msy_control_header(&record, &walk->header);
     }

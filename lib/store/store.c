@@ -418,6 +418,12 @@ meshsync_status msy_store_get_stats(struct msy_store *store, struct msy_store_st
     return store->ops->get_stats(store, stats);
 }
 
+meshsync_status msy_store_get_room(struct msy_store *store, struct msy_store_stats *stats)
+{
+    *stats = (struct msy_store_stats){.room_only = true};
+    return store->ops->get_stats(store, stats);
+}
+
 meshsync_status msy_store_copy(struct msy_store *store, int fd, meshsync_error *error)
 {
     return store->ops->copy(store, fd, error);

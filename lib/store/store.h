@@ -67,6 +67,7 @@ struct msy_store_stats {
     uint64_t entries[MSY_TABLE_COUNT];
     uint64_t readers_count; /* Reader slots in use, those kept for reuse included. */
     uint64_t last_txn_id;
+    bool room_only; /* Asked for by msy_store_get_room(). */
 };
 
 struct msy_store_options {
@@ -200,6 +201,8 @@ struct msy_store_each {
 bool msy_store_each(struct msy_store_each *row);
 
 meshsync_status msy_store_get_stats(struct msy_store *store, struct msy_store_stats *stats);
+/* The same without `entries`, which take a look at each row that waits in memory. */
+meshsync_status msy_store_get_room(struct msy_store *store, struct msy_store_stats *stats);
 /* Writes a consistent and compact copy of the whole store to an open file, while writers continue.
  * E_UNSUPPORTED for a store in memory, E_READ_ONLY for one opened for reading. E_STORE_CORRUPT: a
  * page is damaged. */

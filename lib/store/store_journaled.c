@@ -544,8 +544,9 @@ static meshsync_status journaled_get_stats(struct msy_store *base, struct msy_st
     }
     /* The snapshot may be one of the tree only. */
     struct journaled_txn *txn = snapshot->ops == base->ops ? journaled_txn(snapshot) : NULL;
+    const bool counts = txn != NULL && !stats->room_only;
     status = msy_lmdb_snapshot_stats(txn != NULL ? txn->tree : snapshot, stats);
-    for (int i = 0; i < MSY_TABLE_COUNT && txn != NULL && status == MESHSYNC_OK; i++) {
+    for (int i = 0; i < MSY_TABLE_COUNT && counts && status == MESHSYNC_OK; i++) {
         status = journaled_count(txn, (enum msy_table)i, &stats->entries[i]);
     }
     if (txn != NULL) {

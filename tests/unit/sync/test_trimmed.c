@@ -394,6 +394,39 @@ static void spoil(uint32_t node, const char *text)
     msy_store_abort(txn);
 }
 
+/* What a roll call answers after a byte of the large change was damaged, counted from its hash. */
+static meshsync_status roll_call_with_damage(size_t behind_hash)
+{
+    struct msy_record record;
+    struct msy_buf bytes;
+    uint8_t key[8];
+    const uint64_t lsn = find(0, "first 3.");
+    struct msy_store_txn *txn = begin(0, MSY_TXN_WRITE);
+    msy_buf_init(&bytes, &rig.alloc, RECORD_BYTES_MAX);
+    assert_int_equal(msy_history_record(txn, lsn, &record), MESHSYNC_OK);
+    assert_int_equal(msy_buf_append(&bytes, record.all.data, record.all.len), MESHSYNC_OK);
+    bytes.data[(size_t)(record.hash - record.all.data) + behind_hash] ^= 1;
+    assert_int_equal(msy_store_put(txn, MSY_TABLE_LOG, msy_key_log(key, lsn), msy_buf_bytes(&bytes),
+                                   MSY_PUT_ANY),
+                     MESHSYNC_OK);
+    msy_buf_reset(&bytes);
+    const meshsync_status status =
+        msy_living_write(txn, rig.nodes[0].space, msy_bytes(NULL, 0), 1000, &bytes);
+    msy_store_abort(txn);
+    msy_buf_fini(&bytes);
+    return status;
+}
+
+/* A wrong hash would kill the change's values at who asks. Its values are not even read. */
+static void a_roll_call_checks_only_the_name_of_a_large_change(void **state)
+{
+    (void)state;
+    put_from(0, 0, "first");
+    assert_int_equal(roll_call_with_damage(KEYS * VALUE_BYTES / 2), MESHSYNC_OK);
+    assert_int_equal(roll_call_with_damage(0), MESHSYNC_E_STORE_CORRUPT);
+    assert_int_equal(roll_call_with_damage(31), MESHSYNC_E_STORE_CORRUPT);
+}
+
 static void mend(void)
 {
     rig_seconds(&rig, 60);
@@ -466,6 +499,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_value_that_is_withheld_raises_an_alarm, setup, teardown),
         cmocka_unit_test_setup_teardown(two_members_vouch_for_a_newcomer, setup, teardown),
         cmocka_unit_test_setup_teardown(a_digest_waits_for_the_roll_call, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_roll_call_checks_only_the_name_of_a_large_change, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(a_second_member_contradicts_a_liar, setup, teardown),
         cmocka_unit_test_setup_teardown(a_trimmed_change_that_is_not_told_as_such_is_a_breach,
                                         setup, teardown),
