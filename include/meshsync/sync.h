@@ -320,9 +320,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_peer(
 
 /**
  * Wait until this node holds a version, and k peers vouch for its content: since then each has
- * shown the same digest for the same changes. Peers in session compare when nothing was written for
- * 2 seconds. A node that joined a compacted space has taken one member's word for what was
- * forgotten; with k = 2 a second one confirms it.
+ * shown the same digest for the same changes, and no peer in session shows another. Peers compare
+ * when nothing was written for 2 seconds. A node that joined a compacted space has taken one
+ * member's word for what was forgotten; with k = 2 a second one confirms it.
  *
  * @param[in] token       NULL or empty: the current version.
  * @param[in] timeout_ms  0: answer at once.

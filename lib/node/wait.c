@@ -66,7 +66,7 @@ static meshsync_status wait_held(meshsync_node *node, uint32_t space, const stru
     if (wait->agreed) {
         struct msy_agreement agreement;
         status = wait_agreement(node, space, wait, &agreement);
-        *held = agreement.agree >= k;
+        *held = k == 0 || (agreement.agree >= k && !agreement.differs);
         return status;
     }
     for (uint32_t i = 0; i < wait->count && k > 0 && *held && status == MESHSYNC_OK; i++) {

@@ -160,7 +160,7 @@ meshsync_status msy_control_header(const struct msy_record *record,
 }
 
 /* A walk over the state meets a large change for each of its values, so its checksum would make the
- * walk quadratic. There the header proves the hash, and the index that the record is in its place. */
+ * walk quadratic. There the header proves the hash, and the index the record's place. */
 meshsync_status msy_control_named(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                   struct msy_record *record, struct msy_change_header *scratch)
 {
