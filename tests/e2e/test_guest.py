@@ -35,7 +35,7 @@ undo:report tag_create:version tag_create:note tag_create:token tag_alias:token 
 put:token bytes_of:text
 value_string:text value_bytes:data value_json:text value_msgpack:data
 space_verify_watched:progress add:token delete:token put_field:token set_add:token set_remove:token
-wait_queued:token wait_peer:token wait_peer_queued:token
+wait_queued:token wait_peer:token wait_peer_queued:token wait_agreed:token
 collection_ensure:merge_name txn_commit_queued:options
 space_create_with:plan space_create_with:key access_recover:instead
 space_compact:options space_compact:report
