@@ -4,6 +4,7 @@
 import hashlib
 import json
 import os
+import signal
 import subprocess
 from datetime import datetime, UTC
 
@@ -290,12 +291,13 @@ def test_a_killed_run_resumes(space):
             print(json.dumps([digest, data.state(step + 1)]), flush=True)
             if step == 4:
                 sys.stdin.read()
-        """, frozen.path, stdin=subprocess.PIPE)
+        """, frozen.path, stdin=subprocess.PIPE, start_new_session=True)
     try:
         seen = [json.loads(process.stdout.readline()) for _ in range(5)]
     finally:
-        process.kill()
-        process.communicate()
+        # With its workers: one that starts late does not notice the kill, and keeps the pipes open.
+        os.killpg(process.pid, signal.SIGKILL)
+        process.communicate(timeout=60)
     resumed = Batches(frozen, batch=64)
     resumed.load_state(seen[-1][1])
     every = [hashlib.sha256(batch).hexdigest() for batch in batches(Batches(frozen, 64, seed=7))]
