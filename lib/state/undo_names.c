@@ -29,6 +29,9 @@ struct names {
     uint32_t runs_count, runs_cap;
     struct names_done *done; /* Owned. */
     uint32_t done_count, done_cap;
+    /* Else the chosen undos took back just the other chosen ops, as in a second run. */
+    bool needed;
+    bool restores; /* A reset is among the chosen. */
 };
 
 static struct names_run *names_find(struct names *names, const struct msy_actor *actor)
@@ -115,17 +118,23 @@ static meshsync_status names_op(struct names *names, const struct msy_back_chang
     struct msy_undo_path *at = names->at;
     struct msy_back_said said;
     bool named = false;
+    bool freed = false;
     msy_back_read(change, op, &said);
     if (said.kind != MSY_OP_ADD && said.kind != MSY_OP_RESET) {
         return MESHSYNC_OK;
     }
     /* An undo that stays may have named it already. */
     meshsync_status status = msy_without_named(&at->without, change, op->index, &named);
+    if (status == MESHSYNC_OK) {
+        status = msy_without_freed(&at->without, change, op->index, &freed);
+    }
     const bool stands = status == MESHSYNC_OK && !named && change->counts;
+    const bool undoes = msy_without_is_undo(said.kind, said.kills_count, said.payload);
     if (!msy_undo_has(at->undo, change->lsn) ||
         names_is_done(names, change, op->index, said.kind)) {
         struct names_run *run = names_find(names, &change->actor);
-        if (stands && !msy_without_is_undo(said.kind, said.kills_count, said.payload)) {
+        names->needed = names->needed || freed;
+        if (stands && !undoes) {
             status = names_note_done(names, change, &said);
         }
         return status == MESHSYNC_OK && run != NULL ? names_end(names, run) : status;
@@ -133,8 +142,28 @@ static meshsync_status names_op(struct names *names, const struct msy_back_chang
     if (!stands) {
         return status;
     }
-    at->effect.restored = at->effect.restored || said.kind == MSY_OP_RESET;
+    names->needed = names->needed || (!freed && !undoes);
+    names->restores = names->restores || said.kind == MSY_OP_RESET;
     return names_put(names, change, op->index);
+}
+
+/* Did a chosen undo take back something from before the first chosen change? */
+static meshsync_status names_look_before(struct names *names)
+{
+    const struct msy_undo_path *at = names->at;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < at->without.runs_count && !names->needed; i++) {
+        const struct msy_without_run *run = &at->without.runs[i];
+        uint8_t prefix[8];
+        uint64_t lsn = 0;
+        if (!run->counts) {
+            msy_put_be64(prefix, run->low.hash_prefix);
+            status = msy_history_find(at->txn, at->without.back.space, &run->low.actor,
+                                      run->low.seq, prefix, &lsn);
+            names->needed = status != MESHSYNC_OK || lsn < at->undo->from;
+        }
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 static meshsync_status names_find_all(struct names *names)
@@ -168,7 +197,12 @@ meshsync_status msy_undo_names(struct msy_undo_path *at)
     struct names names = {.at = at};
     at->dots.count = 0;
     meshsync_status status = names_find_all(&names);
+    if (status == MESHSYNC_OK) {
+        status = names_look_before(&names);
+    }
+    at->dots.count = names.needed ? at->dots.count : 0;
     if (status == MESHSYNC_OK && at->dots.count > 0) {
+        at->effect.restored = at->effect.restored || names.restores;
         status = msy_undo_write(at, MSY_OP_RESET, msy_bytes(&nothing, 1));
     }
     msy_free(at->alloc, names.done, names.done_cap * sizeof *names.done);

@@ -205,6 +205,19 @@ meshsync_status msy_without_named(struct msy_without *without, const struct msy_
     return status;
 }
 
+meshsync_status msy_without_freed(struct msy_without *without, const struct msy_back_change *found,
+                                  uint32_t index, bool *freed)
+{
+    meshsync_status status = MESHSYNC_OK;
+    *freed = false;
+    for (uint32_t i = 0; i < without->runs_count && !*freed && status == MESHSYNC_OK; i++) {
+        if (!without->runs[i].counts) {
+            status = without_in_run(without, &without->runs[i], found, index, freed);
+        }
+    }
+    return status;
+}
+
 /* Does an op have an effect? *counts: in the leaf that is wanted, *counted: in the one at hand. */
 static meshsync_status without_stands(struct msy_without *without,
                                       const struct msy_back_change *found, uint32_t index,

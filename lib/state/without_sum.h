@@ -19,6 +19,9 @@ meshsync_status msy_without_sum_op(struct msy_without *without, const struct msy
 /* Did an undo of the leaf that is wanted take an op back? All later ops of the path were noted. */
 meshsync_status msy_without_named(struct msy_without *without, const struct msy_back_change *found,
                                   uint32_t index, bool *named);
+/* The same for undos of the leaf at hand that the wanted one is without. */
+meshsync_status msy_without_freed(struct msy_without *without, const struct msy_back_change *found,
+                                  uint32_t index, bool *freed);
 /* Changes the leaf's sums and resets by what was noted. */
 meshsync_status msy_without_sum(struct msy_without *without, struct msy_leaf *leaf);
 
