@@ -9,8 +9,9 @@
 #include "wire/msgpack_check.h"
 
 enum {
-    DEAD_SLOTS = 256,       /* Changes of many ops that are kept: a power of two. */
-    DEAD_KEPT_OPS_MIN = 32, /* Smaller ones are soon read again. */
+    DEAD_SLOTS = 256,      /* Changes of many ops that are kept: a power of two. */
+    DEAD_LARGE_OPS = 32,   /* From so many on a change is read only once, */
+    DEAD_KEPT_OPS_MIN = 4, /* and from so many on while half of the slots are free. */
     /* Ops of them, at 24 bytes: for the change being built, and for the next one. */
     DEAD_KEPT_OPS_MAX = 1 << 20,
     DEAD_LEFT_OPS_MAX = 1 << 16,
@@ -281,8 +282,9 @@ static meshsync_status dead_read(struct msy_replica *replica, uint64_t lsn,
         return MESHSYNC_OK;
     }
     found->named = dead_named(record.flags);
-    return status != MESHSYNC_OK || found->count < DEAD_KEPT_OPS_MIN ? status
-                                                                     : dead_keep(dead, found);
+    const bool room = dead->kept_count < DEAD_SLOTS / 2 && dead->kept_ops < DEAD_LEFT_OPS_MAX;
+    const bool keeps = found->count >= (room ? DEAD_KEPT_OPS_MIN : DEAD_LARGE_OPS);
+    return status == MESHSYNC_OK && keeps ? dead_keep(dead, found) : status;
 }
 
 /* ---- The way back ---- */
@@ -291,7 +293,8 @@ void msy_dead_begin(struct msy_commit *at, uint64_t ops, uint64_t bytes)
 {
     struct msy_dead *dead = at->replica->dead;
     const uint64_t bytes_max = MESHSYNC_TXN_BYTES_MAX;
-    if (dead != NULL && (dead->kept_ops > DEAD_LEFT_OPS_MAX || dead->kept_count > DEAD_SLOTS / 2)) {
+    if (dead != NULL &&
+        (dead->kept_ops > DEAD_LEFT_OPS_MAX || dead->kept_count >= DEAD_SLOTS / 2)) {
         dead_forget(dead);
     }
     at->names_left.kills = MSY_CHANGE_KILLS_MAX / 2;
