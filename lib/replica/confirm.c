@@ -8,6 +8,8 @@
 
 /* A record that names as many changes as it may. */
 enum { CONFIRM_RECORD_BYTES_MAX = 1 << 22 };
+/* After so long a checkpoint is worth its bytes, however little waits for it. */
+enum { CONFIRM_WAIT_MS_MAX = 24 * 60 * 60 * 1000 };
 
 static struct msy_checkpoints confirm_in(const struct msy_replica *replica,
                                          const struct msy_space_state *space)
@@ -62,17 +64,52 @@ static meshsync_status confirm_ask(struct msy_replica *replica, struct msy_space
     }
     uint64_t waits = asked > floor.lsn ? asked : floor.lsn;
     if (status == MESHSYNC_OK) {
+        status = msy_checkpoint_weigh(&in, end, 1, &waits);
+    }
+    uint8_t author[32];
+    uint64_t since_ms = 0;
+    if (status == MESHSYNC_OK && waits != 0 && bytes > 1) {
+        status = msy_access_author(replica->txn, space->number, waits, author, &since_ms);
+    }
+    if (status == MESHSYNC_OK && since_ms + CONFIRM_WAIT_MS_MAX > replica->now_ms) {
         status = msy_checkpoint_weigh(&in, end, bytes, &waits);
     }
     return status == MESHSYNC_OK && waits != 0 ? confirm_sign(replica, space, "checkpoint")
                                                : status;
 }
 
-meshsync_status msy_confirm_limit(struct msy_replica *replica, struct msy_space_state *space,
-                                  uint64_t bytes, uint64_t *end)
+/* Is there nobody who would read a checkpoint? The recovery key is no node. */
+static bool confirm_alone(const struct msy_judge *judge, const uint8_t self[32])
+{
+    const uint8_t *device = NULL;
+    for (uint32_t i = 0; (device = msy_judge_device(judge, i)) != NULL; i++) {
+        if (msy_judge_now(judge, device).level > 0 && memcmp(device, self, 32) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The first LSN that is not final, if a device counts as having signed for all; NULL: none does. */
+static meshsync_status confirm_final(const struct msy_replica *replica,
+                                     const struct msy_space_state *space, const uint8_t *except,
+                                     uint64_t *lsn)
 {
     const struct msy_checkpoints in = confirm_in(replica, space);
     struct msy_final final = {.until = 0};
+    meshsync_status status = msy_checkpoint_final(&in, space->judge, except, &final);
+    /* Whether the changes of this batch count is noted at its end. */
+    const uint64_t noted = space->noted_count > 0 ? space->noted[0] : replica->lsn_last + 1;
+    if (status == MESHSYNC_OK && final.until > *lsn) {
+        *lsn = final.until < noted ? final.until : noted;
+    }
+    return status;
+}
+
+meshsync_status msy_confirm_limit(struct msy_replica *replica, struct msy_space_state *space,
+                                  uint64_t bytes, uint64_t *end)
+{
+    const uint8_t *self = msy_identity_public(replica->identity);
     struct msy_access own;
     if (space->row.version != 2 || *end <= space->final_lsn) {
         return MESHSYNC_OK;
@@ -81,19 +118,21 @@ meshsync_status msy_confirm_limit(struct msy_replica *replica, struct msy_space_
     if (status == MESHSYNC_OK && space->judge_next != NULL && !space->judge_unsure) {
         return MESHSYNC_E_BUSY; /* What its decisions mean is noted at the end of the batch. */
     }
-    const bool judged = !space->row.joining && !space->judge_unsure;
-    if (status == MESHSYNC_OK && judged && bytes > 0 && own.member) {
+    const bool judged = status == MESHSYNC_OK && !space->row.joining && !space->judge_unsure;
+    const bool alone = judged && confirm_alone(space->judge, self);
+    if (judged && !alone && bytes > 0 && own.member) {
         status = confirm_ask(replica, space, bytes, *end);
     }
     if (status == MESHSYNC_OK && judged) {
-        status = msy_checkpoint_final(&in, space->judge, NULL, &final);
+        status = confirm_final(replica, space, alone ? self : NULL, &space->final_lsn);
     }
-    /* So is whether the changes of this batch count. */
-    const uint64_t noted = space->noted_count > 0 ? space->noted[0] : replica->lsn_last + 1;
-    if (status == MESHSYNC_OK && final.until > space->final_lsn) {
-        space->final_lsn = final.until < noted ? final.until : noted;
+    /* An administrator's own decisions leave all that it holds, so it forgets without its own
+     * signature. An erasure waits for that: the others need it. */
+    uint64_t limit = space->final_lsn;
+    if (status == MESHSYNC_OK && judged && bytes > 0 && own.level < MSY_FOLD_LEVELS) {
+        status = confirm_final(replica, space, self, &limit);
     }
-    *end = *end < space->final_lsn ? *end : space->final_lsn;
+    *end = *end < limit ? *end : limit;
     return status;
 }
 

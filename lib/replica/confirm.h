@@ -9,8 +9,8 @@
 #include "replica/machine.h"
 
 /* Lowers *end to the first LSN that is not final. Before that it asks for a checkpoint, if changes
- * before *end wait for one that take so many bytes; 0: it does not ask. E_BUSY: it cannot
- * say before the next batch. */
+ * before *end wait for one that take so many bytes, or are a day old; 0: it does not ask. E_BUSY:
+ * it cannot say before the next batch. */
 meshsync_status msy_confirm_limit(struct msy_replica *replica, struct msy_space_state *space,
                                   uint64_t bytes, uint64_t *end);
 /* At the end of a batch: an administrator answers the checkpoints that came. */
