@@ -53,6 +53,7 @@ TESTS := \
     tests/sim/test_ahead.c \
     tests/sim/test_app.c \
     tests/sim/test_checkpoints.c \
+    tests/sim/test_crossings.c \
     tests/sim/test_clocks.c \
     tests/sim/test_early.c \
     tests/sim/test_excluded.c \
@@ -165,6 +166,7 @@ TESTS := \
     tests/unit/replica/test_standing.c \
     tests/unit/replica/test_values.c \
     tests/unit/replica/test_second.c \
+    tests/unit/replica/test_totals.c \
     tests/unit/replica/test_verified.c \
     tests/unit/secure/test_crypto.c \
     tests/unit/secure/test_identity.c \

@@ -18,7 +18,9 @@ enum msy_need {
     MSY_NEED_HOLES = MSY_META_NEEDS_HOLES,         /* Some changes do not count. */
     MSY_NEED_TRIMMED = 16,                         /* Some changes are trimmed. */
     MSY_NEED_FLOORS = 32,                          /* Collections have floors of their own. */
-    MSY_NEED_ALL = MSY_NEED_FORGOTTEN | MSY_NEED_HOLES | MSY_NEED_TRIMMED | MSY_NEED_FLOORS
+    MSY_NEED_TOTALS = 64, /* Digests of a space have the totals of its counters. */
+    MSY_NEED_ALL =
+        MSY_NEED_FORGOTTEN | MSY_NEED_HOLES | MSY_NEED_TRIMMED | MSY_NEED_FLOORS | MSY_NEED_TOTALS
 };
 
 /* Notes in a write transaction what a library must know from this commit on. Costs two reads when

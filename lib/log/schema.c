@@ -6,6 +6,7 @@ enum {
     DESCRIPTOR_JOINING = 1,
     DESCRIPTOR_LEFT = 2,
     DESCRIPTOR_SECOND = 4, /* The space has version 2. */
+    DESCRIPTOR_TOTALS = 8,
     RECORD_VERSION_MIN = 1
 };
 
@@ -14,7 +15,8 @@ void msy_space_row_write(const struct msy_space_row_descriptor *row, struct msy_
     /* The buffer was made with room for the largest row, so no step can fail. */
     uint8_t flags =
         (uint8_t)((row->joining ? DESCRIPTOR_JOINING : 0) | (row->left ? DESCRIPTOR_LEFT : 0) |
-                  (row->version == 2 ? DESCRIPTOR_SECOND : 0));
+                  (row->version == 2 ? DESCRIPTOR_SECOND : 0) |
+                  (row->totals ? DESCRIPTOR_TOTALS : 0));
     size_t name_len = strlen(row->name);
     (void)msy_buf_append_u8(out, DESCRIPTOR_VERSION);
     (void)msy_buf_append_u8(out, flags);
@@ -51,6 +53,7 @@ meshsync_status msy_space_row_read(meshsync_bytes value, struct msy_space_row_de
     (void)msy_cursor_copy(&cursor, row->name, name_len);
     row->joining = (flags & DESCRIPTOR_JOINING) != 0;
     row->left = (flags & DESCRIPTOR_LEFT) != 0;
+    row->totals = (flags & DESCRIPTOR_TOTALS) != 0;
     row->version = (flags & DESCRIPTOR_SECOND) != 0 ? 2 : 1;
     return cursor.failed ? MESHSYNC_E_STORE_CORRUPT : MESHSYNC_OK;
 }

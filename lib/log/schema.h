@@ -222,6 +222,7 @@ struct msy_space_row_descriptor {
     uint64_t created_lsn;
     bool joining; /* Joined with a ticket; the member record is not written yet. */
     bool left;
+    bool totals; /* The stored digests have the totals of counters, and not each increment. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
 

@@ -32,7 +32,8 @@ static void show_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
     info->outbound = link->accepted ? 0 : 1;
     if (link->state == MSY_LINK_LIVE) {
         info->has_id = 1;
-        info->space_version = (link->features & MSY_FEATURE_SECOND) != 0 ? 2 : 1;
+        const uint64_t second = MSY_FEATURE_SECOND | MSY_FEATURE_TOTALS; /* As an upgrade needs. */
+        info->space_version = (link->features & second) == second ? 2 : 1;
         memcpy(info->id, link->device, sizeof info->id);
     }
     for (uint32_t i = 0; i < link->channels_count; i++) {

@@ -123,6 +123,8 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
         space->joining = row.joining;
         space->newcomer = space->newcomer || row.joining;
         space->version = row.version;
+        space->needs =
+            (row.version == 2 ? MSY_FEATURE_SECOND : 0U) | (row.totals ? MSY_FEATURE_TOTALS : 0U);
         memcpy(space->id, row.id, sizeof space->id);
         memcpy(space->discovery, row.discovery, sizeof space->discovery);
         memcpy(space->invite_seed, row.invite_seed, sizeof space->invite_seed);
@@ -159,7 +161,7 @@ static int spaces_compare_ids(const void *a, const void *b)
 /* May the peer be told anything of the space? If not, what it writes is still heard. */
 static bool spaces_speak(const struct msy_mesh_link *link, const struct msy_mesh_space *space)
 {
-    return space->version != 2 || (link->features & MSY_FEATURE_SECOND) != 0;
+    return (link->features & space->needs) == space->needs;
 }
 
 /* What the peer must show for each of our spaces. */

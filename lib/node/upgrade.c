@@ -57,7 +57,7 @@ static meshsync_status upgrade_look(meshsync_space *space, struct upgrade_facts 
 
 meshsync_status msy_upgrade_space(meshsync_space *space, bool anyway, meshsync_error *error)
 {
-    static const uint8_t array[] = {0x92, 1, 2}; /* [1, version] */
+    static const uint8_t array[] = {0x93, 1, 2, 1}; /* [1, version, digests have totals] */
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
     struct upgrade_facts facts = {.old_count = 0};

@@ -164,7 +164,8 @@ struct msy_mesh_link {
 
 struct msy_mesh_space {
     uint32_t number;
-    uint32_t version; /* 2: peers without MSY_FEATURE_SECOND are told nothing of it. */
+    uint32_t version;
+    uint32_t needs; /* Peers that lack one of these features are told nothing of it. */
     bool joining;
     bool newcomer; /* It was joining, and has not caught up since. */
     bool seen;     /* While the list is read. */

@@ -602,7 +602,8 @@ static meshsync_status apply_effect(const struct apply_op *at, struct msy_ws_lea
         }
         break;
     }
-    if (status == MESHSYNC_OK && !killed) {
+    const bool counter = at->op->kind == MSY_OP_ADD || at->op->kind == MSY_OP_RESET;
+    if (status == MESHSYNC_OK && !killed && !(counter && at->space->row.totals)) {
         const struct msy_dot dot = {
             .actor = at->change->header.actor, .seq = at->change->header.seq, .index = at->index};
         status = msy_apply_digest(at->replica, at->space->number, at->collection, &dot, at->op_hash,

@@ -144,6 +144,9 @@ static meshsync_status commit_settle(struct msy_commit *at, const struct msy_cha
         const struct msy_added *added = &replica->added[i];
         const uint8_t *op_hash =
             replica->hashes.data + (size_t)added->index * MSY_CHANGE_HASH_BYTES;
+        if (added->counter && at->space->row.totals) {
+            continue; /* The write set puts the counter's totals there. */
+        }
         if (!added->counter) {
             int64_t found = msy_leaf_find(&added->leaf->leaf, at->lsn, added->index);
             if (found < 0) {

@@ -155,7 +155,7 @@ static meshsync_status exclude_op(struct exclude *at, const struct msy_exclusion
     meshsync_status status =
         exclude_note(at, msy_key_state(key, at->space->number, collection, said.path),
                      said.kind == MSY_OP_CLEAR);
-    if (status != MESHSYNC_OK || at->anew ||
+    if (status != MESHSYNC_OK || at->anew || at->space->row.totals ||
         (said.kind != MSY_OP_ADD && said.kind != MSY_OP_RESET)) {
         return status;
     }

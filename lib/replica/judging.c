@@ -13,9 +13,8 @@ static bool judging_makes(meshsync_bytes path)
 
 uint32_t msy_judging_powers(const struct msy_judge *judge, struct msy_fold_answer answer)
 {
-    /* In version 1 every member could change policies, and an upgrade takes nobody's rights. */
     const bool keeps =
-        judge != NULL && msy_judge_upgraded(judge) && answer.actions == MSY_ACTIONS_ALL;
+        judge != NULL && msy_judge_lenient(judge) && answer.actions == MSY_ACTIONS_ALL;
     const uint32_t policy = answer.level < MSY_FOLD_LEVELS || keeps ? MSY_POWER_POLICY : 0;
     return answer.member ? answer.actions | policy : 0;
 }

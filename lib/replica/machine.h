@@ -80,6 +80,7 @@ struct msy_space_state {
     bool control_dirty;   /* Control records changed: who waits for membership is to be tried. */
     bool control_changed; /* Control records changed in this batch. */
     bool members_changed; /* And it is to be said. */
+    bool totals_asked;    /* The control records were asked for the form of its digests. */
     uint64_t controls;    /* From 1 on, raised when a control record may have changed. */
     uint64_t guards_controls;  /* The same when the guards were read; 0: they were not. */
     bool guarded;              /* Some collection has a guard. */
@@ -256,7 +257,7 @@ struct msy_replica {
     struct msy_guest guests[MSY_GUESTS_MAX];
     uint32_t guests_count;
     uint64_t decided_lsn; /* Last change with control records in a space of version 2. */
-    bool upgraded;        /* A space got version 2 in this batch. */
+    bool upgraded;        /* A space got version 2, or totals, in this batch. */
     bool spaces_changed;
     uint32_t space_changed; /* The only one; 0: several. */
     struct msy_sweep sweep;

@@ -12,6 +12,7 @@
 #include "replica/guard.h"
 #include "replica/repair.h"
 #include "replica/standing.h"
+#include "replica/totals.h"
 #include "replica/verify.h"
 #include "state/state.h"
 
@@ -220,6 +221,8 @@ static meshsync_status open_memory(struct msy_replica *replica)
     replica->entropy.fill(replica->entropy.user, key, sizeof key);
     msy_writeset_init(&replica->set, replica->alloc, key);
     replica->set.helper = replica->hasher.helper;
+    replica->set.totals = msy_totals_in;
+    replica->set.user = replica;
     msy_pending_init(&replica->pending, replica->alloc, key);
     msy_change_init(&replica->change, replica->alloc);
     msy_builder_init(&replica->builder, replica->alloc);

@@ -119,8 +119,10 @@ static meshsync_status rights_check_record(const struct msy_commit *at,
         return rights_out(at, error);
     }
     if (needs == MSY_POWER_POLICY && own.member) {
-        return msy_fail(error, MESHSYNC_E_REFUSED, "only an administrator of \"%s\" may %s",
-                        at->space->row.name,
+        const struct msy_judge *judge = msy_judging_latest(at->space);
+        const bool lenient = judge != NULL && msy_judge_lenient(judge);
+        return msy_fail(error, MESHSYNC_E_REFUSED, "only an administrator of \"%s\"%s may %s",
+                        at->space->row.name, lenient ? ", or a member with all rights," : "",
                         msy_control_is(intent->path, "erased")
                             ? "erase values for good"
                             : "change the policy of a collection");

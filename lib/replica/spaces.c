@@ -134,7 +134,7 @@ static meshsync_status spaces_draw_nonce(struct msy_replica *replica,
     if (row->version == 1) {
         return MESHSYNC_OK;
     }
-    const struct msy_terms none = {.has_recovery = false};
+    const struct msy_terms none = {.totals = true};
     meshsync_status status =
         msy_terms_write(event->terms != NULL ? event->terms : &none, row->nonce, terms);
     if (status == MESHSYNC_OK) {

@@ -22,6 +22,7 @@
 #include "replica/repair.h"
 #include "replica/spaces.h"
 #include "replica/standing.h"
+#include "replica/totals.h"
 #include "wire/message.h"
 
 /* ---- The tables ---- */
@@ -93,15 +94,16 @@ static meshsync_status replica_flush_space(struct msy_replica *replica,
         space->members_changed = true;
         space->control_changed = false;
         space->control_dirty = false;
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
+        space->totals_asked = false;
     }
-    if (!space->dirty) {
-        return MESHSYNC_OK;
+    if (status != MESHSYNC_OK || !space->dirty) {
+        return status;
     }
     space->dirty = false;
-    status = replica_put_heads(replica, space);
+    status = msy_totals_settle(replica, space);
+    if (status == MESHSYNC_OK) {
+        status = replica_put_heads(replica, space);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -70,6 +70,20 @@ meshsync_status msy_model_count_dot(struct msy_model *at, uint32_t collection,
     return status;
 }
 
+meshsync_status msy_model_count_totals(struct msy_model *at, meshsync_bytes key)
+{
+    struct msy_model_digest *digest = NULL;
+    if (at->counted || !at->totals || !at->leaf.has_counter) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_model_digest_of(at, msy_get_be32(key.data + 4), &digest);
+    if (status == MESHSYNC_OK) {
+        msy_sums_add_counter(&digest->sum, key, &at->leaf);
+        digest->entries += 1;
+    }
+    return status;
+}
+
 /* Header of the change at an LSN into at->header. */
 static meshsync_status replay_header(struct msy_model *at, uint64_t lsn)
 {
@@ -511,7 +525,7 @@ static meshsync_status replay_effect(struct msy_model *at, meshsync_bytes key,
         }
         status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
-    if (status != MESHSYNC_OK) {
+    if (status != MESHSYNC_OK || at->totals) {
         return status;
     }
     return msy_model_count_dot(at, at->numbers[op->collection], &at->change->header.actor,

@@ -34,6 +34,7 @@ struct msy_model {
     struct msy_store_txn *txn;
     uint32_t space;
     int32_t version; /* Of the space; 0: nobody has looked yet. */
+    bool totals;     /* Its digests have the totals of counters, and not each increment. */
     meshsync_verify_report *report;
     enum msy_verify_mode mode;
     const struct msy_trail *trail; /* Lent; may be NULL. */
@@ -68,6 +69,8 @@ meshsync_status msy_model_digest_of(struct msy_model *at, uint32_t collection,
 meshsync_status msy_model_count_dot(struct msy_model *at, uint32_t collection,
                                     const struct msy_actor *actor, uint64_t seq, uint32_t index,
                                     const uint8_t *op_hash);
+/* Adds the totals of at->leaf, which lies at a state key, where digests have those. */
+meshsync_status msy_model_count_totals(struct msy_model *at, meshsync_bytes key);
 /* Only actor and seq, which are kept: a large change has the dots of many leaves. */
 meshsync_status msy_model_named(struct msy_model *at, uint64_t lsn, struct msy_model_name **name);
 /* Applies the i-th op that was parsed, whose index in its change is given. */

@@ -41,6 +41,7 @@ static meshsync_status replay_numbers(struct msy_model *at)
     if (status == MESHSYNC_OK && at->version == 0) {
         status = msy_access_row(at->txn, at->space, &row);
         at->version = status == MESHSYNC_OK ? (int32_t)row.version : 0;
+        at->totals = status == MESHSYNC_OK && row.totals;
     }
     for (uint32_t i = 0; i < at->change->collections_count && status == MESHSYNC_OK; i++) {
         status =
@@ -189,7 +190,7 @@ static meshsync_status replay_count_leaf(struct msy_model *at, meshsync_bytes ke
                                          entry->index, entry->op_hash);
         }
     }
-    return status;
+    return status == MESHSYNC_OK ? msy_model_count_totals(at, key) : status;
 }
 
 /* One leaf of the replay. *known is increased where the store has a leaf that counts. */

@@ -114,6 +114,7 @@ static struct msy_ws_leaf *writeset_new_leaf(struct msy_writeset *set)
     msy_leaf_reset(&leaf->leaf);
     leaf->dirty = false;
     leaf->existed = false;
+    leaf->in_sum = false;
     leaf->below = false;
     return leaf;
 }
@@ -142,6 +143,15 @@ static struct msy_ws_leaf *writeset_find(const struct msy_writeset *set, meshsyn
         }
     }
     return NULL;
+}
+
+/* Notes the element that the leaf's counter has in the digest, if it has one. */
+static void writeset_note_total(const struct msy_writeset *set, struct msy_ws_leaf *leaf)
+{
+    leaf->in_sum = leaf->leaf.has_counter && set->totals(set->user, leaf->space);
+    if (leaf->in_sum) {
+        msy_sums_counter_key(msy_bytes(leaf->key, leaf->key_len), &leaf->leaf, leaf->total);
+    }
 }
 
 meshsync_status msy_writeset_leaf_key(struct msy_writeset *set, meshsync_bytes key,
@@ -177,6 +187,7 @@ meshsync_status msy_writeset_leaf_key(struct msy_writeset *set, meshsync_bytes k
         status = MESHSYNC_OK;
     }
     if (status == MESHSYNC_OK) {
+        writeset_note_total(set, leaf);
         set->count += 1;
         writeset_link(set, leaf);
         *out = leaf;
@@ -339,7 +350,48 @@ meshsync_status msy_writeset_put(struct msy_writeset *set, meshsync_bytes key,
     return status;
 }
 
-meshsync_status msy_writeset_flush_leaves(struct msy_writeset *set)
+/* The counter's old element leaves the digest, and its new one enters: once for all that the batch
+ * added to it. */
+static meshsync_status writeset_move_total(struct msy_writeset *set, struct msy_ws_leaf *leaf)
+{
+    static const uint8_t nonce[12];
+    struct msy_ws_digest *digest = NULL;
+    uint8_t before[sizeof leaf->total];
+    const bool was = leaf->in_sum;
+    memcpy(before, leaf->total, sizeof before);
+    writeset_note_total(set, leaf);
+    if (was == leaf->in_sum && (!was || memcmp(before, leaf->total, sizeof before) == 0)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_writeset_digest(set, leaf->space, msy_get_be32(leaf->key + 4), &digest);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (was && digest->entries == 0) { /* The leaf had a counter, but its row does not count it. */
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    digest->dirty = true;
+    digest->entries = digest->entries - (was ? 1 : 0) + (leaf->in_sum ? 1 : 0);
+    status = was ? msy_writeset_dot(set, digest, before, nonce, false) : MESHSYNC_OK;
+    return status == MESHSYNC_OK && leaf->in_sum
+               ? msy_writeset_dot(set, digest, leaf->total, nonce, true)
+               : status;
+}
+
+static meshsync_status writeset_move_totals(struct msy_writeset *set)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < set->count && status == MESHSYNC_OK; i++) {
+        struct msy_ws_leaf *leaf = writeset_at(set, i);
+        if (leaf->dirty && (leaf->in_sum || leaf->leaf.has_counter)) {
+            status = writeset_move_total(set, leaf);
+        }
+    }
+    return status;
+}
+
+static meshsync_status writeset_write_leaves(struct msy_writeset *set)
 {
     uint32_t dirty = 0;
     if (!msy_array_grow(set->alloc, &set->sorted, &set->sorted_cap, set->count,
@@ -365,6 +417,12 @@ meshsync_status msy_writeset_flush_leaves(struct msy_writeset *set)
         }
     }
     return status;
+}
+
+meshsync_status msy_writeset_flush_leaves(struct msy_writeset *set)
+{
+    meshsync_status status = writeset_move_totals(set);
+    return status == MESHSYNC_OK ? writeset_write_leaves(set) : status;
 }
 
 /* ---- Digests ---- */
@@ -422,12 +480,15 @@ static meshsync_status writeset_put_sum(struct msy_writeset *set,
 
 meshsync_status msy_writeset_flush(struct msy_writeset *set)
 {
-    bool notes = writeset_notes(set);
-    meshsync_status status = notes ? MESHSYNC_OK : writeset_fold_begin(set);
+    meshsync_status status = writeset_move_totals(set);
+    const bool notes = writeset_notes(set);
+    if (status == MESHSYNC_OK && !notes) {
+        status = writeset_fold_begin(set);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_writeset_flush_leaves(set);
+    status = writeset_write_leaves(set);
     if (!notes) {
         writeset_fold(set);
     }

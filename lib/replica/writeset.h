@@ -22,6 +22,8 @@ struct msy_ws_leaf {
     uint32_t slot;       /* Its place among the set's slots. */
     uint64_t lsn_before; /* Who wrote it before leaf.last_lsn did, when that is of this batch. */
     uint64_t reset_lsn;  /* The last change that was committed here and reset its counter. */
+    uint8_t total[32];   /* With in_sum: the key by which its counter is in the digest. */
+    bool in_sum;
     bool dirty;
     bool existed;
     bool below; /* The batch has put something below this path. */
@@ -66,6 +68,9 @@ struct msy_writeset {
     struct msy_ws_digest *digests;
     uint32_t digests_count, digests_cap;
     const struct msy_helper *helper; /* Lent; may be NULL. */
+    /* Do the digests of a space have the totals of its counters? Then they follow the leaves. */
+    bool (*totals)(void *user, uint32_t space);
+    void *user;
     struct msy_ws_dot *dots;
     uint32_t dots_count, dots_cap;
     struct msy_lthash *parts;      /* A sum for each chunk of dots. */

@@ -569,6 +569,64 @@ meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
     return access_all(txn, space, "upgrade", NULL, access_see_upgrade, &at);
 }
 
+struct access_totals {
+    struct access_founding founding;
+    struct access_upgrade upgrade; /* Its answer is that of the whole. */
+    msy_access_has_fn has;
+    const void *user;
+};
+
+static meshsync_status access_see_terms_totals(void *user, const struct access_value *value,
+                                               bool *stop)
+{
+    struct access_totals *at = (struct access_totals *)user;
+    meshsync_status status = at->has == NULL || at->has(at->user, value->lsn)
+                                 ? access_see_terms(&at->founding, value, stop)
+                                 : MESHSYNC_OK;
+    *at->upgrade.upgraded = *stop && at->founding.found->terms.totals;
+    return status;
+}
+
+/* [1, version, 1] */
+static meshsync_status access_see_upgrade_totals(void *user, const struct access_value *value,
+                                                 bool *stop)
+{
+    struct access_totals *at = (struct access_totals *)user;
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    uint64_t number = 0;
+    msy_cursor_init(&cursor, value->array);
+    bool says = msy_mp_array(&cursor, &count) && count >= 3;
+    for (uint32_t i = 0; i < 3 && says; i++) {
+        says = msy_mp_uint(&cursor, &number);
+    }
+    return says && (number & 1) != 0 && (at->has == NULL || at->has(at->user, value->lsn))
+               ? access_see_upgrade(&at->upgrade, value, stop)
+               : MESHSYNC_OK;
+}
+
+meshsync_status msy_access_totals(struct msy_store_txn *txn, uint32_t space, msy_access_has_fn has,
+                                  const void *user, bool *totals)
+{
+    struct msy_space_row_descriptor row;
+    struct msy_access_terms terms = {.version = 0};
+    struct access_totals at = {.founding = {.found = &terms},
+                               .upgrade = {txn, space, row.founder, totals},
+                               .has = has,
+                               .user = user};
+    *totals = false;
+    meshsync_status status = msy_access_row(txn, space, &row);
+    if (status == MESHSYNC_OK && row.version == 2) {
+        memcpy(at.founding.nonce, row.nonce, sizeof at.founding.nonce);
+        status = access_all(txn, space, "genesis", NULL, access_see_terms_totals, &at);
+        if (status == MESHSYNC_OK && !*totals) {
+            status = access_all(txn, space, "upgrade", NULL, access_see_upgrade_totals, &at);
+        }
+    }
+    msy_wipe(&row, sizeof row);
+    return status;
+}
+
 meshsync_status msy_access_author(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                   uint8_t device[32], uint64_t *at_ms)
 {

@@ -89,6 +89,11 @@ meshsync_status msy_access_terms(struct msy_store_txn *txn, uint32_t space,
 /* Did the founder raise a space without terms to version 2, whatever became of that record? */
 meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
                                     const uint8_t founder[32], bool *upgraded);
+/* Do digests have the totals of counters? The terms say so, or the founder's upgrade. Only those
+ * changes are looked at of which has() says yes; NULL: all. */
+typedef bool (*msy_access_has_fn)(const void *user, uint64_t lsn);
+meshsync_status msy_access_totals(struct msy_store_txn *txn, uint32_t space, msy_access_has_fn has,
+                                  const void *user, bool *totals);
 /* Gets the device that wrote the change at an LSN, and when by its own clock. */
 meshsync_status msy_access_author(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                   uint8_t device[32], uint64_t *at_ms);

@@ -8,6 +8,7 @@
 #define MSY_STATE_CUT_H
 
 #include "base/buf.h"
+#include "secure/crypto.h"
 #include "state/decision.h"
 #include "state/without.h"
 #include "store/store.h"
@@ -64,5 +65,9 @@ meshsync_status msy_cut_write(struct msy_store_txn *txn, uint32_t space, uint64_
  * docs/protocol.md, section 9, without tips. *entries: how many live dots it sums. */
 meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                                uint8_t digest[MESHSYNC_DIGEST_BYTES], uint64_t *entries);
+/* The sums of a collection as it is now, with the totals of its counters. No increment is read. */
+meshsync_status msy_cut_sum_leaves(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                   uint32_t space, uint32_t collection, struct msy_lthash *sums,
+                                   uint64_t *entries);
 
 #endif

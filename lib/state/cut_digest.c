@@ -20,7 +20,8 @@ struct sum_name {
 };
 
 struct sum {
-    const struct msy_cut *cut;
+    const struct msy_cut *cut; /* NULL: the leaves as they are. */
+    bool totals;               /* Of counters, in place of their increments. */
     struct msy_store_txn *txn; /* Lent. */
     uint32_t space;
     struct msy_without without;
@@ -61,7 +62,7 @@ static meshsync_status sum_op(struct sum *sum, const struct msy_back_change *fou
     return status;
 }
 
-/* Increments and resets have no entries, and count for ever. */
+/* Without totals: increments and resets have no entries, and count for ever. */
 static meshsync_status sum_counter(struct sum *sum, meshsync_bytes path, uint64_t lsn)
 {
     while (lsn != 0) {
@@ -141,7 +142,7 @@ static meshsync_status sum_leaf(struct sum *sum, meshsync_bytes key, meshsync_by
         msy_store_doubt_leaf(sum->txn, key, msy_leaf_read(&sum->leaf, key, value));
     const uint64_t last = sum->leaf.last_lsn;
     const bool counter = sum->leaf.has_counter;
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && sum->cut != NULL) {
         status = msy_without(&sum->without, key, &sum->leaf);
     }
     for (uint32_t i = 0; i < sum->leaf.entries_count && status == MESHSYNC_OK; i++) {
@@ -149,7 +150,11 @@ static meshsync_status sum_leaf(struct sum *sum, meshsync_bytes key, meshsync_by
         status = memcmp(entry->op_hash, none, sizeof none) == 0 ? sum_revived(sum, path, entry)
                                                                 : sum_entry(sum, entry);
     }
-    return status == MESHSYNC_OK && counter ? sum_counter(sum, path, last) : status;
+    if (status == MESHSYNC_OK && sum->totals && sum->leaf.has_counter) {
+        msy_sums_add_counter(&sum->dots, key, &sum->leaf);
+        sum->entries += 1;
+    }
+    return status == MESHSYNC_OK && counter && !sum->totals ? sum_counter(sum, path, last) : status;
 }
 
 static meshsync_status sum_collection(struct sum *sum, uint32_t number, uint8_t digest[32])
@@ -188,32 +193,72 @@ static meshsync_status sum_all(struct sum *sum, uint8_t running[MESHSYNC_DIGEST_
     return row.status;
 }
 
-meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
-                               uint8_t digest[MESHSYNC_DIGEST_BYTES], uint64_t *entries)
+/* Give *out to sum_close() in any case. */
+static meshsync_status sum_open(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
+                                struct sum **out)
 {
-    struct msy_alloc *alloc = cut->gaps.alloc;
     struct sum *sum = (struct sum *)msy_new(alloc, sizeof *sum);
-    memset(digest, 0, MESHSYNC_DIGEST_BYTES);
-    *entries = 0;
+    *out = sum;
     if (sum == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    sum->cut = cut;
     sum->txn = txn;
     sum->space = space;
     msy_leaf_init(&sum->leaf, alloc);
     msy_change_init(&sum->change, alloc);
-    meshsync_status status = msy_without_init(&sum->without, alloc, txn, space);
+    return msy_without_init(&sum->without, alloc, txn, space);
+}
+
+static void sum_close(struct msy_alloc *alloc, struct sum *sum)
+{
+    if (sum != NULL) {
+        msy_without_fini(&sum->without);
+        msy_change_fini(&sum->change);
+        msy_leaf_fini(&sum->leaf);
+        msy_free(alloc, sum, sizeof *sum);
+    }
+}
+
+static bool sum_cut_has(const void *cut, uint64_t lsn)
+{
+    return msy_cut_has((const struct msy_cut *)cut, lsn);
+}
+
+meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                               uint8_t digest[MESHSYNC_DIGEST_BYTES], uint64_t *entries)
+{
+    struct sum *sum = NULL;
+    memset(digest, 0, MESHSYNC_DIGEST_BYTES);
+    *entries = 0;
+    meshsync_status status = sum_open(cut->gaps.alloc, txn, space, &sum);
     if (status == MESHSYNC_OK) {
         status = msy_cut_kept(cut, txn, space, MSY_FLOORS_ALL);
     }
+    if (status == MESHSYNC_OK) { /* A cut from before an upgrade keeps its digest. */
+        status = msy_access_totals(txn, space, sum_cut_has, cut, &sum->totals);
+    }
     if (status == MESHSYNC_OK) {
+        sum->cut = cut;
         msy_cut_apply(cut, &sum->without);
         status = sum_all(sum, digest, entries);
     }
-    msy_without_fini(&sum->without);
-    msy_change_fini(&sum->change);
-    msy_leaf_fini(&sum->leaf);
-    msy_free(alloc, sum, sizeof *sum);
+    sum_close(cut->gaps.alloc, sum);
+    return status;
+}
+
+meshsync_status msy_cut_sum_leaves(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                   uint32_t space, uint32_t collection, struct msy_lthash *sums,
+                                   uint64_t *entries)
+{
+    struct sum *sum = NULL;
+    uint8_t digest[32];
+    meshsync_status status = sum_open(alloc, txn, space, &sum);
+    if (status == MESHSYNC_OK) {
+        sum->totals = true;
+        status = sum_collection(sum, collection, digest);
+        *sums = sum->dots;
+        *entries = sum->entries;
+    }
+    sum_close(alloc, sum);
     return status;
 }

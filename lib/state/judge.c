@@ -47,7 +47,7 @@ struct msy_judge {
     struct msy_fold_place *from;
     uint32_t *kills;
     uint32_t recovery; /* Index of a device; UINT32_MAX: none. */
-    bool upgraded;
+    bool upgraded, lenient;
     struct msy_fold *fold;
 };
 
@@ -439,6 +439,7 @@ static meshsync_status judge_make(struct msy_judge *judge, struct msy_store_txn 
     (void)judge_find(judge, founder, &input.founder);
     judge->recovery = UINT32_MAX;
     judge->upgraded = terms->version == 1;
+    judge->lenient = judge->upgraded || terms->terms.lenient;
     if (terms->terms.has_recovery) {
         (void)judge_find(judge, terms->terms.recovery, &judge->recovery);
         input.recovery = (int32_t)judge->recovery;
@@ -529,6 +530,11 @@ struct msy_fold_answer msy_judge_now(const struct msy_judge *judge, const uint8_
 bool msy_judge_upgraded(const struct msy_judge *judge)
 {
     return judge->upgraded;
+}
+
+bool msy_judge_lenient(const struct msy_judge *judge)
+{
+    return judge->lenient;
 }
 
 bool msy_judge_steady(const struct msy_judge *judge, const uint8_t device[32])

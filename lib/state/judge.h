@@ -22,6 +22,8 @@ void msy_judge_free(struct msy_judge *judge);
 
 /* Did the space begin with version 1? */
 bool msy_judge_upgraded(const struct msy_judge *judge);
+/* May a device with all actions change policies, as in version 1? */
+bool msy_judge_lenient(const struct msy_judge *judge);
 /* What a device may do now. */
 struct msy_fold_answer msy_judge_now(const struct msy_judge *judge, const uint8_t device[32]);
 /* And why; access->why is MSY_ACCESS_STRANGER when no record that counts says anything. */

@@ -4,6 +4,37 @@
 enum { SUMS_KEY_BYTES = 8, SUMS_NOTES_ROW = 1, SUMS_COUNT_BYTES = 8 };
 enum { SUMS_NOTES_BYTES_MAX = SUMS_COUNT_BYTES + MSY_SUMS_NOTES_MAX * MSY_SUMS_NOTE_BYTES };
 
+void msy_sums_counter_key(meshsync_bytes state, const struct msy_leaf *leaf, uint8_t key[32])
+{
+    uint8_t numbers[24];
+    msy_put_be64(numbers, leaf->plus);
+    msy_put_be64(numbers + 8, leaf->minus);
+    const meshsync_bytes totals[] = {
+        msy_key_name("counter"), msy_bytes(numbers, 16),
+        msy_bytes(state.data + MSY_STATE_PREFIX_BYTES, state.len - MSY_STATE_PREFIX_BYTES)};
+    msy_hash(key, 32, totals, 3);
+    for (uint32_t i = 0; i < leaf->resets_count; i++) {
+        const struct msy_leaf_reset *reset = &leaf->resets[i];
+        uint8_t before[32];
+        memcpy(before, key, sizeof before);
+        msy_put_be64(numbers, reset->seq);
+        msy_put_be64(numbers + 8, reset->plus);
+        msy_put_be64(numbers + 16, reset->minus);
+        const meshsync_bytes parts[] = {msy_key_name("reset"), msy_bytes(before, sizeof before),
+                                        msy_bytes(reset->actor.id, sizeof reset->actor.id),
+                                        msy_bytes(numbers, sizeof numbers)};
+        msy_hash(key, 32, parts, 4);
+    }
+}
+
+void msy_sums_add_counter(struct msy_lthash *sum, meshsync_bytes state, const struct msy_leaf *leaf)
+{
+    static const uint8_t nonce[12];
+    uint8_t key[32];
+    msy_sums_counter_key(state, leaf, key);
+    msy_lthash_add(sum, key, nonce);
+}
+
 static meshsync_bytes sums_notes_key(uint8_t key[SUMS_KEY_BYTES + 1], uint32_t space,
                                      uint32_t collection)
 {

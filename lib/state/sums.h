@@ -9,9 +9,17 @@
 
 #include "log/log.h"
 #include "secure/crypto.h"
+#include "state/leaf.h"
 
 /* Notes beside the sums: key 32, nonce 12, u8 1 added or 0 removed. */
 enum { MSY_SUMS_NOTE_BYTES = 45, MSY_SUMS_NOTES_MAX = 8 };
+
+/* Where digests have totals, a counter is one element of the sums, whatever was added to it. This
+ * gets its key from the leaf at a state key. Its nonce is zeros, unlike that of any dot. */
+void msy_sums_counter_key(meshsync_bytes state, const struct msy_leaf *leaf, uint8_t key[32]);
+/* Adds the element of that leaf's counter to a sum. */
+void msy_sums_add_counter(struct msy_lthash *sum, meshsync_bytes state,
+                          const struct msy_leaf *leaf);
 
 /* Gets the number of live dots and of notes; zeros for a new collection. */
 meshsync_status msy_sums_count(struct msy_store_txn *txn, uint32_t space, uint32_t collection,

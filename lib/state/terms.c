@@ -4,14 +4,14 @@
 #include "secure/crypto.h"
 #include "wire/msgpack_check.h"
 
-enum { TERMS_VERSION = 1, TERMS_ELEMENTS = 5 };
+enum { TERMS_VERSION = 1, TERMS_ELEMENTS = 5, TERMS_TOTALS = 1, TERMS_LENIENT = 2 };
 
-/* [1, recovery key or nil, sealed, old keys, random], and 1 behind it if nodes may forget. */
+/* [1, recovery key or nil, sealed, old keys, random, compactable, flags] */
 meshsync_status msy_terms_write(const struct msy_terms *terms,
                                 const uint8_t random[MSY_TERMS_RANDOM_BYTES], struct msy_buf *out)
 {
     const size_t start = msy_buf_begin(out);
-    (void)msy_mp_put_array(out, TERMS_ELEMENTS + (terms->compactable ? 1 : 0));
+    (void)msy_mp_put_array(out, TERMS_ELEMENTS + 2);
     (void)msy_mp_put_uint(out, TERMS_VERSION);
     (void)(terms->has_recovery
                ? msy_mp_put_bin(out, msy_bytes(terms->recovery, sizeof terms->recovery))
@@ -19,9 +19,9 @@ meshsync_status msy_terms_write(const struct msy_terms *terms,
     (void)msy_mp_put_uint(out, 0);
     (void)msy_mp_put_uint(out, 0);
     (void)msy_mp_put_bin(out, msy_bytes(random, MSY_TERMS_RANDOM_BYTES));
-    if (terms->compactable) {
-        (void)msy_mp_put_uint(out, 1);
-    }
+    (void)msy_mp_put_uint(out, terms->compactable ? 1 : 0);
+    (void)msy_mp_put_uint(out, (terms->totals ? TERMS_TOTALS : 0U) |
+                                   (terms->lenient ? TERMS_LENIENT : 0U));
     return msy_buf_end(out, start);
 }
 
@@ -49,9 +49,13 @@ bool msy_terms_read(meshsync_bytes bytes, struct msy_terms *terms)
     }
     meshsync_bytes passed;
     uint64_t forgets = 0;
+    uint64_t flags = 0;
     for (uint32_t i = 2; i < TERMS_ELEMENTS; i++) {
         (void)msy_mp_raw(&cursor, &passed); /* Without these the next fails, too. */
     }
     terms->compactable = count > TERMS_ELEMENTS && msy_mp_uint(&cursor, &forgets) && forgets == 1;
+    const bool flagged = count > TERMS_ELEMENTS + 1 && msy_mp_uint(&cursor, &flags);
+    terms->totals = flagged && (flags & TERMS_TOTALS) != 0;
+    terms->lenient = flagged && (flags & TERMS_LENIENT) != 0;
     return true;
 }

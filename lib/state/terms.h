@@ -15,6 +15,8 @@ struct msy_terms {
     bool has_recovery;
     uint8_t recovery[32]; /* Public key that stands above the founder. */
     bool compactable;     /* Nodes may forget changes, and take names of forgotten ones. */
+    bool totals;          /* Digests have the totals of counters, and not each increment. */
+    bool lenient;         /* Not only administrators change policies, but all with all actions. */
 };
 
 /* Appends terms to out. */

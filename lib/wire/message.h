@@ -67,6 +67,7 @@ enum msy_feature {
     MSY_FEATURE_SHARE = 4096,   /* SHARE, PART and FETCH. */
     MSY_FEATURE_SHORT = 8192,   /* Short greetings, and pushes that do not name their space. */
     MSY_FEATURE_SECOND = 16384, /* Spaces of version 2. */
+    MSY_FEATURE_TOTALS = 65536, /* Also those whose digests have the totals of counters. */
     MSY_FEATURE_NAMES = 131072, /* NAMES, ROLL and LIVING: changes may be forgotten. */
     MSY_FEATURE_TRIMMED = 262144 /* Trimmed changes. */
 };

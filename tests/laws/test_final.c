@@ -229,7 +229,7 @@ static void act(uint32_t decides)
 
 static void begin(uint64_t seed)
 {
-    static const uint8_t upgrade[] = {0x92, 1, 2};
+    static const uint8_t upgrade[] = {0x93, 1, 2, 1};
     struct msy_buf array;
     lab_begin(&lab, seed, 3 + (uint32_t)(seed % 3));
     lab.reached.lost = 0;

@@ -490,7 +490,7 @@ static void step(void)
 /* The others hear of it when they hear of anything else, and write on until then. */
 static void upgrade(void)
 {
-    static const uint8_t record[] = {0x92, 1, 2};
+    static const uint8_t record[] = {0x93, 1, 2, 1};
     struct msy_buf array;
     for (uint32_t i = draw(40); i > 0; i--) {
         step();

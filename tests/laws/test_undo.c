@@ -19,6 +19,7 @@
 
 #include "base/path.h"
 #include "laws/schedule.h"
+#include "replica/machine.h"
 #include "tries.h"
 #include "wire/lineage.h"
 #include "wire/msgpack_check.h"
@@ -630,6 +631,32 @@ static void test_who_took_it_back_may_not_count(void **state)
     assert_true(reached.steps > count / 2);
 }
 
+/* Digests have the totals of counters here, which a cut has to work out alike at all replicas. */
+static void test_a_tag_has_one_digest(void **state)
+{
+    enum { TAGS = 4 };
+    uint64_t count = number_of("MESHSYNC_SCHEDULES", SCHEDULES_DEFAULT);
+    uint64_t base = number_of("MESHSYNC_SEED", SEED_BASE);
+    uint64_t read = 0;
+    (void)state;
+    schedule_also = undo_something;
+    for (uint64_t i = 0; tries_go_on(i, &count); i++) {
+        schedule_play(base + i);
+        for (uint32_t k = 0; k < TAGS; k++) {
+            const uint32_t maker = draw(schedule_lab.count);
+            const uint64_t last = schedule_lab.replicas[maker].machine->lsn_last;
+            const uint64_t at = k == 0 ? last : 1 + draw((uint32_t)last);
+            for (uint32_t reader = 0; reader < schedule_lab.count; reader++) {
+                read += lab_check_tag(&schedule_lab, maker, at, reader) ? 1 : 0;
+            }
+        }
+        lab_end(&schedule_lab);
+    }
+    schedule_also = NULL;
+    print_message("%llu reads at tags\n", (unsigned long long)read);
+    assert_true(read > count * TAGS);
+}
+
 static int setup_second(void **state)
 {
     (void)state;
@@ -656,7 +683,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_undo_is_exact)};
     const struct CMUnitTest second[] = {cmocka_unit_test(test_undo_is_exact),
-                                        cmocka_unit_test(test_who_took_it_back_may_not_count)};
+                                        cmocka_unit_test(test_who_took_it_back_may_not_count),
+                                        cmocka_unit_test(test_a_tag_has_one_digest)};
     const int failed = cmocka_run_group_tests(tests, setup, teardown);
     return failed + cmocka_run_group_tests_name("version 2", second, setup_second, teardown);
 }

@@ -87,7 +87,8 @@ void club_begin(int32_t version)
     assert_int_equal(meshsync_sim_new(&options, &club, &error), MESHSYNC_OK);
     appointed = 0;
     club->space_version = version;
-    club->space_terms = (struct msy_terms){.has_recovery = true, .compactable = club_compactable};
+    club->space_terms =
+        (struct msy_terms){.has_recovery = true, .totals = true, .compactable = club_compactable};
     memcpy(club->space_terms.recovery, msy_identity_public(club->nodes[R]->identity), 32);
     assert_int_equal(meshsync_sim_begin(club, &club_collection, 1, &error), MESHSYNC_OK);
 }

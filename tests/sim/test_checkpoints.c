@@ -76,7 +76,7 @@ static uint64_t log_length(uint32_t node)
 
 /* ---- Stories ---- */
 
-static void test_a_member_waits_for_each_administrator(void **state)
+static void test_b5_a_member_waits_for_each_administrator(void **state)
 {
     (void)state;
     begin();
@@ -117,7 +117,7 @@ static void test_a_removed_peer_holds_nothing(void **state)
 }
 
 /* B tries to compact what D wrote, while the founder removes D. */
-static void test_what_a_thief_replaced_comes_back(void **state)
+static void test_b1_what_a_thief_replaced_comes_back(void **state)
 {
     (void)state;
     begin();
@@ -141,7 +141,7 @@ static void test_what_a_thief_replaced_comes_back(void **state)
 }
 
 /* The newcomer has all that B has before either hears of the removal. */
-static void test_a_newcomer_while_a_removal_is_on_its_way(void **state)
+static void test_b2_a_newcomer_while_a_removal_is_on_its_way(void **state)
 {
     (void)state;
     begin();
@@ -181,7 +181,7 @@ static void test_a_decision_about_a_newcomer_holds_nothing(void **state)
 }
 
 /* All compact each day of a month. */
-static void test_an_idle_mesh_writes_nothing(void **state)
+static void test_b17_an_idle_mesh_writes_nothing(void **state)
 {
     (void)state;
     begin();
@@ -245,7 +245,7 @@ static void test_a_decision_from_before_an_answer_is_refused(void **state)
 }
 
 /* B signs in the place of the founder, who is away, and writes a checkpoint without sense. */
-static void test_nobody_confirms_for_another(void **state)
+static void test_b28_nobody_confirms_for_another(void **state)
 {
     static const uint8_t none[] = {0x92, 1, 0x90};
     struct msy_checkpoints in = {.txn = NULL};
@@ -378,15 +378,15 @@ static void test_drawn_meshes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_member_waits_for_each_administrator),
+        cmocka_unit_test(test_b5_a_member_waits_for_each_administrator),
         cmocka_unit_test(test_a_removed_peer_holds_nothing),
-        cmocka_unit_test(test_what_a_thief_replaced_comes_back),
-        cmocka_unit_test(test_a_newcomer_while_a_removal_is_on_its_way),
+        cmocka_unit_test(test_b1_what_a_thief_replaced_comes_back),
+        cmocka_unit_test(test_b2_a_newcomer_while_a_removal_is_on_its_way),
         cmocka_unit_test(test_a_decision_about_a_newcomer_holds_nothing),
-        cmocka_unit_test(test_an_idle_mesh_writes_nothing),
+        cmocka_unit_test(test_b17_an_idle_mesh_writes_nothing),
         cmocka_unit_test(test_an_administrator_that_forgot_what_it_signed),
         cmocka_unit_test(test_a_decision_from_before_an_answer_is_refused),
-        cmocka_unit_test(test_nobody_confirms_for_another),
+        cmocka_unit_test(test_b28_nobody_confirms_for_another),
         cmocka_unit_test(test_names_are_taken_from_who_may_delete),
         cmocka_unit_test(test_names_that_are_no_news_need_no_belief),
         cmocka_unit_test(test_a_newcomer_believes_until_it_has_caught_up),

@@ -471,13 +471,12 @@ static void test_a_removed_inviter(void **state)
 
 /* The last node is of an earlier version. It is in a space of version 1 with the others, and has a
  * ticket of one of version 2, of which it hears nothing. */
-static void test_old_peers_hear_nothing(void **state)
+static void old_peer_hears_nothing(uint64_t lacks)
 {
     enum { OLD_NODES = 3, OLD = 2 };
-    const meshsync_sim_protocol old = {.size = sizeof old, .lacks = MSY_FEATURE_SECOND};
+    const meshsync_sim_protocol old = {.size = sizeof old, .lacks = lacks};
     meshsync_sim_options options;
     meshsync_error error = {0};
-    (void)state;
     meshsync_sim_options_init(&options, sizeof options);
     options.nodes_count = OLD_NODES;
     assert_int_equal(meshsync_sim_new(&options, &club, &error), MESHSYNC_OK);
@@ -490,6 +489,7 @@ static void test_old_peers_hear_nothing(void **state)
     assert_true(club_has(OLD, "first"));
     assert_int_equal(meshsync_sim_space_select(club, 1), MESHSYNC_OK);
     club->space_version = 2;
+    club->space_terms.totals = true;
     assert_int_equal(meshsync_sim_space_create(club, 0, &error), MESHSYNC_OK);
     assert_int_equal(meshsync_sim_collection_create(club, 0, &club_collection, &error),
                      MESHSYNC_OK);
@@ -511,6 +511,13 @@ static void test_old_peers_hear_nothing(void **state)
     club_run(60000);
     assert_true(club_has(OLD, "third"));
     meshsync_sim_free(club);
+}
+
+static void test_old_peers_hear_nothing(void **state)
+{
+    (void)state;
+    old_peer_hears_nothing(MSY_FEATURE_SECOND);
+    old_peer_hears_nothing(MSY_FEATURE_TOTALS); /* It would have other digests. */
 }
 
 /* ---- Drawn meshes ---- */

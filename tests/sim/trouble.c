@@ -374,7 +374,10 @@ static void trouble_protocol(struct swarm *swarm, uint32_t node)
         protocol.version_max = 1 + world_draw(world, 6);
         protocol.features = world_draw(world, UINT32_MAX);
         protocol.unknown = world_draw(world, 2);
-        protocol.lacks = (protocol.features >> 31) != 0 ? UINT64_MAX : 0; /* An earlier one. */
+        /* An earlier one, which still gets the data. */
+        const uint64_t needs =
+            world->sim->space_version == 2 ? MSY_FEATURE_SECOND | MSY_FEATURE_TOTALS : 0;
+        protocol.lacks = (protocol.features >> 31) != 0 ? ~needs : 0;
     } else if (world_chance(world, 80)) {
         protocol.version_min = 2;
         protocol.version_max = 2 + world_draw(world, 3);

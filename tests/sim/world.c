@@ -118,6 +118,9 @@ static void world_found(struct world *world, uint32_t founder)
     msy_buf_init(&world->ours, &world->sim->alloc, WORLD_BUF_MAX);
     msy_buf_init(&world->theirs, &world->sim->alloc, WORLD_BUF_MAX);
     model_init(&world->model, msy_identity_public(world->sim->nodes[founder]->identity));
+    world->sim->space_version = (world->seed & 8) == 0 ? 1 : 2; /* Half of the seeds each. */
+    world->sim->space_terms =
+        (struct msy_terms){.compactable = true, .totals = true, .lenient = true};
     world_must(world, meshsync_sim_space_create(world->sim, founder, &error), error.message);
     for (uint32_t i = 0; i < WORLD_COLLECTIONS; i++) {
         meshsync_sim_collection collection = {world_table[i].name, world_table[i].type,

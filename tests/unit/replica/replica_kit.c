@@ -103,7 +103,7 @@ struct msy_replica_effect kit_create(struct kit *kit, meshsync_bytes name)
 struct msy_replica_effect kit_create_second(struct kit *kit, meshsync_bytes name,
                                             const uint8_t *recovery)
 {
-    struct msy_terms terms = {.has_recovery = recovery != NULL};
+    struct msy_terms terms = {.has_recovery = recovery != NULL, .totals = true};
     if (terms.has_recovery) {
         memcpy(terms.recovery, recovery, sizeof terms.recovery);
     }

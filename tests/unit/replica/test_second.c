@@ -159,6 +159,73 @@ static void test_versions_of_changes(void **state)
     kit_close(&kit);
 }
 
+static bool never(struct msy_replica_brake *brake)
+{
+    (void)brake;
+    return false;
+}
+
+/* How many changes a try to forget writes, if 64 KiB are worth a checkpoint. */
+static uint64_t asks(struct kit *kit)
+{
+    struct msy_replica_brake brake = {never};
+    struct msy_replica_event event = {
+        .type = MSY_REPLICA_FORGET, .space = kit->space, .ask_bytes = 64 << 10, .brake = &brake};
+    struct msy_store_txn *txn = NULL;
+    uint64_t last[2] = {0};
+    for (uint32_t i = 0; i < 2; i++) {
+        event.lsn = last[0] + 1;
+        assert_true(i == 0 || kit_step(kit, &event).status == MESHSYNC_OK);
+        assert_int_equal(msy_store_begin(kit->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+        assert_int_equal(msy_history_last_lsn(txn, &last[i]), MESHSYNC_OK);
+        msy_store_abort(txn);
+    }
+    return last[1] - last[0];
+}
+
+static void put_little(struct kit *kit)
+{
+    static const uint8_t one = 1;
+    assert_int_equal(
+        kit_put(kit, "r", msy_key_name("k"), msy_bytes(NULL, 0), msy_bytes(&one, 1)).status,
+        MESHSYNC_OK);
+}
+
+/* Little data gets a checkpoint after a day. A founder that is alone needs none. */
+static void test_when_a_checkpoint_is_worth_it(void **state)
+{
+    enum { DAY_MS = 24 * 60 * 60 * 1000 };
+    struct kit founder;
+    struct kit member;
+    struct msy_ticket ticket;
+    struct msy_replica_event create = {.type = MSY_REPLICA_CREATE,
+                                       .bytes = msy_key_name("s"),
+                                       .version = 2,
+                                       .terms = &(const struct msy_terms){.compactable = true}};
+    (void)state;
+    kit_open(&founder, 1, NULL);
+    kit_open(&member, 2, NULL);
+    founder.space = kit_step(&founder, &create).space;
+    assert_int_equal(kit_schema(&founder, "r", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW).status,
+                     MESHSYNC_OK);
+    put_little(&founder);
+    founder.now_ms += DAY_MS;
+    assert_int_equal(asks(&founder), 0);
+    kit_ticket(&founder, &ticket);
+    member.now_ms = founder.now_ms;
+    join(&member, &ticket);
+    assert_int_equal(kit_bring(&member, &founder).status, MESHSYNC_OK);
+    assert_int_equal(asks(&member), 1);
+    put_little(&member);
+    assert_int_equal(asks(&member), 0);
+    member.now_ms += DAY_MS;
+    assert_int_equal(asks(&member), 1);
+    member.now_ms += DAY_MS;
+    assert_int_equal(asks(&member), 0);
+    kit_close(&member);
+    kit_close(&founder);
+}
+
 static uint32_t format_of(struct kit *kit)
 {
     struct msy_store_txn *txn = NULL;
@@ -190,6 +257,7 @@ int main(void)
         cmocka_unit_test(test_all_know_the_version),
         cmocka_unit_test(test_version_1_stays),
         cmocka_unit_test(test_versions_of_changes),
+        cmocka_unit_test(test_when_a_checkpoint_is_worth_it),
         cmocka_unit_test(test_only_such_stores_need_more),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
