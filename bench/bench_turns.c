@@ -75,7 +75,7 @@ int main(int argc, char **argv)
     kit_options(argc, argv, &options);
     const uint64_t puts = (options.single + TURNS_BATCH - 1) / TURNS_BATCH * TURNS_BATCH;
     const uint64_t rounds = options.rounds < TURNS_ROUNDS_MAX ? options.rounds : TURNS_ROUNDS_MAX;
-    mesh_open_all_in(turns_nodes, TURNS_NODES, 2);
+    mesh_open_all(turns_nodes, TURNS_NODES);
     for (uint64_t i = 0; i <= rounds; i++) {
         turns_others(puts);
         mesh_offline(&turns_nodes[0]);

@@ -37,19 +37,12 @@ void mesh_close(struct mesh_node *mesh)
 
 void mesh_open_all(struct mesh_node *nodes, uint32_t count)
 {
-    mesh_open_all_in(nodes, count, 1);
-}
-
-void mesh_open_all_in(struct mesh_node *nodes, uint32_t count, uint64_t version)
-{
-    const meshsync_space_plan plan = {.size = sizeof plan, .version = version};
     meshsync_error error = {0};
     char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
     for (uint32_t i = 0; i < count; i++) {
         mesh_open(&nodes[i]);
     }
-    kit_ok(meshsync_space_create_with(nodes[0].node, "bench", &plan, NULL, &nodes[0].space, &error),
-           &error, "space");
+    kit_ok(meshsync_space_create(nodes[0].node, "bench", &nodes[0].space, &error), &error, "space");
     kit_ok(meshsync_collection_create(nodes[0].space, "data", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW,
                                       NULL, 0, &error),
            &error, "collection");

@@ -20,8 +20,6 @@ void mesh_close(struct mesh_node *mesh);
 /* The first makes the space with a collection "data" of registers and one "sums" of counters, and
  * listens; the others join, and wait until they have both. */
 void mesh_open_all(struct mesh_node *nodes, uint32_t count);
-/* The same with a space of this version. */
-void mesh_open_all_in(struct mesh_node *nodes, uint32_t count, uint64_t version);
 void mesh_close_all(struct mesh_node *nodes, uint32_t count);
 /* The same store without a network, and with one again: each opening writes as a new actor. */
 void mesh_offline(struct mesh_node *mesh);

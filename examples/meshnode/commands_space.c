@@ -88,7 +88,6 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
     meshsync_space_plan plan = {.size = sizeof plan,
-                                .version = 1,
                                 .compactable = cli_given(&ctx->args, CLI_OPT_COMPACTABLE) ? 1 : 0};
     char key[MESHSYNC_RECOVERY_KEY_BYTES] = "";
     if (version != NULL && (!parse_u64(version, 2, &plan.version) || plan.version == 0)) {

@@ -65,10 +65,11 @@ static const char repair_details[] =
     "backup is newer than what the peers have, restore that instead.\n";
 
 static const char create_details[] =
-    "In a space of version 2 administrators decide who may read, write and invite, and can remove\n"
-    "devices. Its recovery key is printed once: write it down. Nodes whose meshnode has no\n"
-    "'access grant' cannot take part. Such a space keeps all history for good, unless you add\n"
-    "--compactable now; docs/compaction.md says what that means for trust.\n";
+    "This device becomes the administrator: it decides who may read, write and invite, and can\n"
+    "remove devices. The recovery key is printed once: write it down.\n"
+    "With --version 1 there are no administrators, and nodes of earlier releases can take part.\n"
+    "With --version 2 the space is strict: only administrators change policies and erase, and it\n"
+    "keeps all history for good, unless you add --compactable now. docs/access.md compares them.\n";
 
 static const char upgrade_details[] =
     "The founder does this, and becomes the administrator. Data, members and their rights stay.\n"

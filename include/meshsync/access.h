@@ -138,10 +138,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_set_name(meshsyn
 /** How to make a space. Set size first. */
 typedef struct meshsync_space_plan {
     size_t size;          /**< sizeof, set by the caller. */
-    uint64_t version;     /**< 1, or 2: with administrators. 0: 1. Nodes whose library does not
-                               have this function cannot take part in one of version 2. */
-    uint64_t compactable; /**< 1: a space of version 2 can be compacted, as all of version 1 can.
-                               Nodes then believe members that may delete about forgotten changes
+    uint64_t version;     /**< 0: the usual space, of version 2. 1: one without administrators,
+                               which nodes of earlier releases can join. 2: a strict one of version
+                               2, in which only administrators change policies and erase. */
+    uint64_t compactable; /**< 1: a strict space can be compacted, as all others can. Nodes then
+                               believe members that may delete about forgotten changes
                                (docs/compaction.md). 0: it keeps all history, for good. */
 } meshsync_space_plan;
 
@@ -151,7 +152,7 @@ typedef struct meshsync_space_plan {
  * another founder when this device is lost or stolen. The key is nowhere else: write it down, and
  * keep it off the devices. Whoever has it rules the space.
  *
- * @param[in]  plan   Read during the call only; NULL: version 1.
+ * @param[in]  plan   Read during the call only; NULL: the usual space.
  * @param[out] key    Text of the recovery key, zero-terminated; "" in version 1. The caller gives
  *                    MESHSYNC_RECOVERY_KEY_BYTES bytes and wipes them. NULL: a space without one.
  * @param[out] space  Owned by the node.

@@ -73,7 +73,7 @@ typedef struct meshsync_compact_report {
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID        An argument is missing or not from here.
- * @retval MESHSYNC_E_UNSUPPORTED    The space began with version 2, and not as compactable.
+ * @retval MESHSYNC_E_UNSUPPORTED    The space is strict, and not compactable.
  * @retval MESHSYNC_E_READ_ONLY      The node was opened for reading only; a dry run works.
  * @retval MESHSYNC_E_STORE_CORRUPT  A change in the log is damaged. What was forgotten before
  *                                   stays so. A running node gets the change back from a peer.

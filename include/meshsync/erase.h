@@ -46,9 +46,9 @@ typedef struct meshsync_erase_report {
  * Delete keys, and destroy all values that this node has seen at them, here and at every node that
  * gets the change. What others write there meanwhile stays. No guard refuses it.
  *
- * In a space of version 2 only administrators may erase. There the keys are deleted at once, and
- * their values are destroyed when each administrator's node has confirmed the change. The call
- * waits up to 3 seconds for that if it has a peer; afterwards the node goes on by itself.
+ * In a space of version 2 it takes all rights, and in a strict one an administrator. The keys are
+ * deleted at once, and their values destroyed when each administrator's node has confirmed the
+ * change. The call waits up to 3 seconds for that if it has a peer; then the node goes on alone.
  *
  * Freed pages of the store's file keep their bytes until meshsync_shrink().
  *
@@ -60,7 +60,7 @@ typedef struct meshsync_erase_report {
  * @retval MESHSYNC_E_NOT_FOUND    There is no such collection.
  * @retval MESHSYNC_E_TYPE         It is a counter or a set, or a path does not fit it.
  * @retval MESHSYNC_E_REFUSED      This device is no administrator.
- * @retval MESHSYNC_E_UNSUPPORTED  The space began with version 2, and not as compactable.
+ * @retval MESHSYNC_E_UNSUPPORTED  The space is strict, and not compactable.
  * @retval MESHSYNC_E_STORE_FULL   Some of the keys may be erased: make room, and call again.
  * @threads Any, but not in a callback. Blocks on the disk.
  * @since 0.1

@@ -208,7 +208,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_space_leave(meshsyn
                                                                          meshsync_error *error);
 
 /**
- * Create the space at a node.
+ * Create the space at a node. It has version 1, so that nodes which play earlier versions can take
+ * part; meshsync_space_upgrade() raises it.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_STATE  There is one.

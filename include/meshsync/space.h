@@ -22,7 +22,8 @@ typedef struct meshsync_space_info {
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];     /**< The same at every node. */
     uint8_t founder[MESHSYNC_NODE_ID_BYTES]; /**< Device that created the space. */
     uint64_t changes;                        /**< Changes that this node holds. */
-    uint64_t entries;                        /**< Live dots: values, elements, increments. */
+    uint64_t entries;                        /**< Live dots: values, elements, and counters or
+                                                  (in version 1) their increments. */
     uint64_t tips;                           /**< Entries of the version vector. */
     uint64_t heads;                          /**< Changes that no other change builds on. */
     uint64_t members;                        /**< Devices that may write. */
@@ -40,6 +41,10 @@ typedef struct meshsync_space_info {
 /**
  * Create a space. Its name has 1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8. Other nodes may use
  * another name for the same space.
+ *
+ * It has version 2, and this device is its administrator (access.h). It has no recovery key, so
+ * nobody can take this device's place: meshsync_space_create_with() gives one, and also makes
+ * spaces of version 1, which nodes of earlier releases can join.
  *
  * @param[out] space  Owned by the node.
  *
@@ -270,7 +275,8 @@ typedef struct meshsync_policy {
  * @retval MESHSYNC_E_INVALID      A name or number is out of range.
  * @retval MESHSYNC_E_NOT_FOUND    There is no such collection.
  * @retval MESHSYNC_E_TYPE         Counters and sets have no time to live.
- * @retval MESHSYNC_E_REFUSED      The space has administrators, and this device is none.
+ * @retval MESHSYNC_E_REFUSED      This device lacks a right, or the space is strict and it is no
+ *                                 administrator.
  * @retval MESHSYNC_E_UNSUPPORTED  The history is to be limited, and the space keeps all for good.
  * @threads Any. Blocks on the disk if the policy is new.
  * @since 0.1

@@ -46,10 +46,14 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
                                  const meshsync_space_plan *plan, char *key, meshsync_space **space,
                                  meshsync_error *error)
 {
-    const bool second = plan != NULL && plan->version == 2;
+    /* The usual space takes nothing from members that they could do in version 1. */
+    const bool usual = plan == NULL || plan->version == 0;
+    const bool second = usual || plan->version == 2;
     const bool keyed = second && key != NULL;
     struct msy_terms terms = {.has_recovery = keyed,
-                              .compactable = second && plan->compactable != 0};
+                              .compactable = usual || plan->compactable != 0,
+                              .totals = true,
+                              .lenient = usual};
     struct msy_replica_event event = {
         .type = MSY_REPLICA_CREATE, .version = second ? 2 : 1, .terms = &terms};
     struct msy_answer answer = {.space = 0};
@@ -428,7 +432,7 @@ static meshsync_status admin_members(meshsync_node *node, struct msy_store_txn *
         if (status != MESHSYNC_OK) {
             return status;
         }
-        *members += access.member ? 1 : 0;
+        *members += access.member && access.why != MSY_ACCESS_RECOVERY ? 1 : 0; /* Not a device. */
     }
 }
 

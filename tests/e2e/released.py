@@ -93,7 +93,10 @@ def forget(checks, old, new, late):
 
 
 def refusals(checks, old, new, late):
-    new.run("space", "create", "ruled", "--version", "2")
+    new.run("space", "create", "first", "--version", "1")
+    old.run("space", "join", "-", data=new.run("space", "invite", "first").out)
+    checks.that(converged((old, new), "first", 60), "the older joins a new space of version 1")
+    new.run("space", "create", "ruled")
     answer = old.run("space", "join", "-", data=new.run("space", "invite", "ruled").out)
     checks.that(answer.code != 0 and "mst2" in answer.err, "no space of version 2", answer)
     for node in (old, new, late):

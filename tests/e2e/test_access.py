@@ -147,7 +147,7 @@ def recovery(mesh, founder, key, anna, carl):
 
 def first_version(mesh, founder):
     """In a space of version 1 nobody can be removed, and the commands say so."""
-    founder.run("space", "create", "old")
+    founder.run("space", "create", "old", "--version", "1")
     other = "ab" * 32
     for words in (("access", "revoke", "old", other), ("access", "grant", "old", other, "reader"),
                   ("space", "invite", "old", "--uses", "1")):
@@ -156,11 +156,37 @@ def first_version(mesh, founder):
     mesh.checks.that(answer.out.startswith("mst1"), "tickets are what they were", answer)
 
 
+def usual(mesh, founder):
+    """Without options a space has an administrator, and members keep all that they could do."""
+    checks = mesh.checks
+    made = mesh.ask("space-create", founder, "space", "create", "usual")
+    checks.that(made.get("recovery_key", "").startswith("msr1"), "it has a recovery key", made)
+    founder.run("collection", "usual", "notes", "--type", "register")
+    eve = mesh.place.node("eve")
+    eve.run("init")
+    checks.that(eve.start(), "it runs")
+    eve.run("space", "join", "-", data=founder.run("space", "invite", "usual").out)
+    checks.that(converged((founder, eve), "usual", 30), "a member is in")
+    info = eve.json("space", "info", "usual").one()
+    checks.equal((info["space_version"], info["members"]), (2, 2), "version 2, and two devices")
+    for value in ("one", "two", "three"):
+        eve.run("put", "usual", "notes", "k", value)
+    checks.equal(eve.run("collection", "usual", "notes", "--ttl", "1y").code, 0, "a policy")
+    checks.that(converged((founder, eve), "usual", 30), "which counts at the founder, too")
+    checks.that(until(lambda: eve.json("space", "compact", "usual").one()["changes"] > 0, 30),
+                "it can be compacted")
+    device = eve.json("id").one()["id"]
+    checks.equal(founder.run("access", "grant", "usual", device, "writer").code, 0, "fewer rights")
+    checks.that(converged((founder, eve), "usual", 30), "which arrive")
+    mesh.refused(eve, "administrator", "collection", "usual", "notes", "--ttl", "2y")
+
+
 def test(checks):
     with Place("access") as place:
         mesh = Mesh(checks, Shapes(), place)
         founder, key = found(mesh)
         first_version(mesh, founder)
+        usual(mesh, founder)
         anna, carl = removal(mesh, founder)
         tickets(mesh, founder)
         recovery(mesh, founder, key, anna, carl)

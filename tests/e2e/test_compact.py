@@ -165,7 +165,7 @@ def mesh(checks, *options):
         checks.that(away.start(), "who went is back")
         together(checks, nodes, "all four are equal")
         lives["k0"] = "again"
-        if options:
+        if "2" in options:
             removal(checks, place, nodes)
         for node in nodes:
             checks.equal(content(node), lives, "and show the same")
@@ -178,7 +178,7 @@ def by_policy(checks):
     with Place("compact-policy") as place:
         nodes = [place.node(name) for name in ("first", "second")]
         first = nodes[0]
-        first.run("space", "create", "home")
+        first.run("space", "create", "home", "--version", "1")  # Nobody waits for a checkpoint.
         for name in ("notes", "audit"):
             first.run("collection", "home", name, "--type", "register")
         checks.that(first.start(), "it runs")
@@ -202,7 +202,7 @@ def by_policy(checks):
 
 def test(checks):
     by_policy(checks)
-    mesh(checks)
+    mesh(checks, "--version", "1")
     mesh(checks, "--version", "2", "--compactable")
     doubt(checks)
 

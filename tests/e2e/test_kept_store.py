@@ -8,7 +8,9 @@ wrote over their values before and after a tag, and the node was compacted; it g
 One with due times reads as store-timed.json says, and one that was compacted, upgraded, and lost
 a member then, as store-upgraded.json says. store-final.json is of a member of a compactable space
 that took names, heard of a removal, and compacted what the founder had confirmed.
-store-trimmed.json has trimmed changes, erased values, and a collection that keeps all."""
+store-trimmed.json has trimmed changes, erased values, and a collection that keeps all.
+store-totals.json has digests with the totals of counters: in a new space, and in an upgraded one
+with a tag from before."""
 
 import json
 import os
@@ -23,6 +25,7 @@ TIMED = os.path.join(ROOT, "tests", "vectors", "store-timed")
 UPGRADED = os.path.join(ROOT, "tests", "vectors", "store-upgraded")
 FINAL = os.path.join(ROOT, "tests", "vectors", "store-final")
 TRIMMED = os.path.join(ROOT, "tests", "vectors", "store-trimmed")
+TOTALS = os.path.join(ROOT, "tests", "vectors", "store-totals")
 CLOCK = "5cf173b15ae71d9edcd9b7cfe5cf4a9b3bb2706ce15f06cb6646d7c925556630"
 DIGEST = "bc82fcc0ba4a76b3f7fb523c17a52a0a711fc4b74ec149278c3778c1be9103a1"
 DEVICE = "b82769ded1a758b2fc4109bd242be1a2d63d84fd3a620764e39b6170faff9143"
@@ -136,7 +139,20 @@ def trimmed(checks):
         checks.equal(node.run("verify", "lab").code, 0, "verify after that")
 
 
+def totals(checks):
+    """A store of format 5 whose counters were added to, removed, and taken back."""
+    with Place("kept-totals") as place:
+        node = opened(place, TOTALS + ".tar.gz")
+        answers(checks, node, TOTALS + ".json")
+        for space in ("usual", "raised"):
+            entries = node.json("digest", space).one()["entries"]
+            checks.equal(node.run("incr", space, "hits", "page").code, 0, "a new write")
+            checks.equal(node.json("digest", space).one()["entries"], entries, "it is no new dot")
+            checks.equal(node.run("verify", space).code, 0, "verify after it")
+
+
 def test(checks):
+    totals(checks)
     trimmed(checks)
     final(checks)
     upgraded(checks)

@@ -203,22 +203,23 @@ static PyObject *access_done(meshsync_status status, const meshsync_error *error
     Py_RETURN_NONE;
 }
 
-/* access_create(node, name, compactable): makes a space of version 2. -> its recovery key */
+/* access_create(node, name, version, compactable): makes a space. -> its recovery key */
 static PyObject *access_create(PyObject *module, PyObject *args)
 {
     struct core_node *node = NULL;
     const char *name = NULL;
     char key[MESHSYNC_RECOVERY_KEY_BYTES];
+    unsigned char version = 0;
     int compactable = 0;
     meshsync_space *space = NULL;
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!sp", core.node, &node, &name, &compactable) ||
+    if (!PyArg_ParseTuple(args, "O!sbp", core.node, &node, &name, &version, &compactable) ||
         core_check(node) != 0) {
         return NULL;
     }
     const meshsync_space_plan plan = {
-        .size = sizeof plan, .version = 2, .compactable = compactable ? 1 : 0};
+        .size = sizeof plan, .version = version, .compactable = compactable ? 1 : 0};
     PyThreadState *state = core_release(node);
     const meshsync_status status =
         meshsync_space_create_with(node->handle, name, &plan, key, &space, &error);

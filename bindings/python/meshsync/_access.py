@@ -161,8 +161,8 @@ def ticket(space: _core.Space, expires_ms: int, uses: int | None, role: str | No
 
 
 class Members(_core.Space):
-    """What administrators of a space decide. node.create_administered() and upgrade() make such
-    spaces: in others all members may do everything, and decisions raise Refused."""
+    """What administrators of a space decide. In a space of version 1 all members may do
+    everything, and decisions raise Refused until upgrade()."""
 
     def upgrade(self, *, anyway: bool = False) -> None:
         """Makes the founder, who calls this, the administrator of a space that has none. Data,

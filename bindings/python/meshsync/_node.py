@@ -158,16 +158,25 @@ class Node(_core.Node):
         # Two objects for one space would not know each other's transactions.
         return self._spaces_open.setdefault(space.id, space)
 
-    def space(self, name: str, *, create: bool = True) -> Space:
-        """The space of that name; it is made when it is missing."""
-        return self._space_of(name, 1 if create and not self.read_only else 0, None)
+    def space(self, name: str, *, create: bool = True, version: int = 2) -> Space:
+        """The space of that name. When it is missing it is made, with this device as its
+        administrator and without a recovery key. With `version=1` it is made without
+        administrators, and nodes of earlier releases can join it."""
+        if version not in (1, 2):
+            raise ValueError(f"version is 1 or 2, not {version!r}")
+        makes = create and not self.read_only
+        if makes and version == 1:
+            with contextlib.suppress(Exists):
+                _core.access_create(self, name, 1, False)
+        return self._space_of(name, 1 if makes else 0, None)
 
-    def create_administered(self, name: str, *,
-                            compactable: bool = False) -> tuple[Space, _access.RecoveryKey]:
-        """Makes a space whose administrators decide what each device may do, and returns it with
-        its recovery key, which nobody can get again: whoever has its text rules the space.
-        It keeps all history for good, unless it is `compactable`."""
-        key = _access.RecoveryKey(_core.access_create(self, name, compactable))
+    def create_administered(self, name: str, *, compactable: bool = False,
+                            strict: bool = True) -> tuple[Space, _access.RecoveryKey]:
+        """Makes a space, and returns it with its recovery key, which nobody can get again: whoever
+        has its text rules the space. In a `strict` one only administrators change policies and
+        erase, and it keeps all history for good unless it is `compactable`. Else it is as space()
+        makes it."""
+        key = _access.RecoveryKey(_core.access_create(self, name, 2 if strict else 0, compactable))
         return self.space(name, create=False), key
 
     def join(self, ticket: str, name: str | None = None, *, wait: float | None = None) -> Space:

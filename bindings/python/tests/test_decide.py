@@ -59,7 +59,7 @@ def test_compacting_waits_for_administrators(mesh, fleet):
 
 
 def test_an_upgraded_space_has_an_administrator(mesh):
-    home = mesh("founder").space("home")
+    home = mesh("founder").space("home", version=1)
     home.table("notes")["first"] = 1
     home.name_device("office")
     ben = mesh("ben").join(home.invite(), wait=20)
@@ -212,7 +212,26 @@ def test_what_is_refused(fleet):
     assert not fleet.decisions() and not fleet.invitations()
 
 
-def test_a_space_without_administrators(space):
+def test_the_usual_space_has_an_administrator(mesh):
+    founder = mesh("founder")
+    keyed, key = founder.create_administered("keyed", strict=False)
+    assert str(key).startswith("msr1")
+    ben = mesh("ben")
+    for home in (founder.space("home"), keyed):
+        there = ben.join(home.invite(), wait=20)
+        assert there.info()["space_version"] == 2 and there.info()["members"] == 2
+        there.table("notes")["k"] = 1
+        there.set_policy("notes", guard_keys=5)
+        there.compact()
+        home.revoke(ben.id)
+        assert not home.explain(ben.id, "read")
+    assert founder.space("home", version=1).info()["space_version"] == 2
+    with pytest.raises(ValueError, match="1 or 2"):
+        founder.space("other", version=3)
+
+
+def test_a_space_without_administrators(mesh):
+    space = mesh("founder").space("home", version=1)
     other = "ab" * 32
     for call in (lambda: space.grant(other, "reader"), lambda: space.revoke(other),
                  lambda: space.replace(space.node.id, other), lambda: space.invite(uses=1)):

@@ -99,7 +99,7 @@ def test_the_first_hour(tmp_path):
         for terminal in terminals.values():
             terminal.kill()
     first, joined, both, _, _, _, _, conflict, _, resumed, again = said
-    assert first.startswith("mst1") and joined.splitlines()[0] == "{'any': ['value']}"
+    assert first.startswith("mst2") and joined.splitlines()[0] == "{'any': ['value']}"
     assert both.splitlines() == ["{'first': {'any': ['value']}, 'second': 2}",
                                  joined.splitlines()[-1]]
     assert "notes first ['written at the second', 'written at the first']" in conflict

@@ -124,11 +124,14 @@ void api_collections(meshsync_space *space)
         meshsync_collection_create(space, "m", MESHSYNC_MAP, MESHSYNC_VIEW_LWW, NULL, 0, &error));
 }
 
+uint64_t api_space_version;
+
 meshsync_space *api_space(meshsync_node *node)
 {
+    const meshsync_space_plan plan = {.size = sizeof plan, .version = api_space_version};
     meshsync_error error = {0};
     meshsync_space *space = NULL;
-    API_OK(meshsync_space_create(node, "s", &space, &error));
+    API_OK(meshsync_space_create_with(node, "s", &plan, NULL, &space, &error));
     api_collections(space);
     return space;
 }

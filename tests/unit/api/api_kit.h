@@ -43,6 +43,8 @@ meshsync_node *api_open(const char *path);
 meshsync_options api_options(const char *path);
 /* A space "s" with a register "r", a counter "c", a set "t" and a map "m". */
 meshsync_space *api_space(meshsync_node *node);
+/* In the plan of these spaces. 0 at first: the usual kind. */
+extern uint64_t api_space_version;
 void api_collections(meshsync_space *space);
 /* Two started nodes in new folders, of which the second joins such a space of the first. */
 void api_pair(char folders[2][API_PATH_BYTES_MAX], meshsync_node *nodes[2],

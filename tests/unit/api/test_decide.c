@@ -292,7 +292,8 @@ static void test_a_space_of_version_1(void **state)
     meshsync_error error = {0};
     meshsync_space *space = NULL;
     (void)state;
-    API_OK(meshsync_space_create_with(world.nodes[3], "first", NULL, key, &space, &error));
+    const meshsync_space_plan plan = {.size = sizeof plan, .version = 1};
+    API_OK(meshsync_space_create_with(world.nodes[3], "first", &plan, key, &space, &error));
     assert_string_equal(key, "");
     const meshsync_grant given = {
         .size = sizeof given, .device = world.ids[0], .rights = MESHSYNC_ROLE_READER};

@@ -197,7 +197,7 @@ static void test_a_deleted_counter_comes_back(void **state)
     add_in(txn, "sold", 2);
     commit(txn, undone);
     meshsync_undo_report report = undo_commit(one->space, version);
-    assert_int_equal(report.added, 1);
+    assert_int_equal(report.added, api_space_version == 1 ? 1 : 0);
     assert_int_equal(count_at(one->space, "sold"), 42);
     assert_int_equal(undo_commit(one->space, version).commits, 0);
     meshsync_token_format(&report.version, undone);
@@ -436,5 +436,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_large_one, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_refuses, one_open, one_close),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    const int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    api_space_version = 1; /* There counters are taken back in another way. */
+    return failed + cmocka_run_group_tests(tests, NULL, NULL);
 }
