@@ -3,7 +3,7 @@
  * Shows that whole nodes which know one or two seeds become one mesh of few sessions each: changes
  * reach all over several hops with few duplicates, a third of the nodes may crash at once, and a
  * hub with spokes that reach only it, a relay, and spaces that few hold keep what they need.
- * Virtual time; MESHSYNC_NODES (default 50), MESHSYNC_MESH_SEED.
+ * Virtual time; MESHSYNC_NODES (default 50), MESHSYNC_MESH_SEED. An argument names the test to run.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,9 +17,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <meshsync/meshsync.h>
+
 #include "peer/machine.h"
 #include "presence/neighbours.h"
 #include "presence/state.h"
+#include "replica/machine.h"
 #include "sim/cluster.h"
 
 enum { SEEDS = 2, SETTLE_MS = 120000, CALM_MS = 60000, WRITERS = 10, ROUNDS = 20 };
@@ -27,6 +30,7 @@ enum { SEEDS = 2, SETTLE_MS = 120000, CALM_MS = 60000, WRITERS = 10, ROUNDS = 20
 static meshsync_sim *sim;
 static uint32_t nodes_count = 50;
 static uint64_t seed = 1;
+static bool administered; /* The next space has version 2. */
 static int64_t number;
 static uint32_t waiting; /* Writes that are not answered. */
 
@@ -61,6 +65,9 @@ static void begin(uint32_t count)
     options.nodes_count = count;
     options.log = getenv("MESHSYNC_TEST_LOG") != NULL ? print_log : NULL;
     must(meshsync_sim_new(&options, &sim, &error), &error);
+    sim->space_version = administered ? 2 : 1;
+    sim->space_terms.totals = true;
+    administered = false;
     must(meshsync_sim_space_create(sim, 0, &error), &error);
     must(meshsync_sim_collection_create(sim, 0, &collection, &error), &error);
 }
@@ -199,6 +206,46 @@ static void few_sessions_are_enough(void **state)
     assert_true(spread.most <= 16);
     assert_true(ms < 10000);
     assert_true(again <= 2);
+    meshsync_sim_free(sim);
+}
+
+/* Ms until the first so many nodes have as long a log as the founder. */
+static uint64_t until_logs_follow(uint32_t count)
+{
+    uint64_t ms = 0;
+    for (uint32_t i = 1; i < count; i++) {
+        while (waiting > 0 || sim->nodes[i]->replica->lsn_last < sim->nodes[0]->replica->lsn_last) {
+            run(1);
+            ms += 1;
+            assert_true(ms < SETTLE_MS);
+        }
+    }
+    return ms;
+}
+
+static void a_removal_spreads_like_a_put(void **state)
+{
+    meshsync_error error = {0};
+    meshsync_node *founder = NULL;
+    meshsync_space *space = NULL;
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    uint64_t put_ms = 0;
+    (void)state;
+    administered = true;
+    grow();
+    for (uint32_t i = 0; i < 5; i++) { /* Trees grow with the first changes. */
+        put(0);
+        put_ms = until_logs_follow(nodes_count);
+        run(2000);
+    }
+    must(meshsync_sim_node(sim, 0, &founder, &error), &error);
+    must(meshsync_space_at(founder, 0, &space), &error);
+    must(meshsync_sim_node_id(sim, nodes_count - 1, device), &error);
+    must(meshsync_access_revoke(space, device, MESHSYNC_REVOKE_DEVICE, &error), &error);
+    const uint64_t ms = until_logs_follow(nodes_count - 1);
+    (void)printf("%u nodes: a put is everywhere after %llu ms, a removal after %llu ms\n",
+                 nodes_count, (unsigned long long)put_ms, (unsigned long long)ms);
+    assert_true(ms > 0 && ms <= 2 * put_ms + 250); /* The tree may have led through who is out. */
     meshsync_sim_free(sim);
 }
 
@@ -465,10 +512,11 @@ static void a_space_that_few_hold_is_served(void **state)
     meshsync_sim_free(sim);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(few_sessions_are_enough),
+        cmocka_unit_test(a_removal_spreads_like_a_put),
         cmocka_unit_test(a_third_crashes_at_once),
         cmocka_unit_test(halves_that_took_each_other_for_dead_meet_again),
         cmocka_unit_test(halves_whose_seeds_are_gone_meet_again),
@@ -480,5 +528,6 @@ int main(void)
     nodes_count = text != NULL ? (uint32_t)strtoul(text, NULL, 10) : nodes_count;
     text = getenv("MESHSYNC_MESH_SEED");
     seed = text != NULL ? strtoull(text, NULL, 10) : seed;
+    cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
