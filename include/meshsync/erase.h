@@ -59,7 +59,7 @@ typedef struct meshsync_erase_report {
  * @retval MESHSYNC_E_INVALID      An argument is missing or malformed; nothing was erased.
  * @retval MESHSYNC_E_NOT_FOUND    There is no such collection.
  * @retval MESHSYNC_E_TYPE         It is a counter or a set, or a path does not fit it.
- * @retval MESHSYNC_E_REFUSED      This device is no administrator.
+ * @retval MESHSYNC_E_REFUSED      This device may not erase.
  * @retval MESHSYNC_E_UNSUPPORTED  The space is strict, and not compactable.
  * @retval MESHSYNC_E_STORE_FULL   Some of the keys may be erased: make room, and call again.
  * @threads Any, but not in a callback. Blocks on the disk.
