@@ -111,7 +111,8 @@ meshsync_status msy_confirm_limit(struct msy_replica *replica, struct msy_space_
 {
     const uint8_t *self = msy_identity_public(replica->identity);
     struct msy_access own;
-    if (space->row.version != 2 || *end <= space->final_lsn) {
+    const bool same = !space->judge_stale && space->judge_next == NULL; /* Decisions. */
+    if (space->row.version != 2 || (same && *end <= space->final_lsn)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = confirm_own(replica, space, &own);

@@ -91,7 +91,7 @@ struct msy_space_state {
     /* Of version 2 (replica/confirm.h), since the opening: */
     uint64_t confirm_controls; /* Those by which it was last looked for checkpoints. */
     uint64_t signed_lsn;       /* The last checkpoint of this device, or answer to one. */
-    uint64_t final_lsn;        /* Changes before it are known to be final. */
+    uint64_t final_lsn;        /* Changes before it are final by the judge at hand. */
     /* Of version 2 (replica/standing.h): */
     struct msy_judge *judge;      /* What the log notes of changes follows from it. Owned; may be
                                      NULL. */

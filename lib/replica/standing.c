@@ -442,6 +442,7 @@ static meshsync_status standing_settle(struct msy_replica *replica, struct msy_s
         space->judge = space->judge_next;
         space->judge_next = NULL;
         space->judged += 1;
+        space->final_lsn = 0; /* A device may be back by a decision that can still be cancelled. */
     }
     if (!renewed && !look.unsure) {
         return MESHSYNC_OK;

@@ -452,6 +452,16 @@ static void test_each_rule_is_needed(void **state)
     }
 }
 
+/* A deputy learns what is final, takes a removed device back, and forgets. The founder has ended
+ * the deputy's office meanwhile. */
+static void test_a_decision_ends_what_was_known_as_final(void **state)
+{
+    (void)state;
+    left_out = FINAL_ALL;
+    assert_null(play(1799310936));
+    lab_end(&lab);
+}
+
 static meshsync_status kept_at(uint32_t at, struct msy_cut *cut, bool trusts)
 {
     struct msy_store_txn *txn = NULL;
@@ -543,6 +553,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_all_end_equal), cmocka_unit_test(test_each_rule_is_needed),
+        cmocka_unit_test(test_a_decision_ends_what_was_known_as_final),
         cmocka_unit_test(test_a_proof_of_a_cut_lasts_until_a_value_goes)};
     const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_all_end_equal)};
     const struct CMUnitTest starved[] = {cmocka_unit_test(test_without_memory)};
