@@ -79,7 +79,7 @@ typedef struct meshsync_access {
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_END
  * @threads Any. Blocks on reading the store.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_next(meshsync_space *space,
                                                                      meshsync_access *access,
@@ -104,7 +104,7 @@ typedef struct meshsync_access_question {
  * @retval MESHSYNC_OK         Also when the answer is no.
  * @retval MESHSYNC_E_INVALID  The question has no device, not one action, or a wrong name or path.
  * @threads Any. Blocks on reading the store.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_access_explain(meshsync_space *space, const meshsync_access_question *question,
@@ -121,7 +121,7 @@ meshsync_access_explain(meshsync_space *space, const meshsync_access_question *q
  * @retval MESHSYNC_E_INVALID  The name is not of this form.
  * @retval MESHSYNC_E_REFUSED  This device was removed.
  * @threads Any. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_set_name(meshsync_space *space,
                                                                          const char *name,
@@ -162,7 +162,7 @@ typedef struct meshsync_space_plan {
  * @retval MESHSYNC_E_EXISTS   Another space of this node has the name.
  * @retval MESHSYNC_E_CLOCK    As for meshsync_txn_commit().
  * @threads Any. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_space_create_with(meshsync_node *node, const char *name, const meshsync_space_plan *plan,
@@ -187,7 +187,7 @@ typedef enum meshsync_upgrade {
  * @retval MESHSYNC_E_REFUSED  This device is not the founder.
  * @retval MESHSYNC_E_STATE    A member is too old, and @p error names it; or the space was left.
  * @threads Any. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_upgrade(meshsync_space *space,
                                                                        meshsync_upgrade when,
@@ -222,7 +222,7 @@ typedef struct meshsync_grant {
  * @retval MESHSYNC_E_REFUSED  This node may not decide that, or the space has version 1; @p error
  *                             says why.
  * @threads Any. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_grant(meshsync_space *space,
                                                                       const meshsync_grant *grant,
@@ -244,7 +244,7 @@ typedef enum meshsync_revoke {
  * @retval MESHSYNC_E_NOT_FOUND  The device is no member.
  * @retval MESHSYNC_E_REFUSED    As for meshsync_access_grant().
  * @threads Any. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_revoke(meshsync_space *space,
                                                                        const uint8_t *device,
@@ -257,7 +257,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_revoke(meshsync_
  * after the last one.
  *
  * @threads Any. Blocks on reading the store.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_invited(meshsync_space *space,
                                                                         const uint8_t *device,
@@ -271,7 +271,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_invited(meshsync
  * @retval MESHSYNC_E_NOT_FOUND  The old device is no member.
  * @retval MESHSYNC_E_REFUSED    As for meshsync_access_grant().
  * @threads Any. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_replace(meshsync_space *space,
                                                                         const uint8_t *old_device,
@@ -289,7 +289,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_replace(meshsync
  * @retval MESHSYNC_E_INVALID  The text is no recovery key: a character is wrong or missing.
  * @retval MESHSYNC_E_REFUSED  It is the key of another space.
  * @threads Any. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_recover(meshsync_space *space,
                                                                         const char *key,
@@ -315,7 +315,7 @@ typedef struct meshsync_decision {
  * MESHSYNC_E_END after the last one.
  *
  * @threads Any. Blocks on reading the store.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_decision_next(meshsync_space *space,
                                                                        meshsync_decision *decision,
@@ -354,7 +354,7 @@ typedef struct meshsync_invite {
  * @retval MESHSYNC_E_REFUSED  This device may not invite, or the space has version 1, where only
  *                             the end can be chosen.
  * @threads Any. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_create(meshsync_space *space,
                                                                        const meshsync_invite *wish,
@@ -366,7 +366,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_create(meshsync_
  * id is all zeros. Returns MESHSYNC_E_END after the last one.
  *
  * @threads Any. Blocks on reading the store.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_next(meshsync_space *space,
                                                                      meshsync_invite *invite,
@@ -379,7 +379,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_next(meshsync_sp
  * @retval MESHSYNC_E_NOT_FOUND  There is no such invitation.
  * @retval MESHSYNC_E_REFUSED    Another device made it, or the space has version 1.
  * @threads Any. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_withdraw(meshsync_space *space,
                                                                          const uint8_t *id,

@@ -57,10 +57,10 @@ typedef struct meshsync_row {
  *
  * @return NULL for a number that is no type. Static.
  * @threads Any. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API const char *meshsync_dtype_name(int32_t dtype);
-/** Get the bytes of one element; 0 for a number that is no type. @threads Any. @since 0.1 */
+/** Get the bytes of one element; 0 for a number that is no type. @threads Any. @since 0.2 */
 MESHSYNC_API uint32_t meshsync_dtype_bytes(int32_t dtype);
 
 /**
@@ -74,7 +74,7 @@ MESHSYNC_API uint32_t meshsync_dtype_bytes(int32_t dtype);
  * @retval MESHSYNC_E_INVALID  The type is unknown, or the elements do not fill the shape.
  * @retval MESHSYNC_E_LIMIT    The value is over MESHSYNC_VALUE_BYTES_MAX.
  * @threads Any. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_array_pack(const meshsync_array *array,
                                                                     uint8_t *out,
@@ -88,7 +88,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_array_pack(const meshsy
  * @retval MESHSYNC_E_TYPE     The value is not an array.
  * @retval MESHSYNC_E_INVALID  The value did not come from a read, and is malformed.
  * @threads Any. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_array_read(const meshsync_value *value,
                                                                     meshsync_array *array,
@@ -107,7 +107,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_array_read(const meshsy
  *                               over MESHSYNC_VALUE_BYTES_MAX.
  * @retval MESHSYNC_E_NO_MEMORY
  * @threads Any. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_row_pack(const meshsync_row *row,
                                                                   uint8_t *out, size_t *len,
@@ -124,7 +124,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_row_pack(const meshsync
  * @retval MESHSYNC_E_INVALID  The value did not come from a read, and is malformed.
  * @retval MESHSYNC_E_LIMIT    There was room for fewer columns, and those were filled.
  * @threads Any. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_row_read(const meshsync_value *value,
                                                                   meshsync_row *row,

@@ -104,7 +104,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_apply(meshsync_n
  * from those of other nodes.
  *
  * @threads Any, but not in a callback. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_apply_trusted(
     meshsync_node *node, const char *file, meshsync_bundle_info *info, meshsync_error *error);

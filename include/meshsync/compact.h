@@ -78,7 +78,7 @@ typedef struct meshsync_compact_report {
  * @retval MESHSYNC_E_STORE_CORRUPT  A change in the log is damaged. What was forgotten before
  *                                   stays so. A running node gets the change back from a peer.
  * @threads Any. Blocks for some seconds for each million changes, longer while others commit.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_space_compact(meshsync_space *space, const meshsync_compact_options *options,
@@ -99,7 +99,7 @@ meshsync_space_compact(meshsync_space *space, const meshsync_compact_options *op
  * @retval MESHSYNC_E_STORE_CORRUPT  A page is damaged.
  * @retval MESHSYNC_E_UNSUPPORTED    The data file is a symbolic link.
  * @threads Any. Blocks while the data in use is copied.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_shrink(const char *folder,
                                                                 uint64_t *freed_bytes,

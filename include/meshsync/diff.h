@@ -60,7 +60,7 @@ typedef struct meshsync_difference {
  *                               @p error says which.
  * @retval MESHSYNC_E_FORGOTTEN  As for meshsync_snapshot_open_at().
  * @threads Any. Reads the store. For a time, also the log back to then.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_diff_open(
     meshsync_space *space, const char *before, const char *after,
@@ -76,13 +76,13 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_diff_open(
  * @retval MESHSYNC_E_FORGOTTEN      The space was compacted meanwhile, and a version is gone.
  * @threads One at a time per diff. Reads the store, for a time that grows with what was written
  *          between the versions.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_diff_next(meshsync_diff *diff,
                                                                    meshsync_difference *difference,
                                                                    meshsync_error *error);
 
-/** Release a diff. NULL is allowed. @threads One at a time per diff. @since 0.1 */
+/** Release a diff. NULL is allowed. @threads One at a time per diff. @since 0.2 */
 MESHSYNC_API void meshsync_diff_close(meshsync_diff *diff);
 
 MESHSYNC_END_DECLS

@@ -63,7 +63,7 @@ typedef struct meshsync_erase_report {
  * @retval MESHSYNC_E_UNSUPPORTED  The space is strict, and not compactable.
  * @retval MESHSYNC_E_STORE_FULL   Some of the keys may be erased: make room, and call again.
  * @threads Any, but not in a callback. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_erase(meshsync_space *space,
                                                                const meshsync_erasure *erasure,
@@ -79,7 +79,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_erase(meshsync_space *s
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXPIRED
  * @threads One at a time per snapshot. Reads the store; the time does not grow with the data.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_erased(
     meshsync_snapshot *snapshot, meshsync_token *version, meshsync_error *error);

@@ -9,9 +9,9 @@
 #define MESHSYNC_EXPORT_H
 
 #define MESHSYNC_VERSION_MAJOR 0
-#define MESHSYNC_VERSION_MINOR 1
+#define MESHSYNC_VERSION_MINOR 3
 #define MESHSYNC_VERSION_PATCH 0
-#define MESHSYNC_VERSION_STRING "0.1.0"
+#define MESHSYNC_VERSION_STRING "0.3.0"
 /** The version as a number to compare, also in #if: 10203 is 1.2.3. */
 #define MESHSYNC_VERSION_NUMBER                                                                    \
     (MESHSYNC_VERSION_MAJOR * 10000 + MESHSYNC_VERSION_MINOR * 100 + MESHSYNC_VERSION_PATCH)

@@ -103,7 +103,7 @@ MESHSYNC_API meshsync_status meshsync_node_close_async(meshsync_node *node,
  * one itself.
  *
  * @threads Any. Does not block. Also allowed where only async-signal-safe functions are.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API void meshsync_process_forked(void);
 
@@ -177,7 +177,7 @@ MESHSYNC_API const char *meshsync_version(void);
  * Version of the loaded library as a number: the MESHSYNC_VERSION_NUMBER that it was built with.
  *
  * @threads Any. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API int32_t meshsync_version_number(void);
 

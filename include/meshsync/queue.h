@@ -64,7 +64,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_queue_next(meshsync_que
  * @retval MESHSYNC_OK
  * @threads Any, also while another thread waits. Not while the queue is being closed. Does not
  * block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API meshsync_status meshsync_queue_wake(meshsync_queue *queue);
 
@@ -83,7 +83,7 @@ MESHSYNC_API meshsync_status meshsync_queue_wake(meshsync_queue *queue);
  * @retval MESHSYNC_E_INVALID  The queue is of another node.
  * @threads Any, also while another thread waits for the queue's events. Not while the queue is
  * being closed. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_txn_commit_queued(meshsync_txn *txn, const meshsync_commit_options *options,
@@ -102,7 +102,7 @@ meshsync_txn_commit_queued(meshsync_txn *txn, const meshsync_commit_options *opt
  * @retval MESHSYNC_E_INVALID      Not a token of this space, or the queue is of another node.
  * @threads Any, also while another thread waits for the queue's events. Not while the queue is
  * being closed. Reads the store if the token is empty.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_queued(
     meshsync_space *space, const meshsync_token *token, uint32_t k, uint64_t timeout_ms,
@@ -115,7 +115,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_queued(
  * @param[in] peer  Node id of the peer. Read during the call only.
  *
  * @threads As meshsync_wait_queued().
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_peer_queued(
     meshsync_space *space, const meshsync_token *token, const uint8_t peer[MESHSYNC_NODE_ID_BYTES],

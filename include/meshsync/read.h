@@ -81,7 +81,7 @@ MESHSYNC_API void meshsync_snapshot_close(meshsync_snapshot *snapshot);
  * @retval MESHSYNC_E_INVALID      It is the snapshot of a transaction.
  * @retval MESHSYNC_E_UNSUPPORTED  The store was made on a machine with larger pages of memory.
  * @threads One at a time per snapshot. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_share(meshsync_snapshot *snapshot,
                                                                         meshsync_snapshot **other,
@@ -98,7 +98,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_share(meshsync
  * @retval MESHSYNC_E_INVALID  It is the snapshot of a transaction, or of an earlier version.
  * @retval MESHSYNC_E_RESOURCE All reader slots are taken. The snapshot has expired.
  * @threads One at a time per snapshot. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_renew(meshsync_snapshot *snapshot,
                                                                         meshsync_error *error);
@@ -113,7 +113,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_renew(meshsync
  * @retval MESHSYNC_E_EXPIRED
  * @retval MESHSYNC_E_INVALID  It is the snapshot of a transaction, which ends with that.
  * @threads One at a time per snapshot. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_hold(meshsync_snapshot *snapshot,
                                                                        meshsync_error *error);
@@ -124,7 +124,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_hold(meshsync_
  *
  * @threads Any, also while another call uses the snapshot, but not while it is being closed. Does
  *          not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API void meshsync_snapshot_let_go(meshsync_snapshot *snapshot);
 
@@ -149,7 +149,7 @@ typedef struct meshsync_snapshot_info {
  * @retval MESHSYNC_E_UNSUPPORTED  It is the snapshot of an earlier version, which has no digest.
  * @retval MESHSYNC_E_EXPIRED
  * @threads One at a time per snapshot. Reads the store; the time does not grow with the data.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_get_info(
     meshsync_snapshot *snapshot, meshsync_snapshot_info *info, meshsync_error *error);
@@ -162,7 +162,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_get_info(
  * @retval MESHSYNC_E_UNSUPPORTED  It is the snapshot of an earlier version, which has no digest.
  * @retval MESHSYNC_E_EXPIRED
  * @threads One at a time per snapshot. Reads the store; the time does not grow with the data.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_snapshot_collection(meshsync_snapshot *snapshot, const char *collection,
@@ -179,7 +179,7 @@ meshsync_snapshot_collection(meshsync_snapshot *snapshot, const char *collection
  * @retval MESHSYNC_E_EXPIRED
  * @threads One at a time per snapshot. Reads the whole collection, if the node has ever had a value
  *          with a time to live.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_ended(meshsync_snapshot *snapshot,
                                                                         const char *collection,
@@ -193,7 +193,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_ended(meshsync
  * @retval MESHSYNC_E_NOT_FOUND  The snapshot has no such collection.
  * @retval MESHSYNC_E_EXPIRED
  * @threads One at a time per snapshot. Reads the store, for a time that grows with the data.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_count(meshsync_snapshot *snapshot,
                                                                         const char *collection,
@@ -239,7 +239,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sibling_at(meshsync_sna
  * @param[out] due_ms  Unix milliseconds; 0: the value has no end.
  *
  * @threads One at a time per snapshot. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_entry_due(meshsync_snapshot *snapshot,
                                                                    uint64_t *due_ms,
@@ -320,7 +320,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_scan_next(meshsync_scan
  * @retval MESHSYNC_E_INVALID  The scan is deep or of conflicts, so its keys have several parts.
  * @retval MESHSYNC_E_EXPIRED
  * @threads One at a time per snapshot.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_scan_take(meshsync_scan *scan,
                                                                    meshsync_entry *entries,

@@ -121,7 +121,7 @@ typedef struct meshsync_sim_pair {
  * @retval MESHSYNC_E_STATE    It is down.
  * @retval MESHSYNC_E_NO_MEMORY
  * @threads The one, also for all calls on the node.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_sim_node(meshsync_sim *sim, uint32_t node,
                                                                   meshsync_node **out,

@@ -88,7 +88,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_at(meshsync_node 
  *
  * @return Valid until the node is closed. NULL for a handle that is not, or no longer, valid.
  * @threads Any. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API const char *meshsync_space_name(const meshsync_space *space);
 
@@ -218,7 +218,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_create(
  * Takes and returns the same as meshsync_collection_create().
  *
  * @threads Any. Blocks on the disk if the collection is missing.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_ensure(
     meshsync_space *space, const char *collection, meshsync_collection_type type,
@@ -279,7 +279,7 @@ typedef struct meshsync_policy {
  *                                 administrator.
  * @retval MESHSYNC_E_UNSUPPORTED  The history is to be limited, and the space keeps all for good.
  * @threads Any. Blocks on the disk if the policy is new.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_collection_set_policy(meshsync_space *space, const char *collection,
@@ -291,7 +291,7 @@ meshsync_collection_set_policy(meshsync_space *space, const char *collection,
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
  * @threads Any. Blocks on reading the store.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_get_policy(
     meshsync_space *space, const char *collection, meshsync_policy *policy, meshsync_error *error);
@@ -321,7 +321,7 @@ typedef struct meshsync_field {
  * @retval MESHSYNC_E_LIMIT      There are more than MESHSYNC_FIELDS_MAX.
  * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
  * @threads Any. Blocks on the disk if the columns are new.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_set_fields(
     meshsync_space *space, const char *collection, const meshsync_field *fields,
@@ -333,7 +333,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_set_fields(
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
  * @threads Any. Blocks on reading the store.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_field_at(meshsync_space *space,
                                                                              const char *collection,
@@ -358,7 +358,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_collection_at(
  * @retval MESHSYNC_E_INVALID    The name is out of range.
  * @retval MESHSYNC_E_NOT_FOUND  There is no such collection.
  * @threads Any. Blocks on reading the store.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_collection_find(meshsync_space *space, const char *collection,
@@ -423,7 +423,7 @@ typedef int32_t (*meshsync_progress_fn)(void *user, uint32_t permille);
  *
  * @retval MESHSYNC_E_CANCELLED  @p progress cancelled the work; @p report has the results so far.
  * @threads Any. Blocks for a time that grows with the data; commits go on.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_space_verify_watched(meshsync_space *space, meshsync_progress_fn progress, void *user,

@@ -312,7 +312,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait(meshsync_space *sp
  * @retval MESHSYNC_E_INVALID      Not a token of this space.
  * @threads Any but the network thread; with timeout_ms 0 any, also in callbacks. Blocks up to
  * timeout_ms.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_peer(
     meshsync_space *space, const meshsync_token *token, const uint8_t peer[MESHSYNC_NODE_ID_BYTES],
@@ -333,7 +333,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_peer(
  * @retval MESHSYNC_E_INVALID      Not a token of this space.
  * @threads Any but the network thread; with timeout_ms 0 any, also in callbacks. Blocks up to
  * timeout_ms.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_agreed(meshsync_space *space,
                                                                      const meshsync_token *token,
@@ -350,7 +350,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_agreed(meshsync_sp
  * @retval MESHSYNC_E_TIMEOUT      No peer gave it in time.
  * @retval MESHSYNC_E_UNREACHABLE  There is no data yet, and the node is not started.
  * @threads Any but the network thread. Blocks up to timeout_ms.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_wait_synced(meshsync_space *space,
                                                                            uint64_t timeout_ms,

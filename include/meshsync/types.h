@@ -146,7 +146,7 @@ typedef struct meshsync_token {
  * Write an id or a digest as lower-case hex text. @p out must have room for 2 * len + 1 bytes.
  *
  * @threads Any. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API void meshsync_hex_format(const uint8_t *data, size_t len, char *out);
 /**
@@ -157,7 +157,7 @@ MESHSYNC_API void meshsync_hex_format(const uint8_t *data, size_t len, char *out
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  The text has another length, or is not hex.
  * @threads Any. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_hex_parse(const char *text, uint8_t *data,
                                                                    size_t len,

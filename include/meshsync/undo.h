@@ -73,7 +73,7 @@ typedef struct meshsync_undo_report {
  * @retval MESHSYNC_E_CONFLICT   Other writers were faster at one path, again and again.
  * @threads Any. Blocks on the disk, for a time that grows with the paths that the changes touched.
  *          Needs 128 KiB of stack, as meshsync_txn_commit().
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_undo(meshsync_space *space, const meshsync_undo_selection *selection,

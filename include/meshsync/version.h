@@ -39,7 +39,7 @@ MESHSYNC_BEGIN_DECLS
  * @retval MESHSYNC_E_CONFLICT   Two nodes made tags of this name at the same time, of different
  *                               data.
  * @threads Any. Reads the store. For a time, also the log back to then.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_snapshot_open_at(meshsync_space *space, const char *version, meshsync_snapshot **snapshot,
@@ -63,7 +63,7 @@ meshsync_snapshot_open_at(meshsync_space *space, const char *version, meshsync_s
  * @retval MESHSYNC_E_FORGOTTEN  The same.
  * @threads Any. Blocks until the tag is durable here. With a token or a time as @p version it also
  *          reads all data of the space.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_tag_create(meshsync_space *space, const char *name, const char *version, const char *note,
@@ -82,7 +82,7 @@ meshsync_tag_create(meshsync_space *space, const char *name, const char *version
  * @retval MESHSYNC_E_NOT_FOUND  There is no tag or alias @p of.
  * @retval MESHSYNC_E_INVALID    @p name is malformed, or would stand for itself.
  * @threads Any. Blocks until it is durable here.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_alias(meshsync_space *space,
                                                                    const char *name, const char *of,
@@ -99,7 +99,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_alias(meshsync_spac
  * @retval MESHSYNC_E_NOT_FOUND  There is none of this name.
  * @retval MESHSYNC_E_STATE      An alias stands for it, which @p error names.
  * @threads Any. Blocks until it is durable here.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_delete(meshsync_space *space,
                                                                     const char *name,
@@ -129,7 +129,7 @@ typedef struct meshsync_tag {
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_END  There are no more.
  * @threads Any. Reads the store.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_next(meshsync_space *space,
                                                                   const char *after,
@@ -155,7 +155,7 @@ typedef struct meshsync_tag_report {
  * @retval MESHSYNC_E_CONFLICT   The digests differ, or two tags have this name.
  * @retval MESHSYNC_E_NOT_FOUND  There is no such tag here, or this node lacks some of its changes.
  * @threads Any. Reads all data of the space: about a second for each million values.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_check(meshsync_space *space,
                                                                    const char *name,
@@ -199,7 +199,7 @@ typedef struct meshsync_history_change {
  * @retval MESHSYNC_E_LIMIT      Over a million elements or fields were written below the path: ask
  *                               for one of them.
  * @threads Any. Reads the store, for a time that grows with the number of elements or fields.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_history_open(meshsync_space *space,
                                                                       const char *collection,
@@ -215,12 +215,12 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_history_open(meshsync_s
  * @retval MESHSYNC_E_STORE_CORRUPT  A record of the log is damaged. A running node gets it back
  *                                   from a peer; then call again.
  * @threads One at a time per history. Reads the store; the time does not grow with the log.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_history_next(
     meshsync_history *history, meshsync_history_change *change, meshsync_error *error);
 
-/** Release a history. NULL is allowed. @threads One at a time per history. @since 0.1 */
+/** Release a history. NULL is allowed. @threads One at a time per history. @since 0.2 */
 MESHSYNC_API void meshsync_history_close(meshsync_history *history);
 
 MESHSYNC_END_DECLS

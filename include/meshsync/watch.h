@@ -31,7 +31,7 @@ typedef struct meshsync_cursor {
  * The text of the beginning is empty.
  *
  * @threads Any. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API void meshsync_cursor_format(const meshsync_cursor *cursor, char *out);
 /**
@@ -41,7 +41,7 @@ MESHSYNC_API void meshsync_cursor_format(const meshsync_cursor *cursor, char *ou
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  The text is not a cursor.
  * @threads Any. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cursor_parse(const char *text,
                                                                       meshsync_cursor *cursor,
@@ -145,7 +145,7 @@ typedef struct meshsync_feed_options {
  *
  * @retval MESHSYNC_OK
  * @threads Any. Reads the store.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_cursor(meshsync_space *space,
                                                                       meshsync_cursor *cursor,
@@ -160,7 +160,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_cursor(meshsync_s
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXPIRED
  * @threads One at a time per snapshot. Reads the store.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_cursor(
     meshsync_snapshot *snapshot, meshsync_cursor *cursor, meshsync_error *error);

@@ -172,7 +172,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_touch(meshsync_txn 
  *                    a transaction begins.
  *
  * @threads One at a time per transaction. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_set_ttl(meshsync_txn *txn,
                                                                      uint64_t ttl_ms,
@@ -184,7 +184,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_set_ttl(meshsync_tx
  * @param[in] due_ms  Unix milliseconds. 0: as the policy of each collection says.
  *
  * @threads One at a time per transaction. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_set_due(meshsync_txn *txn,
                                                                      uint64_t due_ms,
@@ -202,7 +202,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_set_due(meshsync_tx
  *                             or there twice.
  * @retval MESHSYNC_E_LIMIT    It is over MESHSYNC_LINEAGE_BYTES_MAX.
  * @threads One at a time per transaction. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage, meshsync_error *error);
@@ -296,7 +296,7 @@ meshsync_put(meshsync_space *space, const char *collection, meshsync_bytes key,
  * Set one field of a map durably. For fields below fields use meshsync_txn_put().
  *
  * @threads Any but the network thread. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_put_field(
     meshsync_space *space, const char *collection, meshsync_bytes key, meshsync_bytes field,
@@ -307,7 +307,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_put_field(
  * writes survive. A key that holds nothing is not an error, and makes no version.
  *
  * @threads Any but the network thread. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_delete(meshsync_space *space,
                                                                 const char *collection,
@@ -320,7 +320,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_delete(meshsync_space *
  * unknown, such as MESHSYNC_E_IO, read the counter before you add again.
  *
  * @threads Any but the network thread. Blocks on the disk.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_add(meshsync_space *space,
                                                              const char *collection,
@@ -328,11 +328,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_add(meshsync_space *spa
                                                              meshsync_token *token,
                                                              meshsync_error *error);
 
-/** Put one element into a set durably. @threads Any but the network thread. @since 0.1 */
+/** Put one element into a set durably. @threads Any but the network thread. @since 0.2 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_set_add(meshsync_space *space, const char *collection, meshsync_bytes key,
                  meshsync_bytes element, meshsync_token *token, meshsync_error *error);
-/** Take one element out of a set durably. @threads Any but the network thread. @since 0.1 */
+/** Take one element out of a set durably. @threads Any but the network thread. @since 0.2 */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_set_remove(meshsync_space *space, const char *collection, meshsync_bytes key,
                     meshsync_bytes element, meshsync_token *token, meshsync_error *error);
@@ -350,15 +350,15 @@ MESHSYNC_API meshsync_value meshsync_value_string(const char *text);
 MESHSYNC_API meshsync_value meshsync_value_bytes(const void *data, size_t len);
 /** An INT value. @threads Any. @since 0.1 */
 MESHSYNC_API meshsync_value meshsync_value_int(int64_t number);
-/** A FLOAT value. @threads Any. @since 0.1 */
+/** A FLOAT value. @threads Any. @since 0.2 */
 MESHSYNC_API meshsync_value meshsync_value_float(double number);
-/** A BOOL value: 0 is false, all else is true. @threads Any. @since 0.1 */
+/** A BOOL value: 0 is false, all else is true. @threads Any. @since 0.2 */
 MESHSYNC_API meshsync_value meshsync_value_bool(int32_t truth);
-/** A NIL value. @threads Any. @since 0.1 */
+/** A NIL value. @threads Any. @since 0.2 */
 MESHSYNC_API meshsync_value meshsync_value_nil(void);
-/** A JSON value. The text is not copied, and its syntax not checked. @threads Any. @since 0.1 */
+/** A JSON value. The text is not copied, and its syntax not checked. @threads Any. @since 0.2 */
 MESHSYNC_API meshsync_value meshsync_value_json(const char *text);
-/** A MSGPACK value of canonical bytes. They are not copied. @threads Any. @since 0.1 */
+/** A MSGPACK value of canonical bytes. They are not copied. @threads Any. @since 0.2 */
 MESHSYNC_API meshsync_value meshsync_value_msgpack(const void *data, size_t len);
 /**
  * Make a MSGPACK value of msgpack as other libraries write it. Stored values are canonical, so that
@@ -373,7 +373,7 @@ MESHSYNC_API meshsync_value meshsync_value_msgpack(const void *data, size_t len)
  *                             is not UTF-8, or a key of a map is no text or is there twice.
  * @retval MESHSYNC_E_LIMIT    The data is over MESHSYNC_VALUE_BYTES_MAX.
  * @threads Any. Does not block.
- * @since 0.1
+ * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_value_pack(const void *data, size_t len,
                                                                     uint8_t *out,
