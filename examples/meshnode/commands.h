@@ -8,9 +8,7 @@
 /* commands_node.c */
 int cmd_init(struct cli_context *ctx, int argc, char **argv);
 int cmd_id(struct cli_context *ctx, int argc, char **argv);
-int cmd_status(struct cli_context *ctx, int argc, char **argv);
 int cmd_version(struct cli_context *ctx, int argc, char **argv);
-int cmd_peers(struct cli_context *ctx, int argc, char **argv);
 int cmd_meter(struct cli_context *ctx, int argc, char **argv);
 int cmd_sync(struct cli_context *ctx, int argc, char **argv);
 int cmd_nodes(struct cli_context *ctx, int argc, char **argv);
@@ -19,6 +17,10 @@ int cmd_peer_remove(struct cli_context *ctx, int argc, char **argv);
 int cmd_backup(struct cli_context *ctx, int argc, char **argv);
 int cmd_repair(struct cli_context *ctx, int argc, char **argv);
 int cmd_restore(struct cli_context *ctx, int argc, char **argv);
+
+/* commands_status.c */
+int cmd_status(struct cli_context *ctx, int argc, char **argv);
+int cmd_peers(struct cli_context *ctx, int argc, char **argv);
 
 /* commands_access.c */
 int cmd_access(struct cli_context *ctx, int argc, char **argv);

@@ -8,24 +8,6 @@
 #include "commands.h"
 #include "helpers.h"
 
-static const char *const peer_states[] = {
-    [MESHSYNC_PEER_IDLE] = "idle",         [MESHSYNC_PEER_DIALING] = "dialing",
-    [MESHSYNC_PEER_GREETING] = "greeting", [MESHSYNC_PEER_SYNCING] = "syncing",
-    [MESHSYNC_PEER_LIVE] = "live",
-};
-
-static const char *peer_state_name(int32_t state)
-{
-    return state >= MESHSYNC_PEER_IDLE && state <= MESHSYNC_PEER_LIVE ? peer_states[state]
-                                                                      : "unknown";
-}
-
-static int node_id(struct cli_context *ctx, uint8_t id[MESHSYNC_NODE_ID_BYTES])
-{
-    meshsync_status status = meshsync_node_id(ctx->node, id);
-    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, NULL);
-}
-
 /* {"id", "path"} and one member more. */
 static int node_answer(struct cli_context *ctx, const uint8_t *id, const char *name, json_t *more)
 {
@@ -49,7 +31,7 @@ int cmd_init(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     (void)argv;
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
-    int code = node_id(ctx, id);
+    int code = read_node_id(ctx, id);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
@@ -68,7 +50,7 @@ int cmd_id(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     (void)argv;
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
-    int code = node_id(ctx, id);
+    int code = read_node_id(ctx, id);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
@@ -78,253 +60,6 @@ int cmd_id(struct cli_context *ctx, int argc, char **argv)
     print_hex(ctx, id, sizeof id);
     io_text(&ctx->io, "\n");
     return CLI_EXIT_DONE;
-}
-
-struct stat_row {
-    const char *name;
-    size_t offset; /* In meshsync_stats. */
-};
-
-#define STAT_ROW(name, kind, words) {#name, offsetof(meshsync_stats, name)},
-
-static const struct stat_row stat_rows[] = {MESHSYNC_STATS_MAP(STAT_ROW)};
-
-static uint64_t stat_value(const meshsync_stats *stats, const struct stat_row *row)
-{
-    uint64_t value = 0;
-    memcpy(&value, (const char *)stats + row->offset, sizeof value);
-    return value;
-}
-
-static json_t *status_stats(const meshsync_stats *stats)
-{
-    json_t *object = json_object();
-    for (size_t i = 0; i < sizeof stat_rows / sizeof stat_rows[0]; i++) {
-        if (!json_put(object, stat_rows[i].name, json_of_u64(stat_value(stats, &stat_rows[i])))) {
-            json_decref(object);
-            return NULL;
-        }
-    }
-    return object;
-}
-
-/* The last error of a peer, null when there was none. */
-static json_t *peer_error(const meshsync_peer_info *info)
-{
-    if (info->last_error == MESHSYNC_OK) {
-        return json_null();
-    }
-    const char *words = info->last_error_text[0] != '\0' ? info->last_error_text
-                                                         : meshsync_strerror(info->last_error);
-    json_t *error = json_object();
-    if (!json_put(error, "code", json_integer(info->last_error)) ||
-        !json_put(error, "name", json_string(meshsync_status_name(info->last_error))) ||
-        !json_put(error, "message", json_of_bytes(meshsync_bytes_of(words)))) {
-        json_decref(error);
-        return NULL;
-    }
-    return error;
-}
-
-static json_t *peer_json(const meshsync_peer_info *info)
-{
-    json_t *line = json_object();
-    bool good =
-        json_put(line, "id", info->has_id ? json_of_hex(info->id, sizeof info->id) : json_null()) &&
-        json_put(line, "address", json_string(info->address)) &&
-        json_put(line, "state", json_string(peer_state_name(info->state))) &&
-        json_put(line, "outbound", json_boolean(info->outbound != 0)) &&
-        json_put(line, "rtt_us", json_of_u64(info->rtt_us)) &&
-        json_put(line, "in_bytes_per_s", json_of_u64(info->in_bytes_per_s)) &&
-        json_put(line, "out_bytes_per_s", json_of_u64(info->out_bytes_per_s)) &&
-        json_put(line, "lag",
-                 info->lag_changes == UINT64_MAX ? json_null() : json_of_u64(info->lag_changes)) &&
-        json_put(line, "behind", json_of_u64(info->behind_changes)) &&
-        json_put(line, "spaces", json_of_u64(info->spaces)) &&
-        json_put(line, "bytes_in", json_of_u64(info->bytes_in)) &&
-        json_put(line, "bytes_out", json_of_u64(info->bytes_out)) &&
-        json_put(line, "last_heard_ms", json_of_u64(info->last_heard_ms)) &&
-        json_put(line, "error", peer_error(info));
-    if (!good) {
-        json_decref(line);
-        return NULL;
-    }
-    return line;
-}
-
-static void peer_print(struct cli_context *ctx, const meshsync_peer_info *info)
-{
-    io_printf(&ctx->io, "%-24s ", info->address);
-    if (info->has_id) {
-        print_hex(ctx, info->id, 8);
-    } else {
-        io_text(&ctx->io, "?               ");
-    }
-    io_printf(&ctx->io, "  %-8s  %s", peer_state_name(info->state),
-              info->outbound ? "dialled " : "accepted");
-    if (info->rtt_us > 0) {
-        io_printf(&ctx->io, "  %.2f ms", (double)info->rtt_us / 1000);
-    }
-    if (info->lag_changes == UINT64_MAX) {
-        io_text(&ctx->io, "  lag unknown");
-    } else {
-        io_printf(&ctx->io, "  lag %" PRIu64, info->lag_changes);
-    }
-    io_printf(&ctx->io, "  behind %" PRIu64, info->behind_changes);
-    if (info->last_error != MESHSYNC_OK) {
-        io_printf(&ctx->io, "  last error: %s",
-                  info->last_error_text[0] != '\0' ? info->last_error_text
-                                                   : meshsync_strerror(info->last_error));
-    }
-    io_text(&ctx->io, "\n");
-}
-
-/* Each peer as a line, or appended to array when it is not NULL. */
-static int peers_each(struct cli_context *ctx, json_t *array)
-{
-    meshsync_peer_info info;
-    for (uint32_t i = 0;; i++) {
-        info = (meshsync_peer_info){.size = sizeof info};
-        meshsync_status status = meshsync_peer_at(ctx->node, i, &info);
-        if (status == MESHSYNC_E_END) {
-            return CLI_EXIT_DONE;
-        }
-        if (status != MESHSYNC_OK) {
-            return cli_error(ctx, status, NULL);
-        }
-        bool good = true;
-        if (array != NULL) {
-            good = json_array_append_new(array, peer_json(&info)) == 0;
-        } else if (ctx->json) {
-            good = json_line(ctx, peer_json(&info));
-        } else {
-            peer_print(ctx, &info);
-        }
-        if (!good) {
-            return no_memory(ctx);
-        }
-    }
-}
-
-int cmd_peers(struct cli_context *ctx, int argc, char **argv)
-{
-    (void)argc;
-    (void)argv;
-    return peers_each(ctx, NULL);
-}
-
-static int status_spaces(struct cli_context *ctx, json_t *array)
-{
-    for (uint32_t i = 0;; i++) {
-        meshsync_space *space = NULL;
-        meshsync_space_info info = {.size = sizeof info};
-        meshsync_error error = {.status = MESHSYNC_OK};
-        meshsync_status status = meshsync_space_at(ctx->node, i, &space);
-        if (status == MESHSYNC_E_END) {
-            return CLI_EXIT_DONE;
-        }
-        if (status == MESHSYNC_OK) {
-            status = meshsync_space_get_info(space, &info, &error);
-        }
-        if (status != MESHSYNC_OK) {
-            return cli_error(ctx, status, &error);
-        }
-        json_t *item = json_object();
-        if (!json_put(item, "name", json_string(info.name)) ||
-            !json_put(item, "changes", json_of_u64(info.changes)) ||
-            !json_put(item, "entries", json_of_u64(info.entries)) ||
-            !json_put(item, "joined", json_boolean(info.joined != 0)) ||
-            !json_put(item, "clashes", json_of_u64(info.clashes)) ||
-            !json_put(item, "readable_ms",
-                      info.readable_ms != 0 ? json_of_u64(info.readable_ms) : json_null()) ||
-            json_array_append(array, item) != 0) {
-            json_decref(item);
-            return no_memory(ctx);
-        }
-        if (!ctx->json) {
-            io_text(&ctx->io, "space ");
-            print_bytes(ctx, meshsync_bytes_of(info.name));
-            io_printf(&ctx->io, ": %" PRIu64 " changes, %" PRIu64 " entries%s\n", info.changes,
-                      info.entries, info.joined ? "" : ", not admitted yet");
-            if (info.clashes > 0) {
-                io_printf(&ctx->io,
-                          "  %" PRIu64 " collections with clashes of type or view: 'meshnode "
-                          "collection list' names them\n",
-                          info.clashes);
-            }
-        }
-        json_decref(item);
-    }
-}
-
-static int status_json(struct cli_context *ctx, const uint8_t *id, const meshsync_stats *stats)
-{
-    json_t *line = json_object();
-    json_t *spaces = json_array();
-    json_t *peers = json_array();
-    int code = status_spaces(ctx, spaces);
-    if (code == CLI_EXIT_DONE && ctx->running) {
-        code = peers_each(ctx, peers);
-    }
-    if (code != CLI_EXIT_DONE) {
-        json_decref(line);
-        json_decref(spaces);
-        json_decref(peers);
-        return code;
-    }
-    uint64_t up_ms = ctx->running ? monotonic_ms() - ctx->started_ms : 0;
-    bool good = json_put(line, "id", json_of_hex(id, MESHSYNC_NODE_ID_BYTES)) &&
-                json_put(line, "running", json_boolean(ctx->running)) &&
-                json_put(line, "pid", ctx->running ? json_integer(getpid()) : json_null()) &&
-                json_put(line, "up_ms", json_of_u64(up_ms)) &&
-                json_put(line, "stats", status_stats(stats));
-    good = json_put(line, "spaces", spaces) && good;
-    good = json_put(line, "peers", peers) && good;
-    if (!good) {
-        json_decref(line);
-        return no_memory(ctx);
-    }
-    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
-}
-
-static int status_print(struct cli_context *ctx, const uint8_t *id, const meshsync_stats *stats)
-{
-    io_text(&ctx->io, "id     ");
-    print_hex(ctx, id, MESHSYNC_NODE_ID_BYTES);
-    if (ctx->running) {
-        io_printf(&ctx->io, "\nstate  running, process %d, for %" PRIu64 " s\n", (int)getpid(),
-                  (monotonic_ms() - ctx->started_ms) / 1000);
-    } else {
-        io_text(&ctx->io, "\nstate  not running\n");
-    }
-    json_t *unused = json_array();
-    int code = status_spaces(ctx, unused);
-    json_decref(unused);
-    for (size_t i = 0; i < sizeof stat_rows / sizeof stat_rows[0]; i++) {
-        io_printf(&ctx->io, "%-20s %" PRIu64 "\n", stat_rows[i].name,
-                  stat_value(stats, &stat_rows[i]));
-    }
-    if (code == CLI_EXIT_DONE && ctx->running) {
-        code = peers_each(ctx, NULL);
-    }
-    return code;
-}
-
-int cmd_status(struct cli_context *ctx, int argc, char **argv)
-{
-    (void)argc;
-    (void)argv;
-    uint8_t id[MESHSYNC_NODE_ID_BYTES];
-    meshsync_stats stats = {.size = sizeof stats};
-    meshsync_status status = meshsync_node_stats(ctx->node, &stats);
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, NULL);
-    }
-    int code = node_id(ctx, id);
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    return ctx->json ? status_json(ctx, id, &stats) : status_print(ctx, id, &stats);
 }
 
 int cmd_version(struct cli_context *ctx, int argc, char **argv)

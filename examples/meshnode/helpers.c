@@ -17,6 +17,12 @@ static const char *const collection_views[] = {
     [MESHSYNC_VIEW_MIN] = "min", [MESHSYNC_VIEW_CUSTOM] = "custom",
 };
 
+int read_node_id(struct cli_context *ctx, uint8_t id[MESHSYNC_NODE_ID_BYTES])
+{
+    meshsync_status status = meshsync_node_id(ctx->node, id);
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, NULL);
+}
+
 int find_space(struct cli_context *ctx, const char *name, meshsync_space **space)
 {
     meshsync_error error = {.status = MESHSYNC_OK};

@@ -12,6 +12,7 @@ enum { HELPERS_SLICE_MS = 200 };
 /* A line has no more of a value than people read. */
 enum { HELPERS_VALUE_BYTES_MAX = 1024 };
 
+int read_node_id(struct cli_context *ctx, uint8_t id[MESHSYNC_NODE_ID_BYTES]);
 int find_space(struct cli_context *ctx, const char *name, meshsync_space **space);
 /* E_NOT_FOUND is reported too. */
 int find_collection(struct cli_context *ctx, meshsync_space *space, const char *name,
