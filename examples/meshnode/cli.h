@@ -70,6 +70,8 @@ enum cli_option {
     CLI_OPT_ENCODING,
     CLI_OPT_SEPARATOR,
     CLI_OPT_DECIMAL,
+    CLI_OPT_SKIP_LINES,
+    CLI_OPT_COMMENT,
     CLI_OPT_LIST,
     CLI_OPT_REPLACE,
     CLI_OPT_SPREADSHEET,
@@ -100,6 +102,7 @@ enum cli_option {
     CLI_OPT_COMPACTABLE,
     CLI_OPT_LEVEL,
     CLI_OPT_WITH_INVITED,
+    CLI_OPT_WITHDRAW_TICKETS,
     CLI_OPT_ROLE,
     CLI_OPT_USES,
     CLI_OPT_MINE,
@@ -216,6 +219,10 @@ int cli_error_open(struct cli_context *ctx, meshsync_status status, const meshsy
 int cli_error_token(struct cli_context *ctx, meshsync_status status, const char *message,
                     const meshsync_token *token);
 int cli_usage(struct cli_context *ctx, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* warn.c: one line on standard error, {"warning":{"message":...}} with --json. */
+void cli_warn(struct cli_context *ctx, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* numbers.c: text to numbers; false when it is none, or out of range. */

@@ -164,8 +164,9 @@ static const struct cli_command commands[] = {
     {"access grant", "SPACE WHO ROLE", "Decide what a device may do: reader, writer, member, admin",
      decide_details, CLI_BIT(CLI_OPT_LEVEL), CLI_WRITES, 3, 3, cmd_access_grant},
     {"access revoke", "SPACE WHO", "Remove a device: what it writes from now on counts nowhere",
-     decide_details, CLI_BIT(CLI_OPT_WITH_INVITED) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES, 2, 2,
-     cmd_access_revoke},
+     decide_details,
+     CLI_BIT(CLI_OPT_WITH_INVITED) | CLI_BIT(CLI_OPT_WITHDRAW_TICKETS) | CLI_BIT(CLI_OPT_DRY_RUN),
+     CLI_WRITES, 2, 2, cmd_access_revoke},
     {"access replace", "SPACE OLD NEW", "Give a new device the rights of an old one, which goes",
      decide_details, 0, CLI_WRITES, 3, 3, cmd_access_replace},
     {"access recover", "SPACE [OLD]",
@@ -222,8 +223,8 @@ static const struct cli_command commands[] = {
     {"import", "SPACE COLLECTION FILE", "Read rows from a file into a collection", import_details,
      REMOVE_OPTIONS | CLI_BIT(CLI_OPT_TTL) | CLI_BIT(CLI_OPT_FORMAT_IN) | CLI_BIT(CLI_OPT_KEY) |
          CLI_BIT(CLI_OPT_ENCODING) | CLI_BIT(CLI_OPT_SEPARATOR) | CLI_BIT(CLI_OPT_DECIMAL) |
-         CLI_BIT(CLI_OPT_LIST) | CLI_BIT(CLI_OPT_REPLACE) | CLI_BIT(CLI_OPT_SPREADSHEET) |
-         CLI_BIT(CLI_OPT_VERBOSE),
+         CLI_BIT(CLI_OPT_SKIP_LINES) | CLI_BIT(CLI_OPT_COMMENT) | CLI_BIT(CLI_OPT_LIST) |
+         CLI_BIT(CLI_OPT_REPLACE) | CLI_BIT(CLI_OPT_SPREADSHEET) | CLI_BIT(CLI_OPT_VERBOSE),
      CLI_WRITES | CLI_STDIN | CLI_STAYS, 3, 3, cmd_import},
     {"export", "SPACE COLLECTION", "Write a collection so that import can read it", NULL,
      CLI_BIT(CLI_OPT_FORMAT_OUT) | CLI_BIT(CLI_OPT_SPREADSHEET) | CLI_BIT(CLI_OPT_SEPARATOR) |
@@ -250,7 +251,7 @@ static const struct cli_command commands[] = {
      "Take back a commit, what a device wrote, or everything since a version", undo_details,
      CLI_BIT(CLI_OPT_BY) | CLI_BIT(CLI_OPT_SINCE_TIME) | CLI_BIT(CLI_OPT_UNTIL) |
          CLI_BIT(CLI_OPT_TO) | CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX) |
-         CLI_BIT(CLI_OPT_DRY_RUN) | CLI_BIT(CLI_OPT_WHY),
+         CLI_BIT(CLI_OPT_DRY_RUN) | CLI_BIT(CLI_OPT_WHY) | CLI_BIT(CLI_OPT_MASS),
      CLI_WRITES | CLI_STAYS, 1, 2, cmd_undo},
     {"erase", "SPACE [COLLECTION KEY...]",
      "Destroy all values that keys ever had, at all nodes, for good", erase_details,
