@@ -133,7 +133,7 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_WITH_INVITED] = {"with-invited", NULL, "also those that came in by it, and by them",
                               0},
     [CLI_OPT_WITHDRAW_TICKETS] = {"withdraw-tickets", NULL,
-                                  "also withdraw the tickets that would admit it again", 0},
+                                  "also withdraw the open tickets that this device made", 0},
     [CLI_OPT_ROLE] = {"role", "ROLE", "reader, writer or member (default)", 0},
     [CLI_OPT_USES] = {"uses", "N", "the ticket lets in N devices (default: any number)", 0},
     [CLI_OPT_MINE] = {"mine", NULL, "for another device of yours: one, within ten minutes", 0},
