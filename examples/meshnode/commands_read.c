@@ -24,7 +24,8 @@ static int read_show(struct reading *reading, json_t *line, const meshsync_entry
     if (packed || entry->value.type == MESHSYNC_VALUE_BYTES ||
         entry->value.type == MESHSYNC_VALUE_OPAQUE) {
         io_out(&ctx->io, entry->value.bytes.data, entry->value.bytes.len); /* As they are. */
-    } else if (entry->value.type == MESHSYNC_VALUE_STRING) {
+    } else if (entry->value.type == MESHSYNC_VALUE_STRING ||
+               entry->value.type == MESHSYNC_VALUE_JSON) {
         io_out(&ctx->io, entry->value.bytes.data, entry->value.bytes.len);
         io_text(&ctx->io, "\n");
     } else {
@@ -287,7 +288,8 @@ static int mget_nested(struct reading *reading, const char *collection, json_t *
     if (text == NULL) {
         return no_memory(ctx);
     }
-    io_printf(&ctx->io, "%s\n", text);
+    io_text(&ctx->io, text);
+    io_text(&ctx->io, "\n");
     free(text);
     return CLI_EXIT_DONE;
 }

@@ -158,11 +158,13 @@ void csv_write_field(struct io *io, const char *data, size_t len, char separator
         return;
     }
     io_text(io, "\"");
+    size_t from = 0;
     for (size_t i = 0; i < len; i++) {
         if (data[i] == '"') {
-            io_text(io, "\"");
+            io_out(io, data + from, i + 1 - from);
+            from = i; /* The quote is written again. */
         }
-        io_out(io, &data[i], 1);
     }
+    io_out(io, data + from, len - from);
     io_text(io, "\"");
 }

@@ -16,9 +16,9 @@ static void say_coloured(struct demo *demo, const char *colour, const char *text
     if (text[0] == '\0') {
         return;
     }
-    io_text(io, demo->colour ? colour : "");
+    io_raw(io, IO_OUT, demo->colour ? colour : "");
     io_text(io, text);
-    io_text(io, demo->colour ? demo_plain : "");
+    io_raw(io, IO_OUT, demo->colour ? demo_plain : "");
 }
 
 __attribute__((format(printf, 4, 0))) static void

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "escape.h"
+
 static const char *const collection_types[] = {
     [MESHSYNC_REGISTER] = "register",
     [MESHSYNC_COUNTER] = "counter",
@@ -309,11 +311,7 @@ int read_text(struct cli_context *ctx, size_t max, char **text, size_t *len)
 
 void print_bytes(struct cli_context *ctx, meshsync_bytes bytes)
 {
-    bool plain = utf8_valid(bytes.data, bytes.len);
-    for (size_t i = 0; i < bytes.len && plain; i++) {
-        plain = bytes.data[i] >= ' ' && bytes.data[i] != 0x7f;
-    }
-    if (plain) {
+    if (escape_span(bytes.data, bytes.len) == bytes.len) {
         io_out(&ctx->io, bytes.data, bytes.len);
         return;
     }
@@ -336,7 +334,9 @@ void print_value(struct cli_context *ctx, const meshsync_value *value)
     json = json != NULL ? json : json_of_value(value, &type);
     char *text = NULL;
     if (json_is_text(json)) {
-        io_text(&ctx->io, json_string_value(json)); /* A number beyond 2^53, nan. */
+        /* A number beyond 2^53, nan, or a string in msgpack. */
+        print_bytes(ctx, (meshsync_bytes){(const uint8_t *)json_string_value(json),
+                                          json_string_length(json)});
     } else {
         text = json_text(json, JSON_ONE_LINE);
         io_text(&ctx->io, text != NULL ? text : "(out of memory)");

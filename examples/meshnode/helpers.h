@@ -84,6 +84,7 @@ void print_value_short(struct cli_context *ctx, const meshsync_value *value);
 /* What stands below the key of an encoded path, after a blank: a field with its dots, or an element
  * as it is. type: of the collection. False: no memory. */
 bool print_below_key(struct cli_context *ctx, int32_t type, meshsync_bytes path);
+/* Plain text as it is; text with control characters, and binary data, as JSON. */
 void print_bytes(struct cli_context *ctx, meshsync_bytes bytes);
 /* A stamp as UTC time with ms. */
 void print_stamp(struct cli_context *ctx, uint64_t hlc);

@@ -32,7 +32,7 @@ static void import_progress(struct import *import, bool last)
                    group_digits(import->rows + import->rows_pending, rows),
                    show_bytes(import->bytes, bytes), ctx->io.err_is_tty ? "\033[K" : "",
                    ctx->io.err_is_tty && !last ? "" : "\n");
-    io_err(&ctx->io, line);
+    io_raw(&ctx->io, IO_ERR, line);
 }
 
 int import_fail(struct import *import, meshsync_status status, const char *words)

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "escape.h"
+
 bool io_init(struct io *io, const struct io_ops *ops, void *self)
 {
     *io = (struct io){.ops = ops, .self = self};
@@ -35,7 +37,7 @@ void io_discard(struct io *io)
     io->buffer_len = 0;
 }
 
-void io_out(struct io *io, const void *data, size_t len)
+static void io_append(struct io *io, const void *data, size_t len)
 {
     const char *at = data;
     while (len > 0) {
@@ -52,9 +54,70 @@ void io_out(struct io *io, const void *data, size_t len)
     }
 }
 
+/* Is the control character at text[at] a tab or part of a line ending? */
+static bool io_is_layout(const char *text, size_t len, size_t at)
+{
+    return text[at] == '\n' || text[at] == '\t' ||
+           (text[at] == '\r' && at + 1 < len && text[at + 1] == '\n');
+}
+
+/* Keeps tabs and line endings, except where foreign (NULL, or as long as text) has them too. */
+static void io_escaped(struct io *io, const char *text, size_t len, const char *foreign)
+{
+    for (size_t at = 0; at < len;) {
+        char escape[ESCAPE_BYTES];
+        const size_t span = escape_span(text + at, len - at);
+        io_append(io, text + at, span);
+        at += span;
+        if (at == len) {
+            break;
+        }
+        if (io_is_layout(text, len, at) && (foreign == NULL || foreign[at] != text[at])) {
+            io_append(io, text + at++, 1);
+        } else {
+            at += escape_one(text + at, len - at, escape);
+            io_append(io, escape, strlen(escape));
+        }
+    }
+}
+
+void io_textn(struct io *io, const void *text, size_t len)
+{
+    io_escaped(io, text, len, NULL);
+}
+
 void io_text(struct io *io, const char *text)
 {
-    io_out(io, text, strlen(text));
+    io_textn(io, text, strlen(text));
+}
+
+void io_out(struct io *io, const void *data, size_t len)
+{
+    if (io->out_is_tty) {
+        io_textn(io, data, len);
+    } else {
+        io_append(io, data, len);
+    }
+}
+
+/* Formats with spaces for the format's own tabs and newlines, so that any that remain come from the
+ * arguments. NULL: no memory. */
+__attribute__((format(printf, 1, 0))) static char *io_format_flat(const char *format, va_list list)
+{
+    char *flat = strdup(format);
+    char *text = NULL;
+    if (flat == NULL) {
+        return NULL;
+    }
+    for (char *at = strpbrk(flat, "\t\n"); at != NULL; at = strpbrk(at, "\t\n")) {
+        *at = ' ';
+    }
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wformat-nonliteral" /* It has the conversions of format. */
+    const int len = vasprintf(&text, flat, list);
+#pragma GCC diagnostic pop
+    free(flat);
+    return len >= 0 ? text : NULL;
 }
 
 void io_printf(struct io *io, const char *format, ...)
@@ -62,21 +125,34 @@ void io_printf(struct io *io, const char *format, ...)
     char *text = NULL;
     va_list list;
     va_start(list, format);
-    int len = vasprintf(&text, format, list);
+    const int len = vasprintf(&text, format, list);
     va_end(list);
-    if (len < 0) {
+    va_start(list, format);
+    char *foreign = io_format_flat(format, list);
+    va_end(list);
+    if (len >= 0 && foreign != NULL) {
+        io_escaped(io, text, (size_t)len, foreign);
+    } else {
         io->broken = true; /* No memory: a hole in the output must not pass unseen. */
-        return;
     }
-    io_out(io, text, (size_t)len);
-    free(text);
+    free(len >= 0 ? text : NULL);
+    free(foreign);
+}
+
+void io_raw(struct io *io, enum io_stream stream, const char *text)
+{
+    if (stream == IO_OUT) {
+        io_append(io, text, strlen(text));
+    } else if (!io->ops->write(io->self, IO_ERR, text, strlen(text))) {
+        io->broken = true;
+    }
 }
 
 void io_err(struct io *io, const char *text)
 {
-    if (!io->ops->write(io->self, IO_ERR, text, strlen(text))) {
-        io->broken = true;
-    }
+    char *line = escape_line(text);
+    io_raw(io, IO_ERR, line != NULL ? line : "meshnode: out of memory\n");
+    free(line);
 }
 
 ssize_t io_read(struct io *io, void *data, size_t len)

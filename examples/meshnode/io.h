@@ -2,6 +2,8 @@
 /*
  * Where a command reads and writes. The same handler runs in the process that the user started and
  * in a running node on behalf of one: only these three functions differ.
+ *
+ * Output is safe by default: every function but io_raw() escapes control characters (escape.h).
  */
 #ifndef MESHNODE_IO_H
 #define MESHNODE_IO_H
@@ -38,15 +40,22 @@ struct io {
 /* False: no memory. */
 bool io_init(struct io *io, const struct io_ops *ops, void *self);
 void io_fini(struct io *io);
-/* Buffered output. */
-void io_out(struct io *io, const void *data, size_t len);
-void io_text(struct io *io, const char *text);
+/* Buffered output. The format is trusted; arguments are escaped, newlines and tabs included. Print
+ * anything that another device may have written through an argument. */
 void io_printf(struct io *io, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* The program's own text, or JSON: newlines and tabs are kept. */
+void io_text(struct io *io, const char *text);
+void io_textn(struct io *io, const void *text, size_t len);
+/* Stored data: byte-exact in a pipe or file. A terminal gets it as from io_textn(), so one call
+ * should not end inside a character. */
+void io_out(struct io *io, const void *data, size_t len);
+/* Never escaped: for the program's own control sequences. */
+void io_raw(struct io *io, enum io_stream stream, const char *text);
 /* Writes out what is buffered. */
 void io_flush(struct io *io);
 /* Forgets output that has not been written. */
 void io_discard(struct io *io);
-/* To standard error, at once. */
+/* At most one line to standard error, at once. Only a final newline is kept. */
 void io_err(struct io *io, const char *text);
 ssize_t io_read(struct io *io, void *data, size_t len);
 bool io_alive(struct io *io);

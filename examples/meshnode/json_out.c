@@ -182,7 +182,7 @@ json_t *json_of_parts(meshsync_bytes key, uint32_t first)
 
 static void json_to_io(void *user, const void *data, size_t len)
 {
-    io_out(user, data, len);
+    io_textn(user, data, len);
 }
 
 bool json_line(struct cli_context *ctx, json_t *line)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "cli.h"
+#include "escape.h"
 
 struct report_row {
     meshsync_status status;
@@ -52,7 +53,9 @@ static void report_json(struct cli_context *ctx, meshsync_status status, const c
 {
     json_t *words = json_string(message);
     if (words == NULL) {
-        words = json_string(meshsync_strerror(status)); /* The message quotes bytes of no text. */
+        char *escaped = escape_line(message); /* It quotes bytes that are not UTF-8. */
+        words = json_string(escaped != NULL ? escaped : meshsync_strerror(status));
+        free(escaped);
     }
     json_t *error = json_object();
     (void)json_object_set_new(error, "code", json_integer(status));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/buf.h"
 
+#include <stdio.h>
 #include <string.h>
 
 void msy_put_be16(uint8_t *out, uint16_t value)
@@ -167,4 +168,42 @@ bool msy_utf8_valid(meshsync_bytes bytes)
         at += n;
     }
     return true;
+}
+
+/* Unicode's categories Cc, Zl and Zp and its property Bidi_Control. */
+static bool text_is_control(uint32_t code)
+{
+    return code < 0x20 || (code >= 0x7f && code <= 0x9f) || code == 0x61c || code == 0x200e ||
+           code == 0x200f || (code >= 0x2028 && code <= 0x202e) ||
+           (code >= 0x2066 && code <= 0x2069);
+}
+
+void msy_text_escape(const char *text, char *out, size_t size)
+{
+    const uint8_t *at = (const uint8_t *)text;
+    for (size_t left = strlen(text); left > 0;) {
+        char piece[8];
+        size_t step = utf8_length(at, left);
+        size_t len = step;
+        uint32_t code = step <= 1 ? at[0] : at[0] & (0xffu >> (step + 1));
+        for (size_t i = 1; i < step; i++) {
+            code = code << 6 | (at[i] & 0x3fu);
+        }
+        if (step == 0 || text_is_control(code)) {
+            len = (size_t)snprintf(piece, sizeof piece, step == 0 ? "\\x%02X" : "\\u%04X",
+                                   (unsigned)(code & 0xffff));
+            step = step == 0 ? 1 : step;
+        } else {
+            memcpy(piece, at, step);
+        }
+        if (len >= size) {
+            break;
+        }
+        memcpy(out, piece, len);
+        out += len;
+        size -= len;
+        at += step;
+        left -= step;
+    }
+    *out = '\0';
 }

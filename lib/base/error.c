@@ -6,26 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buf.h"
+
 /* Number of failed assertions in this process; never decreases. */
 static uint64_t assert_failures;
-
-/* Removes an incomplete character at the end of a message that was cut. */
-static void error_trim(char *message)
-{
-    size_t len = strlen(message);
-    size_t at = len;
-    while (at > 0 && ((unsigned char)message[at - 1] & 0xC0u) == 0x80u) {
-        at--;
-    }
-    if (at == 0) {
-        return;
-    }
-    unsigned char lead = (unsigned char)message[at - 1];
-    size_t need = lead >= 0xF0u ? 4 : lead >= 0xE0u ? 3 : lead >= 0xC0u ? 2 : 1;
-    if (len - (at - 1) < need) {
-        message[at - 1] = '\0';
-    }
-}
 
 static void error_write(meshsync_error *error, meshsync_status status, int errno_value,
                         const char *format, va_list args) __attribute__((format(printf, 4, 0)));
@@ -33,14 +17,12 @@ static void error_write(meshsync_error *error, meshsync_status status, int errno
 static void error_write(meshsync_error *error, meshsync_status status, int errno_value,
                         const char *format, va_list args)
 {
+    /* Longer than the message, so that a character that is cut here never reaches it. */
+    char text[sizeof error->message + 4];
     error->status = status;
     error->system_errno = errno_value;
-    int wrote = vsnprintf(error->message, sizeof error->message, format, args);
-    if (wrote < 0) {
-        error->message[0] = '\0';
-    } else if ((size_t)wrote >= sizeof error->message) {
-        error_trim(error->message);
-    }
+    const int wrote = vsnprintf(text, sizeof text, format, args);
+    msy_text_escape(wrote >= 0 ? text : "", error->message, sizeof error->message);
 }
 
 meshsync_status msy_fail(meshsync_error *error, meshsync_status status, const char *format, ...)
@@ -68,13 +50,8 @@ meshsync_status msy_fail_errno(meshsync_error *error, meshsync_status status, in
     /* strerror is not thread-safe. The GNU form of strerror_r returns the words. */
     char scratch[96];
     const char *words = strerror_r(errno_value, scratch, sizeof scratch);
-    size_t len = strlen(error->message);
-    int wrote = snprintf(error->message + len, sizeof error->message - len, ": %s", words);
-    if (wrote < 0) {
-        error->message[len] = '\0';
-    } else if ((size_t)wrote >= sizeof error->message - len) {
-        error_trim(error->message);
-    }
+    (void)msy_fail(error, status, "%s: %s", error->message, words);
+    error->system_errno = errno_value;
     return status;
 }
 

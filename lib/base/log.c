@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdio.h>
 
+#include "base/buf.h"
 #include "base/call.h"
 
 /* Longer messages are cut, because a message is one line of a log. */
@@ -17,11 +18,13 @@ void msy_log_write(const struct msy_log *log, int32_t level, const char *compone
         return;
     }
     char message[LOG_MESSAGE_BYTES_MAX];
+    char text[sizeof message + 4]; /* A character that is cut here does not reach message. */
     va_list args;
     va_start(args, format);
-    int wrote = vsnprintf(message, sizeof message, format, args);
+    int wrote = vsnprintf(text, sizeof text, format, args);
     va_end(args);
     if (wrote >= 0) {
+        msy_text_escape(text, message, sizeof message);
         msy_call_log(log->fn, log->user, level, component, message);
     }
 }
