@@ -126,7 +126,8 @@ MESHSYNC_API void meshsync_options_init(meshsync_options *options, size_t size);
 
 /**
  * Set one option from text, by the name of its member in meshsync_options. Numbers are decimal;
- * sizes may end in KiB, MiB, GiB or TiB. The text of `path` is not copied: it must stay valid until
+ * sizes may end in KiB, MiB, GiB or TiB, and options in milliseconds also take a duration such as
+ * "1h30min" (meshsync_duration_parse()). The text of `path` is not copied: it must stay valid until
  * the node is opened.
  *
  * @retval MESHSYNC_OK

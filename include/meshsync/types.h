@@ -163,6 +163,42 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_hex_parse(const char *t
                                                                    size_t len,
                                                                    meshsync_error *error);
 
+/**
+ * Read a point in time as Unix milliseconds. Every function that takes a time as text accepts the
+ * same forms:
+ * - RFC 3339 and ISO 8601, extended or basic: "2026-07-01T12:30:05.25+02:00", "20260701T1230Z",
+ *   "2026-07-01 12:30:05,25", "2026-07-01", "2026-07", "2026-W27-3", "2026-182";
+ * - RFC 5322 with an offset or GMT, as from `date -R`: "Wed, 01 Jul 2026 12:30:05 +0200";
+ * - "time:" and Unix milliseconds.
+ *
+ * A time without a zone is UTC. Fractions of a millisecond are dropped.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The text has none of these forms, or its year is before 1970.
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_time_parse(const char *text, uint64_t *ms,
+                                                                    meshsync_error *error);
+
+/**
+ * Read a duration of at most 100 years as milliseconds: numbers with the units y, w, d, h, min, s
+ * and ms, the largest first ("1h30min", "1.5d"), or ISO 8601 ("PT1H30M", "P30D"). A day has 24
+ * hours and a year 365.25 days. Fractions of a millisecond are dropped.
+ *
+ * @param[in] default_unit_ms  The unit of a bare number, such as 1000 for seconds. 0: a unit is
+ *                             required.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The text is malformed, too long a duration, or ambiguous ("5m", "P1M").
+ * @threads Any. Does not block.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_duration_parse(const char *text,
+                                                                        uint64_t default_unit_ms,
+                                                                        uint64_t *ms,
+                                                                        meshsync_error *error);
+
 MESHSYNC_END_DECLS
 
 #endif

@@ -24,13 +24,12 @@ MESHSYNC_BEGIN_DECLS
  * @param[in] version  One of
  *                     - a version token, as meshsync_token_format() writes it: what this node held
  *                       when it had just got all changes that the token names;
- *                     - a date or time as "2026-07-01", "2026-07-01T12:30:05Z",
- *                       "2026-07-01 12:30:05.250 UTC" or with an offset such as +02:00; without one
- *                       it is UTC;
- *                     - "time:" and Unix milliseconds.
+ *                     - a time in any form of meshsync_time_parse();
+ *                     - the name of a tag. An existing tag such as "20260701" wins over the time.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID    @p version has none of these forms.
+ * @retval MESHSYNC_E_INVALID    @p version has none of these forms, or is a time before the space
+ *                               was created.
  * @retval MESHSYNC_E_NOT_FOUND  This node does not have the tag, or a change that the tag or token
  *                               names, or the space existed at that time and came to this node
  *                               later.

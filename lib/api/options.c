@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/check.h"
+#include "base/duration.h"
 
 #define OPTION_KIB ((uint64_t)1 << 10)
 #define OPTION_MIB ((uint64_t)1 << 20)
@@ -182,7 +183,12 @@ meshsync_status meshsync_options_set(meshsync_options *options, const char *key,
         memcpy((uint8_t *)options + option->offset, &value, sizeof value);
         return MESHSYNC_OK;
     }
-    if (!option_parse(option, value, &number)) {
+    if (strstr(key, "_ms") != NULL) {
+        meshsync_error why;
+        if (msy_duration_parse(value, 1, &number, &why) != MESHSYNC_OK) {
+            return msy_fail(error, why.status, "option %s: %.200s", key, why.message);
+        }
+    } else if (!option_parse(option, value, &number)) {
         return msy_fail(
             error, MESHSYNC_E_INVALID, "option %s: \"%.64s\" is no decimal number%s", key, value,
             option->kind == MSY_OPTION_BYTES ? ", alone or with KiB, MiB, GiB or TiB" : "");

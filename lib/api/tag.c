@@ -133,7 +133,7 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
         return status == MESHSYNC_OK ? msy_collections_digest(txn, space, digest, &entries)
                                      : status;
     }
-    if (!msy_moment_taken(version)) {
+    if (msy_moment_is_tag(txn, space, version)) {
         struct msy_tag other;
         meshsync_status status = msy_tag_resolve(txn, space, version, &other, error);
         if (status != MESHSYNC_OK) {

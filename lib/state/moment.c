@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "base/date.h"
 #include "base/error.h"
 #include "log/log.h"
 #include "secure/crypto.h"
@@ -14,139 +15,56 @@
 
 enum { MOMENT_TIPS_MAX = 10, HLC_COUNTER_BITS = 16 };
 
-/* ---- Dates ---- */
-
-/* Reads exactly this many digits. */
-static bool moment_digits(const char **at, int count, int64_t *number)
-{
-    *number = 0;
-    for (int i = 0; i < count; i++) {
-        if (**at < '0' || **at > '9') {
-            return false;
-        }
-        *number = *number * 10 + (**at - '0');
-        *at += 1;
-    }
-    return true;
-}
-
-static bool moment_take(const char **at, char wanted)
-{
-    bool there = **at == wanted;
-    *at += there ? 1 : 0;
-    return there;
-}
-
-/* Days from 1970-01-01 on, by the rules of today's calendar. */
-static int64_t moment_days(int64_t year, int64_t month, int64_t day)
-{
-    const int64_t from_march = (month + 9) % 12; /* So that the day of leap years comes last. */
-    const int64_t years = month <= 2 ? year - 1 : year;
-    return years * 365 + years / 4 - years / 100 + years / 400 + (from_march * 306 + 5) / 10 + day -
-           1 - 719468;
-}
-
-static bool moment_day(const char **at, int64_t *days)
-{
-    int64_t year = 0;
-    int64_t month = 0;
-    int64_t day = 0;
-    if (!moment_digits(at, 4, &year) || !moment_take(at, '-') || !moment_digits(at, 2, &month) ||
-        !moment_take(at, '-') || !moment_digits(at, 2, &day) || year < 1970 || month < 1 ||
-        month > 12 || day < 1) {
-        return false;
-    }
-    *days = moment_days(year, month, day);
-    return *days < (month == 12 ? moment_days(year + 1, 1, 1) : moment_days(year, month + 1, 1));
-}
-
-static bool moment_clock(const char **at, int64_t *ms)
-{
-    int64_t hour = 0;
-    int64_t minute = 0;
-    int64_t second = 0;
-    if (!moment_digits(at, 2, &hour) || !moment_take(at, ':') || !moment_digits(at, 2, &minute) ||
-        (moment_take(at, ':') && !moment_digits(at, 2, &second)) || hour > 23 || minute > 59 ||
-        second > 60) {
-        return false;
-    }
-    *ms = ((hour * 60 + minute) * 60 + second) * 1000;
-    if (moment_take(at, '.')) {
-        int64_t unit = 100;
-        if (**at < '0' || **at > '9') {
-            return false;
-        }
-        for (; **at >= '0' && **at <= '9'; *at += 1) {
-            *ms += (**at - '0') * unit;
-            unit /= 10;
-        }
-    }
-    return true;
-}
-
-/* Z, UTC, +HH:MM, +HHMM or +HH, perhaps after a space; or nothing, which means UTC. */
-static bool moment_zone(const char **at, int64_t *ms)
-{
-    int64_t hours = 0;
-    int64_t minutes = 0;
-    *ms = 0;
-    if (**at == '\0') {
-        return true;
-    }
-    (void)moment_take(at, ' ');
-    if (moment_take(at, 'Z') || moment_take(at, 'z')) {
-        return true;
-    }
-    if (strncmp(*at, "UTC", 3) == 0) {
-        *at += 3;
-        return true;
-    }
-    const bool west = **at == '-';
-    if (!(moment_take(at, '+') || moment_take(at, '-')) || !moment_digits(at, 2, &hours)) {
-        return false;
-    }
-    if ((moment_take(at, ':') || **at != '\0') && !moment_digits(at, 2, &minutes)) {
-        return false;
-    }
-    *ms = (hours * 60 + minutes) * 60 * 1000 * (west ? -1 : 1);
-    return hours <= 23 && minutes <= 59;
-}
-
-bool msy_moment_date(const char *text, uint64_t *ms)
-{
-    int64_t days = 0;
-    int64_t clock_ms = 0;
-    int64_t zone_ms = 0;
-    if (!moment_day(&text, &days)) {
-        return false;
-    }
-    if (*text != '\0' && (!(moment_take(&text, 'T') || moment_take(&text, ' ')) ||
-                          !moment_clock(&text, &clock_ms) || !moment_zone(&text, &zone_ms))) {
-        return false;
-    }
-    const int64_t all = days * 24 * 60 * 60 * 1000 + clock_ms - zone_ms;
-    *ms = all < 0 ? 0 : (uint64_t)all;
-    return *text == '\0';
-}
+/* Smaller times are of 1973 at the latest in milliseconds, and of the next 3,000 years in seconds. */
+#define MOMENT_SECONDS_MAX UINT64_C(100000000000)
 
 bool msy_moment_time(const char *text, uint64_t *ms)
 {
-    static const char head[] = "time:";
-    *ms = 0;
-    if (msy_moment_date(text, ms)) {
-        return true;
+    return msy_date_parse(text, ms);
+}
+
+/* ---- The creation of the space ---- */
+
+/* The first change of a space. Both are 0 until it has arrived. */
+struct moment_genesis {
+    uint64_t lsn;
+    uint64_t ms;
+};
+
+static meshsync_status moment_genesis(struct msy_store_txn *txn, uint32_t space,
+                                      struct moment_genesis *genesis, meshsync_error *error)
+{
+    uint64_t hlc = 0;
+    meshsync_status status = msy_access_genesis(txn, space, &genesis->lsn);
+    if (status == MESHSYNC_OK && genesis->lsn != 0) {
+        status = msy_control_stamp(txn, genesis->lsn, &hlc);
     }
-    *ms = 0;
-    if (strncmp(text, head, sizeof head - 1) != 0 || text[sizeof head - 1] == '\0') {
-        return false;
-    }
-    for (text += sizeof head - 1; *text >= '0' && *text <= '9'; text++) {
-        if (*ms > (UINT64_MAX >> HLC_COUNTER_BITS) / 10) {
-            return false;
-        }
-        *ms = *ms * 10 + (uint64_t)(*text - '0');
-    }
-    return *text == '\0';
+    genesis->ms = hlc >> HLC_COUNTER_BITS;
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
+}
+
+static meshsync_status moment_too_early(uint64_t ms, uint64_t created_ms, meshsync_error *error)
+{
+    char given[MSY_DATE_TEXT_BYTES];
+    char created[MSY_DATE_TEXT_BYTES];
+    return msy_fail(
+        error, MESHSYNC_E_INVALID, "%s is before the space was created at %s: %s",
+        msy_date_format(ms - ms % 1000, given), msy_date_format(created_ms, created),
+        ms < MOMENT_SECONDS_MAX
+            ? "\"time:\" takes Unix milliseconds, not seconds"
+            : "check the year and the zone (UTC if none is given), or choose a later time");
+}
+
+meshsync_status msy_moment_check_bound(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
+                                       bool strict, meshsync_error *error)
+{
+    struct moment_genesis genesis;
+    meshsync_status status = moment_genesis(txn, space, &genesis, error);
+    /* The first day of 1970 is a deliberate "from the start", as in time:0. */
+    const bool suspect = strict || (ms > MSY_DAY_MS && ms < MOMENT_SECONDS_MAX);
+    return status == MESHSYNC_OK && suspect && ms + MSY_DAY_MS < genesis.ms
+               ? moment_too_early(ms, genesis.ms, error)
+               : status;
 }
 
 /* ---- Places in the log ---- */
@@ -211,27 +129,28 @@ static meshsync_status moment_before(struct msy_store_txn *txn, uint32_t space, 
     return status == MESHSYNC_OK ? moment_below(txn, space, ms, last, lsn) : status;
 }
 
-/* Refuses a time at which the space existed, but had not come to this node: that nothing is in the
- * log says nothing about what was there. */
-static meshsync_status moment_late(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
-                                   uint64_t lsn, meshsync_error *error)
+/* Refuses a time at which the space did not exist, or had not come to this node: an empty log says
+ * nothing about the data of that time. */
+static meshsync_status moment_check(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
+                                    uint64_t lsn, meshsync_error *error)
 {
     struct msy_space_row_descriptor row = {.created_lsn = 0};
+    struct moment_genesis genesis;
     uint32_t number = space - 1;
-    uint64_t genesis = 0;
-    uint64_t hlc = 0;
-    meshsync_status status = msy_history_next_space(txn, &number, &row);
+    meshsync_status status = moment_genesis(txn, space, &genesis, error);
+    if (status != MESHSYNC_OK || genesis.lsn == 0) {
+        return status;
+    }
+    if (ms < genesis.ms) {
+        /* If the founder's clock was ahead, later changes can have earlier timestamps. */
+        const bool readable = lsn >= genesis.lsn &&
+                              msy_since_check(txn, space, MSY_FLOORS_ANY, lsn, NULL) == MESHSYNC_OK;
+        return readable ? MESHSYNC_OK : moment_too_early(ms, genesis.ms, error);
+    }
+    status = msy_history_next_space(txn, &number, &row);
     const uint64_t created_lsn = row.created_lsn;
     msy_wipe(&row, sizeof row); /* It may hold the secret of an invitation. */
-    if (status != MESHSYNC_OK || lsn >= created_lsn) {
-        return status;
-    }
-    status = msy_access_genesis(txn, space, &genesis);
-    if (status != MESHSYNC_OK || genesis == 0) {
-        return status;
-    }
-    status = msy_control_stamp(txn, genesis, &hlc);
-    return status != MESHSYNC_OK || hlc >> HLC_COUNTER_BITS > ms
+    return status != MESHSYNC_OK || lsn >= created_lsn
                ? status
                : msy_fail(error, MESHSYNC_E_NOT_FOUND,
                           "this node came to the space later and does not know what was there at "
@@ -275,11 +194,10 @@ static meshsync_status moment_token(struct msy_store_txn *txn, uint32_t space,
 /* "now", "time:...", and what begins as 2026-07 does and ends there or goes on with a clock. */
 static bool moment_resembles(const char *text)
 {
-    int64_t year = 0;
     if (strcmp(text, "now") == 0 || strncmp(text, "time:", 5) == 0) {
         return true;
     }
-    if (!moment_digits(&text, 4, &year) || !moment_take(&text, '-')) {
+    if (strspn(text, "0123456789") != 4 || text[4] != '-') {
         return false;
     }
     text += strspn(text, "0123456789-");
@@ -291,6 +209,15 @@ bool msy_moment_taken(const char *text)
     struct msy_tip tips[MOMENT_TIPS_MAX];
     uint32_t count = 0;
     return moment_resembles(text) || moment_read_token(text, tips, &count);
+}
+
+bool msy_moment_is_tag(struct msy_store_txn *txn, uint32_t space, const char *version)
+{
+    struct msy_tag tag;
+    uint64_t ms = 0;
+    return version[0] != '\0' && !msy_moment_taken(version) &&
+           (!msy_date_parse(version, &ms) ||
+            msy_tag_find(txn, space, msy_key_name(version), &tag) != MESHSYNC_E_NOT_FOUND);
 }
 
 static meshsync_status moment_by_token(struct msy_store_txn *txn, uint32_t space,
@@ -312,11 +239,11 @@ static meshsync_status moment_place(struct msy_store_txn *txn, uint32_t space, c
                                     uint64_t *lsn, meshsync_error *error)
 {
     uint64_t ms = 0;
-    if (!msy_moment_time(version, &ms)) {
+    if (!msy_date_parse(version, &ms)) {
         return moment_by_token(txn, space, version, lsn, error);
     }
     meshsync_status status = moment_before(txn, space, ms, lsn);
-    return status == MESHSYNC_OK ? moment_late(txn, space, ms, *lsn, error)
+    return status == MESHSYNC_OK ? moment_check(txn, space, ms, *lsn, error)
                                  : msy_fail(error, status, "the log cannot be read back to then");
 }
 
@@ -324,7 +251,7 @@ meshsync_status msy_moment_find(struct msy_store_txn *txn, uint32_t space, const
                                 struct msy_cut *cut, meshsync_error *error)
 {
     uint64_t lsn = 0;
-    if (version[0] == '\0' || msy_moment_taken(version)) {
+    if (!msy_moment_is_tag(txn, space, version)) {
         meshsync_status status = moment_place(txn, space, version, &lsn, error);
         msy_cut_until(cut, lsn);
         return status == MESHSYNC_OK ? msy_since_check(txn, space, MSY_FLOORS_ANY, cut->from, error)
