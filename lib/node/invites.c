@@ -62,7 +62,9 @@ static meshsync_status invites_check(const meshsync_space *space, const struct i
                               "devices there, with all rights; see 'space upgrade'",
                               space->name);
     }
-    if (!facts->now.member || (!wish->own && (facts->now.actions & MSY_ACTION_INVITE) == 0)) {
+    /* A joining device does not know its rights yet. If it lacks them, its ticket admits nobody. */
+    if (!facts->row.joining &&
+        (!facts->now.member || (!wish->own && (facts->now.actions & MSY_ACTION_INVITE) == 0))) {
         return msy_fail(error, MESHSYNC_E_REFUSED, "this device may not invite others to \"%s\"",
                         space->name);
     }
@@ -131,6 +133,7 @@ static void invites_ticket(meshsync_node *node, const struct msy_space_row_descr
     memcpy(ticket->name, row->name, sizeof ticket->name);
     ticket->expires_ms = expires_ms;
     node->entropy.fill(node->entropy.user, ticket->invite_seed, sizeof ticket->invite_seed);
+    msy_ticket_bind(ticket->invite_seed, node->id);
     invites_addresses(node, ticket);
 }
 

@@ -9,6 +9,7 @@ enum {
     TICKET_VERSION = 1,
     TICKET_VERSION_MAX = 2, /* Of spaces in which administrators decide who may do what. */
     TICKET_CHECK_BYTES = 4,
+    TICKET_RANDOM_BYTES = 20, /* Of the seed; the rest identifies the maker. */
     TICKET_FIXED_BYTES = 1 + MESHSYNC_SPACE_ID_BYTES + MSY_SIGN_PUBLIC_BYTES +
                          MSY_SPACE_NONCE_BYTES + MSY_SPACE_SECRET_BYTES + MSY_SIGN_SEED_BYTES + 8 +
                          4 + 4,
@@ -331,6 +332,29 @@ bool msy_ticket_check(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                       const uint8_t proof[MSY_SIGN_BYTES])
 {
     return msy_ticket_check_once(NULL, space, invite, device, proof);
+}
+
+void msy_ticket_bind(uint8_t seed[MSY_SIGN_SEED_BYTES], const uint8_t maker[MSY_SIGN_PUBLIC_BYTES])
+{
+    static const char label[] = "meshsync maker 1";
+    const meshsync_bytes parts[] = {{(const uint8_t *)label, sizeof label - 1},
+                                    {seed, TICKET_RANDOM_BYTES},
+                                    {maker, MSY_SIGN_PUBLIC_BYTES}};
+    uint8_t hash[16];
+    msy_hash(hash, sizeof hash, parts, 3);
+    memcpy(seed + TICKET_RANDOM_BYTES, hash, MSY_SIGN_SEED_BYTES - TICKET_RANDOM_BYTES);
+    msy_wipe(hash, sizeof hash);
+}
+
+bool msy_ticket_made_by(const uint8_t seed[MSY_SIGN_SEED_BYTES],
+                        const uint8_t device[MSY_SIGN_PUBLIC_BYTES])
+{
+    uint8_t bound[MSY_SIGN_SEED_BYTES];
+    memcpy(bound, seed, sizeof bound);
+    msy_ticket_bind(bound, device);
+    const bool same = msy_secret_equal(bound, seed, sizeof bound);
+    msy_wipe(bound, sizeof bound);
+    return same;
 }
 
 void msy_ticket_wipe(struct msy_ticket *ticket)

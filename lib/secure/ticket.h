@@ -63,6 +63,11 @@ bool msy_ticket_check_once(struct msy_verified *verified,
                            const uint8_t invite[MSY_SIGN_PUBLIC_BYTES],
                            const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
                            const uint8_t proof[MSY_SIGN_BYTES]);
+/* Replaces the end of a random invitation seed by a hash that binds it to the ticket's maker. */
+void msy_ticket_bind(uint8_t seed[MSY_SIGN_SEED_BYTES], const uint8_t maker[MSY_SIGN_PUBLIC_BYTES]);
+/* Did this device make the ticket with this seed? Always false for tickets of 0.1 and 0.2. */
+bool msy_ticket_made_by(const uint8_t seed[MSY_SIGN_SEED_BYTES],
+                        const uint8_t device[MSY_SIGN_PUBLIC_BYTES]);
 void msy_ticket_wipe(struct msy_ticket *ticket);
 
 #endif
