@@ -48,55 +48,74 @@ static bool csv_at_end(const struct csv_reader *reader, int byte)
     return byte == (uint8_t)reader->separator || byte == '\n' || byte == '\r' || byte == BYTES_END;
 }
 
-/* After the opening quote, up to and with the closing one and spaces behind it. */
-static const char *csv_quoted(struct csv_reader *reader, struct text *field)
-{
-    for (;;) {
-        int byte = byte_take(reader->in);
-        if (byte == BYTES_END) {
-            return "the file ends inside a quoted field";
-        }
-        if (byte == '"' && byte_peek(reader->in) != '"') {
-            while (byte_peek(reader->in) == ' ' && reader->separator != ' ') {
-                (void)byte_take(reader->in);
-            }
-            return csv_at_end(reader, byte_peek(reader->in)) ? NULL
-                                                             : "something follows a closing quote";
-        }
-        if (byte == '"') {
-            (void)byte_take(reader->in);
-        }
-        if (!text_push(field, (char)byte)) {
-            return csv_too_long;
-        }
-    }
-}
-
-static const char *csv_bare(struct csv_reader *reader, struct text *field)
+/* Appends the input up to the end of the field, quotes included. */
+static const char *csv_rest(struct csv_reader *reader, struct text *field)
 {
     while (!csv_at_end(reader, byte_peek(reader->in))) {
-        int byte = byte_take(reader->in);
-        if (byte == '"' && field->len > 0 && strspn(field->data, " ") == field->len) {
-            field->len = 0; /* Only spaces stand before the quote. */
-            field->data[0] = '\0';
-            return csv_quoted(reader, field);
-        }
-        if (byte == '"') {
-            return "there is a quote inside a field that does not begin with one";
-        }
-        if (!text_push(field, (char)byte)) {
+        if (!text_push(field, (char)byte_take(reader->in))) {
             return csv_too_long;
         }
     }
     return NULL;
 }
 
-/* Takes a line end of any kind. */
-static void csv_line_end(struct csv_reader *reader)
+/* Appends a quoted text as it is written, from its opening quote to its closing one. *plain: it has
+ * no separator or line break. */
+static const char *csv_quoted(struct csv_reader *reader, struct text *field, bool *plain)
 {
-    if (byte_take(reader->in) == '\r' && byte_peek(reader->in) == '\n') {
-        (void)byte_take(reader->in);
+    bool open = false;
+    do {
+        const int byte = byte_take(reader->in);
+        if (byte == BYTES_END) {
+            return "the file ends inside a quoted field";
+        }
+        if (!text_push(field, (char)byte)) {
+            return csv_too_long;
+        }
+        open = open != (byte == '"');
+        *plain = *plain && !csv_at_end(reader, byte);
+    } while (open || byte_peek(reader->in) == '"');
+    return NULL;
+}
+
+/* Keeps the text between the quotes at these offsets, with one quote for each pair. */
+static void csv_unquote(struct text *field, size_t opening, size_t closing)
+{
+    field->len = 0;
+    for (size_t i = opening + 1; i < closing; i++) {
+        field->data[field->len++] = field->data[i];
+        i += field->data[i] == '"' ? 1 : 0;
     }
+    field->data[field->len] = '\0';
+}
+
+static const char *csv_read_field(struct csv_reader *reader, struct text *field)
+{
+    while (byte_peek(reader->in) == ' ' && reader->separator != ' ') {
+        if (!text_push(field, (char)byte_take(reader->in))) {
+            return csv_too_long;
+        }
+    }
+    if (byte_peek(reader->in) != '"') {
+        return csv_rest(reader, field);
+    }
+    const size_t opening = field->len;
+    bool plain = true;
+    const char *wrong = csv_quoted(reader, field, &plain);
+    const size_t end = field->len;
+    wrong = wrong != NULL ? wrong : csv_rest(reader, field);
+    if (wrong != NULL) {
+        return wrong;
+    }
+    if (end + strspn(field->data + end, " ") == field->len) {
+        csv_unquote(field, opening, end - 1);
+        return NULL;
+    }
+    /* An unquoted field may start with a quotation: "Big" screen. If it also ends with a quote, it
+     * may be a badly quoted one instead, except between tabs, where most writers never quote. */
+    return plain && (reader->separator == '\t' || field->data[field->len - 1] != '"')
+               ? NULL
+               : "text follows a closing quote; write a quote inside a quoted field as \"\"";
 }
 
 static int csv_record(struct csv_reader *reader, const char **wrong)
@@ -111,12 +130,7 @@ static int csv_record(struct csv_reader *reader, const char **wrong)
         if (reader->spaced && reader->fields_count > 1 && byte_peek(reader->in) == ' ') {
             (void)byte_take(reader->in);
         }
-        if (byte_peek(reader->in) == '"') {
-            (void)byte_take(reader->in);
-            *wrong = csv_quoted(reader, field);
-        } else {
-            *wrong = csv_bare(reader, field);
-        }
+        *wrong = csv_read_field(reader, field);
         if (*wrong == NULL && byte_peek(reader->in) == BYTES_END) {
             *wrong = byte_wrong(reader->in);
             return *wrong == NULL ? 1 : -1;
@@ -126,18 +140,29 @@ static int csv_record(struct csv_reader *reader, const char **wrong)
             return -1;
         }
         if (byte_peek(reader->in) != (uint8_t)reader->separator) {
-            csv_line_end(reader);
+            byte_skip_line(reader->in);
             return 1;
         }
         (void)byte_take(reader->in);
     }
 }
 
+bool csv_at_comment(const struct csv_reader *reader)
+{
+    for (size_t i = 0; reader->comments != NULL && reader->comments[i] != NULL; i++) {
+        if (byte_starts(reader->in, reader->comments[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int csv_reader_next(struct csv_reader *reader, const char **wrong)
 {
     *wrong = NULL;
-    while (byte_peek(reader->in) == '\n' || byte_peek(reader->in) == '\r') {
-        (void)byte_take(reader->in);
+    while (byte_peek(reader->in) == '\n' || byte_peek(reader->in) == '\r' ||
+           csv_at_comment(reader)) {
+        byte_skip_line(reader->in);
     }
     reader->line = reader->in->line;
     if (byte_peek(reader->in) != BYTES_END) {
@@ -147,18 +172,21 @@ int csv_reader_next(struct csv_reader *reader, const char **wrong)
     return *wrong == NULL ? 0 : -1;
 }
 
-void csv_write_field(struct io *io, const char *data, size_t len, char separator)
+bool csv_blank(const struct csv_reader *reader, size_t from)
 {
-    bool quoted = len == 0 || data[0] == ' ' || data[len - 1] == ' ';
-    for (size_t i = 0; i < len && !quoted; i++) {
-        quoted = data[i] == separator || data[i] == '"' || data[i] == '\n' || data[i] == '\r';
+    for (size_t i = from; i < reader->fields_count; i++) {
+        if (reader->fields[i].len > 0 &&
+            !cell_is(reader->fields[i].data, reader->fields[i].len, "")) {
+            return false;
+        }
     }
-    if (!quoted) {
-        io_out(io, data, len);
-        return;
-    }
-    io_text(io, "\"");
+    return true;
+}
+
+void csv_write_quoted(struct io *io, const char *data, size_t len)
+{
     size_t from = 0;
+    io_text(io, "\"");
     for (size_t i = 0; i < len; i++) {
         if (data[i] == '"') {
             io_out(io, data + from, i + 1 - from);
@@ -167,4 +195,17 @@ void csv_write_field(struct io *io, const char *data, size_t len, char separator
     }
     io_out(io, data + from, len - from);
     io_text(io, "\"");
+}
+
+void csv_write_field(struct io *io, const char *data, size_t len, char separator)
+{
+    bool quoted = len == 0 || data[0] == ' ' || data[len - 1] == ' ';
+    for (size_t i = 0; i < len && !quoted; i++) {
+        quoted = data[i] == separator || data[i] == '"' || data[i] == '\n' || data[i] == '\r';
+    }
+    if (quoted) {
+        csv_write_quoted(io, data, len);
+    } else {
+        io_out(io, data, len);
+    }
 }

@@ -1,14 +1,60 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds the line that names the columns, and what separates them. Nothing is guessed: the columns
- * that an import needs are known by name, and only one separator shows them as fields.
+ * Finds the header of a table and its separator. The header names the columns that the import needs
+ * and fits the record below it; everything above it is a title. Where the lines above could be a
+ * table themselves, the result is "ambiguous" and the user decides.
  */
 #include <stdio.h>
 #include <string.h>
 
 #include "inputs.h"
 
-enum { LAYOUT_RECORDS_MAX = 40 };
+enum {
+    LAYOUT_SURE_ROWS = 40,   /* Records below a header after which no better one is expected. */
+    LAYOUT_TABLE_ROWS = 1000 /* Consecutive records of one width that cannot all be titles. */
+};
+
+/* The shape of one record. */
+struct layout_record {
+    const uint8_t *text; /* As written, without the line ending; points into the buffer. */
+    size_t len;
+    uint64_t line;
+    uint64_t above; /* Records before it. */
+    size_t count;   /* Fields. */
+    size_t filled;  /* Fields that are not blank. */
+    size_t used;    /* Fields up to the last of those. */
+    bool names;     /* It has all wanted columns. */
+    bool spaced;    /* A space follows every separator, as in prose. */
+    bool comment;   /* It looks like a comment. */
+    bool excluded;  /* --comment says that it is one. */
+    bool gap;       /* A blank line is directly above it. */
+};
+
+/* A pass over the buffered input with one separator. */
+struct layout_scan {
+    const struct csv_wanted *wanted;
+    struct byte_reader in;
+    struct csv_reader csv;
+    bool whole;          /* The buffer reaches the end of the input. */
+    size_t single_until; /* Before this offset a record is one line, which keeps the pass linear. */
+    uint64_t records;
+};
+
+/* How well a header is supported by the record below it. */
+enum layout_rank { RANK_NONE, RANK_MISFIT, RANK_POSSIBLE, RANK_FITS };
+
+/* The result of a pass. */
+struct layout_trial {
+    char separator;
+    struct layout_record header;
+    enum layout_rank rank;
+    uint64_t below;             /* Records seen below the header, without comments. */
+    bool settled;               /* More input would not change the header. */
+    bool commented;             /* As in struct csv_layout. */
+    uint64_t excluded_line;     /* Of an excluded record with the names, or 0. */
+    struct layout_record table; /* Start of the largest run of records of one width. */
+    uint64_t table_rows, table_end_line;
+};
 
 int csv_column(const struct text *names, size_t count, const char *name)
 {
@@ -23,75 +69,222 @@ int csv_column(const struct text *names, size_t count, const char *name)
     return -1;
 }
 
-static void layout_columns(struct csv_layout *layout, const struct csv_reader *csv)
+const char *csv_comment_mark(const char *text, size_t len)
 {
-    layout->columns[0] = '\0';
+    static const char *const marks[] = {"#", "//", "%", "--", "!"};
+    while (len > 0 && text[0] == ' ') {
+        text++;
+        len--;
+    }
+    for (size_t i = 0; i < sizeof marks / sizeof marks[0]; i++) {
+        if (len >= strlen(marks[i]) && memcmp(text, marks[i], strlen(marks[i])) == 0) {
+            return marks[i];
+        }
+    }
+    return NULL;
+}
+
+static void layout_scan_init(struct layout_scan *scan, const struct byte_reader *in,
+                             const struct csv_wanted *wanted, char separator)
+{
+    *scan = (struct layout_scan){.wanted = wanted, .in = byte_ahead(in), .whole = in->ended};
+    csv_reader_init(&scan->csv, &scan->in, separator);
+}
+
+static void layout_measure(const struct layout_scan *scan, struct layout_record *record)
+{
+    const struct csv_reader *csv = &scan->csv;
+    const char *const *names = scan->wanted->names;
+    record->count = csv->fields_count;
+    record->spaced = csv->fields_count > 1;
     for (size_t i = 0; i < csv->fields_count; i++) {
-        const char *name = csv->fields[i].data != NULL ? csv->fields[i].data : "";
-        size_t len = cell_trim(&name, csv->fields[i].len);
+        const struct text *field = &csv->fields[i];
+        if (field->len > 0 && !cell_is(field->data, field->len, "")) {
+            record->filled++;
+            record->used = i + 1;
+        }
+        record->spaced = record->spaced && (i == 0 || (field->len > 0 && field->data[0] == ' '));
+    }
+    record->names = csv_column(csv->fields, csv->fields_count, names[0]) >= 0 &&
+                    (names[1] == NULL || csv_column(csv->fields, csv->fields_count, names[1]) >= 0);
+}
+
+/* Reads the record that starts here. A comment or a malformed record counts as one line, so that a
+ * quote in it cannot hide the header. False: the buffer ends within it. */
+static bool layout_read(struct layout_scan *scan, struct layout_record *record)
+{
+    struct byte_reader *in = &scan->in;
+    const size_t at = in->at;
+    const size_t len = in->len;
+    const char *wrong = NULL;
+    *record =
+        (struct layout_record){.text = in->chunk + at, .line = in->line, .above = scan->records};
+    record->comment = csv_comment_mark((const char *)record->text, len - at) != NULL;
+    record->excluded =
+        csv_at_comment(&(struct csv_reader){.in = in, .comments = scan->wanted->comments});
+    byte_skip_line(in);
+    const size_t line_end = in->at;
+    in->len = at < scan->single_until || record->excluded ? line_end : len;
+    in->at = at;
+    in->line = record->line;
+    in->last = 0;
+    const int got = csv_reader_next(&scan->csv, &wrong);
+    in->len = len;
+    if (in->at == len && !scan->whole) {
+        return false;
+    }
+    layout_measure(scan, record);
+    if (got < 0 || (record->comment && !record->names)) {
+        scan->single_until = in->at > scan->single_until ? in->at : scan->single_until;
+        in->at = line_end;
+        in->line = record->line + 1;
+    }
+    record->len = in->at - at;
+    while (record->len > 0 &&
+           (record->text[record->len - 1] == '\n' || record->text[record->len - 1] == '\r')) {
+        record->len--;
+    }
+    scan->records += record->excluded ? 0 : 1;
+    return true;
+}
+
+/* The next record that is not blank. */
+static bool layout_next(struct layout_scan *scan, struct layout_record *record)
+{
+    for (bool gap = false; byte_peek(&scan->in) != BYTES_END; gap = true) {
+        if (byte_peek(&scan->in) == '\n' || byte_peek(&scan->in) == '\r') {
+            byte_skip_line(&scan->in);
+        } else if (!layout_read(scan, record)) {
+            return false;
+        } else if (record->filled > 0) {
+            record->gap = gap;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Can the record be a row below this header? One column may lack a name. */
+static bool layout_fits(const struct layout_record *header, const struct layout_record *row)
+{
+    return row->count >= header->count && row->used <= header->count &&
+           row->filled <= header->filled + 1;
+}
+
+/* Both have the wanted names: is the first only a title that mentions them? */
+static bool layout_supersedes(const struct layout_record *first, const struct layout_record *next)
+{
+    const bool quotes_it = first->comment && first->len > next->len &&
+                           memcmp(first->text + first->len - next->len, next->text, next->len) == 0;
+    return !layout_fits(first, next) || (first->spaced && !next->spaced) || quotes_it;
+}
+
+static void layout_consider(struct layout_trial *trial, const struct layout_record *record)
+{
+    const struct layout_record *header = &trial->header;
+    if (record->names && (trial->rank == RANK_NONE || layout_supersedes(header, record))) {
+        trial->header = *record;
+        trial->rank = RANK_POSSIBLE;
+        trial->below = 0;
+        return;
+    }
+    if (trial->rank == RANK_NONE) {
+        trial->commented = trial->commented || record->comment;
+        return;
+    }
+    const bool fits = layout_fits(header, record);
+    if (record->comment && (header->comment || !fits)) {
+        return;
+    }
+    if (trial->below++ == 0) {
+        trial->rank = !fits ? RANK_MISFIT : header->filled > 1 ? RANK_FITS : RANK_POSSIBLE;
+    }
+    /* Titles also fit a single column, and prose fits prose. */
+    trial->settled =
+        fits && ((header->filled > 1 && !record->spaced) || trial->below >= LAYOUT_SURE_ROWS);
+}
+
+static struct layout_trial layout_try(const struct byte_reader *in, const struct csv_wanted *wanted,
+                                      char separator)
+{
+    struct layout_trial trial = {.separator = separator};
+    struct layout_record record;
+    struct layout_record run = {.count = 0};
+    struct layout_scan scan;
+    uint64_t rows = 0; /* Of the run. */
+    layout_scan_init(&scan, in, wanted, separator);
+    while (!trial.settled && layout_next(&scan, &record)) {
+        if (record.excluded) {
+            trial.excluded_line = record.names ? record.line : trial.excluded_line;
+            continue;
+        }
+        /* Of several comments, only the last can be a header. */
+        if (record.count != run.count ||
+            (run.comment && rows == 1 && (record.comment || run.spaced != record.spaced))) {
+            run = record;
+            rows = 0;
+        }
+        rows++;
+        if (trial.table_rows == 0 ||
+            rows * (run.count - 1) > trial.table_rows * (trial.table.count - 1) ||
+            (trial.table.count == 1 && rows > trial.table_rows)) {
+            trial.table = run;
+            trial.table_rows = rows;
+            trial.table_end_line = record.line;
+        }
+        layout_consider(&trial, &record);
+    }
+    csv_reader_fini(&scan.csv);
+    return trial;
+}
+
+/* The first record above the header that could be the header of a table with that one as a row;
+ * its line is 0 if there is none. A block that a blank line sets apart is a title. */
+static struct layout_record layout_rival(const struct byte_reader *in,
+                                         const struct csv_wanted *wanted,
+                                         const struct layout_trial *trial)
+{
+    const struct layout_record *header = &trial->header;
+    struct layout_record rival = {.line = 0};
+    struct layout_record record;
+    struct layout_scan scan;
+    bool apart = header->gap;
+    layout_scan_init(&scan, in, wanted, trial->separator);
+    while (layout_next(&scan, &record) && record.line < header->line) {
+        const bool title = record.comment || record.excluded || record.filled < 2 ||
+                           (record.spaced && !header->spaced);
+        if (!title && layout_fits(&record, header) && record.used >= header->used) {
+            apart = apart && (rival.line == 0 || !record.gap);
+            rival = rival.line == 0 ? record : rival;
+        }
+    }
+    csv_reader_fini(&scan.csv);
+    rival.line = apart ? 0 : rival.line;
+    return rival;
+}
+
+/* Lists the fields of a record for a message. */
+static void layout_columns(struct csv_layout *layout, const struct byte_reader *in,
+                           const struct layout_record *record, char separator)
+{
+    struct byte_reader text = byte_ahead(in);
+    struct csv_reader csv;
+    const char *wrong = NULL;
+    if (record->line == 0) {
+        return;
+    }
+    text.at = (size_t)(record->text - text.chunk);
+    text.len = text.at + record->len;
+    csv_reader_init(&csv, &text, separator);
+    (void)csv_reader_next(&csv, &wrong); /* The fields before a fault are still worth listing. */
+    for (size_t i = 0; i < csv.fields_count; i++) {
+        const char *name = csv.fields[i].data != NULL ? csv.fields[i].data : "";
+        size_t len = cell_trim(&name, csv.fields[i].len);
         if (len > 0) {
             cell_list(layout->columns, sizeof layout->columns, name, len);
         }
     }
-}
-
-/* "a, b, c": every name but the first begins with a space. */
-static bool layout_spaced(const struct csv_reader *csv)
-{
-    bool spaced = csv->fields_count > 1;
-    for (size_t i = 1; i < csv->fields_count; i++) {
-        spaced = spaced && csv->fields[i].len > 0 && csv->fields[i].data[0] == ' ';
-    }
-    return spaced;
-}
-
-/* Fields with something in them. */
-static size_t layout_filled(const struct csv_reader *csv)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < csv->fields_count; i++) {
-        const char *text = csv->fields[i].data;
-        count += text != NULL && cell_trim(&text, csv->fields[i].len) > 0 ? 1 : 0;
-    }
-    return count;
-}
-
-static bool layout_names_all(const struct csv_reader *csv, const char *const *wanted, size_t count)
-{
-    size_t known = 0;
-    while (known < count && csv_column(csv->fields, csv->fields_count, wanted[known]) >= 0) {
-        known++;
-    }
-    return known == count;
-}
-
-/*
- * Titles above the names of the columns fill less than half as many fields. So a row of data in
- * which the name of a column happens to stand is not taken for the names.
- */
-static struct csv_layout layout_try(struct byte_reader ahead, char separator,
-                                    const char *const *wanted, size_t wanted_count, size_t *widest)
-{
-    struct csv_layout layout = {.separator = separator};
-    struct csv_reader csv;
-    const char *wrong = NULL;
-    int got = 1;
-    *widest = 0;
-    csv_reader_init(&csv, &ahead, separator);
-    for (uint32_t i = 0; i < LAYOUT_RECORDS_MAX && got > 0 && !layout.found; i++) {
-        /* What comes ahead may end within a record: the fields before that count. */
-        got = csv_reader_next(&csv, &wrong);
-        size_t filled = got != 0 ? layout_filled(&csv) : 0;
-        if (filled > *widest) {
-            layout.above = i;
-            layout.found = 2 * *widest < filled && layout_names_all(&csv, wanted, wanted_count);
-            *widest = filled;
-            layout.spaced = layout_spaced(&csv);
-            layout_columns(&layout, &csv);
-        }
-    }
     csv_reader_fini(&csv);
-    return layout;
 }
 
 /* A first line such as "sep=;" tells spreadsheets, and us, the separator; 0: there is none. */
@@ -107,28 +300,83 @@ static char layout_named(const struct byte_reader *ahead)
     return after == '\n' || after == '\r' || (quoted && after == '"') ? text[at + 4] : '\0';
 }
 
-struct csv_layout csv_layout_find(struct byte_reader *in, char separator, const char *const *wanted,
-                                  size_t wanted_count)
+static uint64_t layout_table_size(const struct layout_trial *trial)
 {
-    static const char separators[] = ",;\t|";
-    struct byte_reader ahead = byte_ahead(in);
-    struct csv_layout best = {.separator = ','};
-    size_t best_widest = 0;
-    separator = separator != '\0' ? separator : layout_named(&ahead);
-    const char one[] = {separator, '\0'};
-    const char *tried = separator != '\0' ? one : separators;
-    for (size_t i = 0; tried[i] != '\0'; i++) {
-        size_t widest = 0;
-        struct csv_layout layout = layout_try(ahead, tried[i], wanted, wanted_count, &widest);
-        bool better = layout.found == best.found
-                          ? (layout.found ? layout.above < best.above : widest > best_widest)
-                          : layout.found;
-        if (better) {
-            best = layout;
-            best_widest = widest;
+    return trial->table_rows > 0 ? trial->table_rows * (trial->table.count - 1) : 0;
+}
+
+/* Tries each separator. best: has the best header; widest: shows the largest table. */
+static void layout_try_all(const struct byte_reader *in, const struct csv_wanted *wanted,
+                           struct layout_trial *best, struct layout_trial *widest)
+{
+    const struct byte_reader ahead = byte_ahead(in);
+    const char one[] = {wanted->separator != '\0' ? wanted->separator : layout_named(&ahead), '\0'};
+    const char *separators = one[0] != '\0' ? one : ",;\t|";
+    *best = layout_try(in, wanted, separators[0]);
+    *widest = *best;
+    for (size_t i = 1; separators[i] != '\0'; i++) {
+        const struct layout_trial trial = layout_try(in, wanted, separators[i]);
+        const bool same_line = trial.header.line == best->header.line;
+        const bool earlier = trial.header.line < best->header.line;
+        /* A settled header on an earlier line is never given up for a row that looks like one. */
+        const bool stands = best->settled && best->rank != RANK_NONE && !earlier && !same_line;
+        if (!stands && (trial.rank > best->rank || (trial.rank == best->rank && earlier))) {
+            *best = trial;
+        }
+        if (layout_table_size(&trial) > layout_table_size(widest)) {
+            *widest = trial;
         }
     }
-    return best;
+}
+
+static struct csv_layout layout_decide(const struct byte_reader *in,
+                                       const struct csv_wanted *wanted,
+                                       const struct layout_trial *best,
+                                       const struct layout_trial *widest)
+{
+    struct csv_layout layout = {.header = CSV_HEADER_FOUND,
+                                .separator = best->separator,
+                                .spaced = best->header.spaced,
+                                .commented = best->commented,
+                                .line = best->header.line,
+                                .above = best->header.above};
+    if (best->rank == RANK_NONE) {
+        layout.header = widest->excluded_line != 0 ? CSV_HEADER_COMMENTED : CSV_HEADER_MISSING;
+        layout.line = widest->excluded_line != 0 ? widest->excluded_line : widest->table.line;
+        layout.separator = widest->separator;
+        layout_columns(&layout, in, &widest->table, widest->separator);
+        return layout;
+    }
+    const struct layout_trial *other = best;
+    struct layout_record rival = layout_rival(in, wanted, best);
+    if (best->rank < RANK_FITS && widest->separator != best->separator &&
+        widest->table.line < layout.line && layout.line <= widest->table_end_line) {
+        other = widest; /* With another separator the line is a row of a table. */
+        rival = widest->table;
+    }
+    if (rival.line != 0) {
+        layout.header = CSV_HEADER_AMBIGUOUS;
+        layout.other_line = rival.line;
+        layout_columns(&layout, in, &rival, other->separator);
+    }
+    return layout;
+}
+
+struct csv_layout csv_layout_find(struct byte_reader *in, const struct csv_wanted *wanted)
+{
+    struct layout_trial best;
+    struct layout_trial widest;
+    for (size_t want = BYTES_CHUNK;; want *= 4) {
+        if (!byte_buffer(in, want)) {
+            return (struct csv_layout){.header = CSV_HEADER_NO_MEMORY};
+        }
+        layout_try_all(in, wanted, &best, &widest);
+        const bool table = widest.table_rows >= LAYOUT_TABLE_ROWS && widest.table.count > 1 &&
+                           !widest.table.spaced;
+        if (best.settled || table || in->ended || want >= CSV_TITLES_BYTES_MAX) {
+            return layout_decide(in, wanted, &best, &widest);
+        }
+    }
 }
 
 int csv_style_read(struct cli_context *ctx, struct cell_style *style)

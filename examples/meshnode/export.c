@@ -15,11 +15,13 @@ struct export_run {
     const char *collection;
     int32_t type; /* enum meshsync_collection_type. */
     struct cell_style style;
-    size_t fields;  /* Written of the row at hand. */
-    bool sheet;     /* --spreadsheet. */
-    bool long_text; /* One was too long for it. */
-    uint64_t runs;  /* Texts that a spreadsheet would run as formulas. */
-    uint64_t timed; /* Values whose end CSV has no column for. */
+    size_t fields; /* Written of the row at hand. */
+    bool sheet;    /* --spreadsheet. */
+    struct sheet_row row;
+    uint64_t encoded; /* Texts too long to protect otherwise, written as base64url. */
+    bool long_text;   /* One was too long for it. */
+    uint64_t runs;    /* Texts that a spreadsheet would run as formulas. */
+    uint64_t timed;   /* Values whose end CSV has no column for. */
 };
 
 static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
@@ -53,19 +55,8 @@ static void export_field(struct export_run *run, const char *text, size_t len)
     csv_write_field(&run->reading.ctx->io, text, len, run->style.separator);
 }
 
-static bool export_text(struct export_run *run, const char *text, size_t len)
-{
-    if (run->sheet) {
-        export_separate(run);
-        run->long_text = !sheet_write_field(&run->reading.ctx->io, text, len, run->style.separator);
-        return !run->long_text;
-    }
-    run->runs += sheet_runs(text, len) ? 1 : 0;
-    export_field(run, text, len);
-    return true;
-}
-
-static bool export_base64(struct export_run *run, meshsync_bytes bytes)
+/* Writes the field as "b64:" and base64url. False: no memory. */
+static bool export_write_base64(struct export_run *run, meshsync_bytes bytes)
 {
     char *encoded = base64_text(bytes.data, bytes.len);
     char *text = NULL;
@@ -74,9 +65,37 @@ static bool export_base64(struct export_run *run, meshsync_bytes bytes)
     if (len < 0) {
         return false;
     }
-    export_field(run, text, (size_t)len);
+    if (run->sheet) {
+        csv_write_quoted(&run->reading.ctx->io, text, (size_t)len);
+    } else {
+        csv_write_field(&run->reading.ctx->io, text, (size_t)len, run->style.separator);
+    }
     free(text);
     return true;
+}
+
+static bool export_base64(struct export_run *run, meshsync_bytes bytes)
+{
+    export_separate(run);
+    return export_write_base64(run, bytes);
+}
+
+static bool export_text(struct export_run *run, const char *text, size_t len)
+{
+    if (!run->sheet) {
+        run->runs += sheet_runs(text, len) ? 1 : 0;
+        export_field(run, text, len);
+        return true;
+    }
+    run->row.first = run->fields == 0;
+    export_separate(run);
+    if (sheet_write_field(&run->reading.ctx->io, &run->row, text, len)) {
+        return true;
+    }
+    run->long_text = sheet_runs(text, len);
+    run->encoded += run->long_text ? 0 : 1;
+    return !run->long_text &&
+           export_write_base64(run, (meshsync_bytes){(const uint8_t *)text, len});
 }
 
 /* Text as it is; what is no text, or would be taken for base64url, as "b64:" and base64url. */
@@ -110,7 +129,9 @@ static bool export_cell_value(struct export_run *run, const meshsync_value *valu
     if (point != NULL && run->style.decimal != '\0') {
         *point = run->style.decimal;
     }
-    if (run->sheet && value->type == MESHSYNC_VALUE_INT && strlen(text) > EXPORT_DIGITS_MAX) {
+    /* Spreadsheets would round the first, and take the second for a formula. */
+    if (run->sheet && ((value->type == MESHSYNC_VALUE_INT && strlen(text) > EXPORT_DIGITS_MAX) ||
+                       strcmp(text, "-inf") == 0)) {
         good = export_text(run, text, strlen(text));
     } else {
         export_field(run, text, strlen(text));
@@ -138,6 +159,7 @@ static bool export_csv(struct export_run *run, const meshsync_entry *entry)
     uint8_t part[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
     run->fields = 0;
+    run->row = (struct sheet_row){.separator = run->style.separator};
     if (meshsync_entry_part(entry->key, 0, part, &len) != MESHSYNC_OK ||
         !export_cell(run, (meshsync_bytes){part, len})) {
         return false;
@@ -252,6 +274,9 @@ int cmd_export(struct cli_context *ctx, int argc, char **argv)
         code = export_all(&run, csv);
         export_note(&run, "texts that a spreadsheet would run as formulas", run.runs,
                     "with --spreadsheet they stay texts there");
+        export_note(&run,
+                    "long texts written as base64url, since a part of them could run as a formula",
+                    run.encoded, "import reads them back");
         export_note(&run, "values with a time to live, which CSV leaves out", run.timed,
                     "--format jsonl keeps it");
     }

@@ -33,6 +33,7 @@ static void import_progress(struct import *import, bool last)
                    show_bytes(import->bytes, bytes), ctx->io.err_is_tty ? "\033[K" : "",
                    ctx->io.err_is_tty && !last ? "" : "\n");
     io_raw(&ctx->io, IO_ERR, line);
+    import->progress_open = ctx->io.err_is_tty && !last;
 }
 
 int import_fail(struct import *import, meshsync_status status, const char *words)
@@ -41,6 +42,9 @@ int import_fail(struct import *import, meshsync_status status, const char *words
     if (import->target.txn != NULL) {
         meshsync_txn_abort(import->target.txn);
         import->target.txn = NULL;
+    }
+    if (import->progress_open) {
+        io_raw(&import->ctx->io, IO_ERR, "\r\033[K");
     }
     if (import->rows == 0) {
         return cli_fail(import->ctx, status, "line %" PRIu64 ": %s; no row was committed",
@@ -310,10 +314,38 @@ static int import_check(struct cli_context *ctx, const char *format)
     if (cli_given(args, CLI_OPT_SPREADSHEET) && strcmp(format, "csv") != 0) {
         return cli_usage(ctx, "--spreadsheet goes with csv, and this is %s", format);
     }
+    if ((cli_given(args, CLI_OPT_SKIP_LINES) || cli_given(args, CLI_OPT_COMMENT)) &&
+        strcmp(format, "csv") != 0) {
+        return cli_usage(ctx, "--skip-lines and --comment go with csv, and this is %s", format);
+    }
     if (cli_given(args, CLI_OPT_LIST) && strcmp(format, "json") != 0) {
         return cli_usage(ctx, "--list goes with json, and this is %s", format);
     }
     return CLI_EXIT_DONE;
+}
+
+/* Reports options that had no effect, and rows that may not be meant as data. */
+static void import_warn(const struct import *import)
+{
+    struct cli_context *ctx = import->ctx;
+    const int32_t type = import->target.type;
+    char number[32];
+    if (import->untyped && cli_given(&ctx->args, CLI_OPT_DECIMAL)) {
+        cli_warn(
+            ctx,
+            "--decimal has no effect: with --key, or without a 'type' column, every field is text");
+    }
+    if ((type == MESHSYNC_COUNTER || type == MESHSYNC_SET) &&
+        cli_given(&ctx->args, CLI_OPT_REPLACE)) {
+        cli_warn(ctx, "--replace has no effect on a %s: every row is added",
+                 collection_type_name(type));
+    }
+    if (import->commented_rows > 0) {
+        cli_warn(
+            ctx,
+            "rows that look like comments were imported as data: %s; --comment TEXT skips them",
+            group_digits(import->commented_rows, number));
+    }
 }
 
 static int import_file(struct import *import, const char *format)
@@ -327,8 +359,9 @@ static int import_file(struct import *import, const char *format)
     if (code == CLI_EXIT_DONE) {
         code = import_commit(import, import->ack.ack);
     }
-    import_progress(import, true);
     if (code == CLI_EXIT_DONE) {
+        import_progress(import, true);
+        import_warn(import);
         code = await_peers(import->ctx, import->space, &import->ack, &import->token);
     }
     return code == CLI_EXIT_DONE ? import_answer(import) : code;

@@ -20,9 +20,12 @@ struct import {
     uint64_t line_committed;   /* Everything up to this line is committed. */
     uint64_t line;             /* Of the row at hand. */
     uint64_t rows, txns, bytes;
-    uint64_t replaced; /* Rows that took the place of others, with --replace. */
-    uint64_t titles;   /* Records above the names of the columns, or with these again. */
-    bool sums;         /* The last row looks like sums of the others. */
+    uint64_t replaced;       /* Rows that took the place of others, with --replace. */
+    uint64_t titles;         /* Records above the names of the columns, or with these again. */
+    uint64_t commented_rows; /* Rows that look like comments, below a header with comments. */
+    bool untyped;            /* A table without a type column: every field is text. */
+    bool progress_open;      /* The terminal shows a progress line without its newline. */
+    bool sums;               /* The last row looks like sums of the others. */
     char unread[CSV_COLUMNS_BYTES]; /* Columns that have no place in the collection. */
     uint64_t begin_ms, shown_ms;
 };

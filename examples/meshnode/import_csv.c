@@ -1,14 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tables: the names of their columns, and a row for each record. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "held.h"
 #include "import.h"
 
 /* What 'export' writes, by the names of its columns. */
 enum table_role { TABLE_KEY, TABLE_VALUE, TABLE_TYPE, TABLE_FIELD, TABLE_ROLES };
 static const char *const table_roles[TABLE_ROLES] = {"key", "value", "type", "field"};
+
+enum {
+    TABLE_FIRST_ROWS = 100,       /* Among these, a bad record may mean a wrong header. */
+    TABLE_COMMENT_BYTES_MAX = 255 /* Of --comment: well within what byte_starts() can compare. */
+};
 
 struct table {
     struct import *import;
@@ -16,9 +23,13 @@ struct table {
     struct cell_style style;
     char **names; /* Of the columns, without spaces around them; owned, also each. */
     size_t count;
-    int roles[TABLE_ROLES];                           /* Columns, or -1. Without --key only. */
-    int key;                                          /* Column of the key. */
-    char words[CELL_WORDS_BYTES + CSV_COLUMNS_BYTES]; /* Room for what is wrong. */
+    int roles[TABLE_ROLES];                  /* Columns, or -1. Without --key only. */
+    int key;                                 /* Column of the key. */
+    const char *comments[CLI_GIVEN_MAX + 1]; /* Of --comment, ended by NULL. */
+    uint64_t skip_lines;
+    uint64_t header_line;
+    bool commented;                                       /* There are comments above the header. */
+    char words[2 * CELL_WORDS_BYTES + CSV_COLUMNS_BYTES]; /* Room for what is wrong. */
 };
 
 static void table_fini(struct table *table)
@@ -87,40 +98,85 @@ static bool table_find(struct table *table)
     return table->key >= 0 && (import->key != NULL || table->roles[TABLE_VALUE] >= 0);
 }
 
-static const char *table_missing(struct table *table, const char *columns)
+/* Explains why no line was taken as the header. */
+static const char *table_no_header(struct table *table, const struct csv_layout *layout)
 {
     const char *key = table->import->key;
-    (void)snprintf(table->words, sizeof table->words, "%s%.64s%s; the columns are %s",
-                   key != NULL ? "no column is named '" : "no columns are named 'key' and ",
-                   key != NULL ? key : "'value': --key NAME says which one is the key",
-                   key != NULL ? "'" : "", columns);
+    table->import->line = layout->line;
+    if (layout->header == CSV_HEADER_AMBIGUOUS) {
+        (void)snprintf(table->words, sizeof table->words,
+                       "this line may be the header, or a row of a table whose columns are %s "
+                       "(line %" PRIu64 "): if it is the header, add --skip-lines %" PRIu64
+                       " (or --comment TEXT); otherwise name one of those columns with --key",
+                       layout->columns, layout->other_line, layout->line - 1);
+    } else if (layout->header == CSV_HEADER_COMMENTED) {
+        (void)snprintf(table->words, sizeof table->words,
+                       "this line looks like the header, but --comment skips it: use --skip-lines "
+                       "%" PRIu64 " instead",
+                       layout->line - 1);
+    } else {
+        (void)snprintf(table->words, sizeof table->words,
+                       "%s%.64s%s; the columns are %s; if the header is another line, skip the "
+                       "lines above it with --skip-lines N or --comment TEXT",
+                       key != NULL ? "no column is named '" : "no columns are named 'key' and ",
+                       key != NULL ? key : "'value': --key NAME says which one is the key",
+                       key != NULL ? "'" : "", layout->columns);
+    }
     return table->words;
+}
+
+/* Reads the header into table->csv. Words on failure. */
+static const char *table_header(struct table *table, struct byte_reader *bytes,
+                                struct csv_layout *layout)
+{
+    struct import *import = table->import;
+    const struct csv_wanted wanted = {
+        .names = {import->key != NULL ? import->key : table_roles[TABLE_KEY],
+                  import->key != NULL ? NULL : table_roles[TABLE_VALUE]},
+        .comments = table->comments,
+        .separator = table->style.separator};
+    const char *wrong = NULL;
+    while (bytes->line <= table->skip_lines && byte_peek(bytes) != BYTES_END) {
+        byte_skip_line(bytes);
+    }
+    *layout = csv_layout_find(bytes, &wanted);
+    import->line = bytes->line;
+    if (layout->header == CSV_HEADER_NO_MEMORY) {
+        return HELD_WORDS;
+    }
+    /* The header may be behind a byte that cannot be decoded. */
+    const bool undecoded = layout->header == CSV_HEADER_MISSING && bytes->source.wrong[0] != '\0';
+    if (layout->header != CSV_HEADER_FOUND && layout->line != 0 && !undecoded) {
+        return table_no_header(table, layout);
+    }
+    while ((undecoded || bytes->line < layout->line) && byte_peek(bytes) != BYTES_END) {
+        byte_skip_line(bytes);
+    }
+    csv_reader_init(&table->csv, bytes, layout->separator);
+    table->csv.comments = table->comments;
+    const int got = csv_reader_next(&table->csv, &wrong);
+    import->line = table->csv.line;
+    if (got < 0 || (got > 0 && table_find(table))) {
+        return wrong;
+    }
+    return table->skip_lines > 0 || table->comments[0] != NULL
+               ? "a line that names the columns is missing: check --skip-lines and --comment"
+               : "a line that names the columns is missing";
 }
 
 /* Comes to the records below the names of the columns. Words on failure. */
 static const char *table_begin(struct table *table, struct byte_reader *bytes)
 {
     struct import *import = table->import;
-    const char *const wanted[] = {import->key != NULL ? import->key : table_roles[TABLE_KEY],
-                                  table_roles[TABLE_VALUE]};
-    struct csv_layout layout =
-        csv_layout_find(bytes, table->style.separator, wanted, import->key != NULL ? 1 : 2);
-    const char *wrong = NULL;
-    csv_reader_init(&table->csv, bytes, layout.separator);
+    struct csv_layout layout;
+    const char *wrong = table_header(table, bytes, &layout);
+    if (wrong != NULL) {
+        return wrong;
+    }
     table->style.separator = layout.separator;
-    import->titles = layout.found ? layout.above : 0;
-    int got = csv_reader_next(&table->csv, &wrong);
-    for (uint64_t i = 0; i < import->titles && got > 0; i++) {
-        got = csv_reader_next(&table->csv, &wrong);
-    }
-    import->line = table->csv.line;
-    if (got <= 0) {
-        return got < 0 ? wrong : "a line that names the columns is missing";
-    }
-    /* A very long record is seen whole only now. */
-    if (!table_find(table)) {
-        return table_missing(table, layout.columns);
-    }
+    table->header_line = layout.line;
+    table->commented = layout.commented;
+    import->titles = layout.above;
     wrong = table_names(table);
     if (wrong == NULL && import->key == NULL) {
         table_unread(table);
@@ -128,6 +184,7 @@ static const char *table_begin(struct table *table, struct byte_reader *bytes)
         import->key = table->names[table->key]; /* Which may have other letters. */
     }
     table->csv.spaced = layout.spaced;
+    import->untyped = table->roles[TABLE_TYPE] < 0;
     return wrong;
 }
 
@@ -288,17 +345,6 @@ static bool table_object(struct table *table, json_t *row)
     return true;
 }
 
-/* Fields from this one on have nothing in them. */
-static bool table_blank(const struct csv_reader *csv, size_t from)
-{
-    for (size_t i = from; i < csv->fields_count; i++) {
-        if (csv->fields[i].len > 0 && !cell_is(csv->fields[i].data, csv->fields[i].len, "")) {
-            return false;
-        }
-    }
-    return true;
-}
-
 /* Tables that were put together have the names of the columns again. */
 static bool table_repeats(const struct table *table)
 {
@@ -310,24 +356,41 @@ static bool table_repeats(const struct table *table)
     return same;
 }
 
+/* Explains a record of the wrong width. mark: by which it looks like a comment, or NULL. */
+static const char *table_misfit(struct table *table, const char *mark)
+{
+    const struct import *import = table->import;
+    char remedy[160] = "";
+    if (mark != NULL) {
+        (void)snprintf(remedy, sizeof remedy, "; if it is a comment, add --comment '%s'", mark);
+    } else if (import->rows + import->rows_pending < TABLE_FIRST_ROWS) {
+        (void)snprintf(remedy, sizeof remedy,
+                       "; if line %" PRIu64 " is not the header, use --skip-lines N or --comment "
+                       "TEXT; if the separator is wrong, --separator C",
+                       table->header_line);
+    }
+    (void)snprintf(table->words, sizeof table->words, "the record has %zu fields, the header %zu%s",
+                   table->csv.fields_count, table->count, remedy);
+    return table->words;
+}
+
 static int table_record(struct table *table)
 {
     struct import *import = table->import;
     const struct csv_reader *csv = &table->csv;
+    const char *mark = csv_comment_mark(csv->fields[0].data, csv->fields[0].len);
     import->line = csv->line;
-    if (table_blank(csv, 0)) {
+    if (csv_blank(csv, 0)) {
         return CLI_EXIT_DONE; /* An empty row of a spreadsheet. */
     }
     if (table_repeats(table)) {
         import->titles++;
         return CLI_EXIT_DONE;
     }
-    if (csv->fields_count < table->count || !table_blank(csv, table->count)) {
-        (void)snprintf(table->words, sizeof table->words,
-                       "the record has %zu fields, the header %zu", csv->fields_count,
-                       table->count);
-        return import_fail(import, MESHSYNC_E_INVALID, table->words);
+    if (csv->fields_count < table->count || !csv_blank(csv, table->count)) {
+        return import_fail(import, MESHSYNC_E_INVALID, table_misfit(table, mark));
     }
+    import->commented_rows += table->commented && mark != NULL ? 1 : 0;
     json_t *row = json_object();
     (void)snprintf(table->words, sizeof table->words,
                    "a field is no valid base64url or dotted path");
@@ -360,11 +423,32 @@ static int table_records(struct table *table)
     return code;
 }
 
+/* Reads the options that describe the table. An exit code. */
+static int table_options(struct table *table)
+{
+    struct cli_context *ctx = table->import->ctx;
+    const char *skip = cli_text(&ctx->args, CLI_OPT_SKIP_LINES);
+    const char *comment = NULL;
+    if (skip != NULL && !parse_u64(skip, INT64_MAX, &table->skip_lines)) {
+        return cli_usage(ctx, "--skip-lines takes a number of lines, not '%s'", skip);
+    }
+    for (int i = 0; (comment = cli_text_at(&ctx->args, CLI_OPT_COMMENT, i)) != NULL; i++) {
+        if (comment[0] == '\0' || strlen(comment) > TABLE_COMMENT_BYTES_MAX ||
+            strpbrk(comment, "\r\n") != NULL) {
+            return cli_usage(ctx,
+                             "--comment takes the start of a line, such as '#', of 1 to %d bytes",
+                             TABLE_COMMENT_BYTES_MAX);
+        }
+        table->comments[i] = comment;
+    }
+    return csv_style_read(ctx, &table->style);
+}
+
 int import_csv(struct import *import)
 {
     struct byte_reader bytes;
     struct table table = {.import = import};
-    int code = csv_style_read(import->ctx, &table.style);
+    int code = table_options(&table);
     if (code != CLI_EXIT_DONE) {
         return code;
     }

@@ -2,7 +2,12 @@
 /*
  * Texts that a spreadsheet would take for a formula, a number, a date or a truth value. In a table
  * for spreadsheets each of them is the formula that gives exactly this text: ="007".
+ *
+ * A spreadsheet may split on another character than the file's separator. It then ignores the quotes
+ * around a field, and starts a cell after each comma, semicolon, tab or line break within it. So no
+ * formula sign may follow one of those: a;=b is written as ="a;"&"=b".
  */
+#include <ctype.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -14,20 +19,58 @@ enum {
     SHEET_LETTERS_MAX = 64    /* Bytes of letters: no date or number in any language has more. */
 };
 
-bool sheet_runs(const char *text, size_t len)
+static bool sheet_sign(const char *text, size_t len)
 {
-    static const char *const signs[] = {"=", "+", "-", "@", "\uff1d", "\uff0b", "\uff0d", "\uff20"};
-    while (len > 0 && (uint8_t)text[0] <= ' ') {
-        text++;
-        len--;
-    }
-    for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
-        size_t sign = strlen(signs[i]);
-        if (len >= sign && memcmp(text, signs[i], sign) == 0) {
+    static const char *const wide[] = {"\uff1d", "\uff0b", "\uff0d", "\uff20"};
+    for (size_t i = 0; len >= 3 && text[0] == wide[0][0] && i < sizeof wide / sizeof wide[0]; i++) {
+        if (memcmp(text, wide[i], 3) == 0) {
             return true;
         }
     }
-    return false;
+    return len > 0 && (text[0] == '=' || text[0] == '+' || text[0] == '-' || text[0] == '@');
+}
+
+/* Length of a first character that a spreadsheet may trim: a control, a Unicode space or a byte
+ * order mark. 0: it is another. */
+static size_t sheet_blank(const char *text, size_t len)
+{
+    const uint8_t *at = (const uint8_t *)text;
+    if (len >= 2 && at[0] == 0xc2) {
+        return at[1] <= 0xa0 ? 2 : 0;
+    }
+    if (len >= 3 && (at[0] & 0xf0) == 0xe0) {
+        const uint32_t code = (at[0] & 0xfu) << 12 | (at[1] & 0x3fu) << 6 | (at[2] & 0x3fu);
+        const bool blank = (code >= 0x2000 && code <= 0x200b) || code == 0x2028 || code == 0x2029 ||
+                           code == 0x202f || code == 0x205f || code == 0x1680 || code == 0x3000 ||
+                           code == 0xfeff;
+        return blank ? 3 : 0;
+    }
+    return len > 0 && at[0] <= ' ' ? 1 : 0;
+}
+
+/* Offset of the first character that is not blank. */
+static size_t sheet_start(const char *text, size_t len)
+{
+    size_t at = 0;
+    for (size_t step = 0; (step = sheet_blank(text + at, len - at)) > 0;) {
+        at += step;
+    }
+    return at;
+}
+
+bool sheet_runs(const char *text, size_t len)
+{
+    const size_t at = sheet_start(text, len);
+    return sheet_sign(text + at, len - at);
+}
+
+/* Could a cell still start with the character after the first of text? before: it could with that
+ * first one. */
+static bool sheet_cell_starts(bool before, const char *text, size_t len)
+{
+    const char c = text[0];
+    return c == ',' || c == ';' || c == '\t' || c == '\n' || c == '\r' ||
+           (before && (c == '"' || sheet_blank(text, len) > 0));
 }
 
 /* Also those of other scripts, which spreadsheets read, too. */
@@ -86,16 +129,18 @@ static size_t sheet_signs(char *formula, size_t at, const char *signs)
 static size_t sheet_formula(const char *text, size_t len, char formula[3 * SHEET_FORMULA_MAX])
 {
     size_t at = sheet_signs(formula, 0, "=\"");
-    size_t count = 2; /* Characters, as UTF-16 has them. */
-    size_t piece = 0; /* Those of the piece at hand. */
+    size_t count = 2;    /* Characters, as UTF-16 has them. */
+    size_t piece = 0;    /* Those of the piece at hand. */
+    bool starts = false; /* As sheet_cell_starts() says. */
     for (size_t i = 0; i < len;) {
         size_t step = sheet_step(text[i]);
         size_t wide = text[i] == '"' || step == 4 ? 2 : 1;
-        if (piece + wide > SHEET_PIECE_MAX) {
+        if (piece + wide > SHEET_PIECE_MAX || (starts && sheet_sign(text + i, len - i))) {
             at = sheet_signs(formula, at, "\"&\"");
             count += 3;
             piece = 0;
         }
+        starts = sheet_cell_starts(starts, text + i, len - i);
         piece += wide;
         count += wide;
         if (count + 4 > SHEET_FORMULA_MAX || step > len - i) { /* Room for &, and the end. */
@@ -112,16 +157,41 @@ static size_t sheet_formula(const char *text, size_t len, char formula[3 * SHEET
     return at;
 }
 
-bool sheet_write_field(struct io *io, const char *text, size_t len, char separator)
+/* Would a part of the text start a formula after a split on the wrong character? */
+static bool sheet_splits(const struct sheet_row *row, const char *text, size_t len)
+{
+    bool starts = row->first;
+    for (size_t i = 0; i < len; i += sheet_step(text[i])) {
+        if (starts && sheet_sign(text + i, len - i)) {
+            return true;
+        }
+        starts = sheet_cell_starts(starts, text + i, len - i);
+    }
+    /* Such a cell goes on with the separator and the next field. */
+    return starts && (sheet_blank(&row->separator, 1) > 0 || sheet_sign(&row->separator, 1));
+}
+
+/* After such a split, a formula in the first field takes in the rest of the line. Could this text
+ * continue it? Any other makes it a syntax error. */
+static bool sheet_continues(const struct sheet_row *row, const char *text, size_t len)
+{
+    const size_t at = sheet_start(text, len);
+    return row->formula && at < len && ispunct((uint8_t)text[at]) && text[at] != '{' &&
+           text[at] != '[';
+}
+
+bool sheet_write_field(struct io *io, struct sheet_row *row, const char *text, size_t len)
 {
     char formula[3 * SHEET_FORMULA_MAX];
-    if (!sheet_changes(text, len)) {
-        csv_write_field(io, text, len, separator);
+    if (!sheet_changes(text, len) && !sheet_splits(row, text, len) &&
+        !sheet_continues(row, text, len)) {
+        csv_write_quoted(io, text, len);
         return true;
     }
-    size_t formula_len = sheet_formula(text, len, formula);
+    const size_t formula_len = sheet_formula(text, len, formula);
     if (formula_len > 0) {
-        csv_write_field(io, formula, formula_len, separator);
+        csv_write_quoted(io, formula, formula_len);
+        row->formula = row->formula || row->first;
     }
     return formula_len > 0;
 }

@@ -77,9 +77,7 @@ static int csv_copy(struct io *io, struct io *to)
     struct csv_reader reader;
     const char *wrong = NULL;
     int records = 0;
-    static const char *const wanted[] = {"key", "value"};
     kit_must(byte_reader_init(&bytes, io, NULL));
-    (void)csv_layout_find(&bytes, 0, wanted, 2); /* Takes nothing. */
     csv_reader_init(&reader, &bytes, ',');
     int result = csv_reader_next(&reader, &wrong);
     while (result > 0) {
