@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "durations.h"
 #include "escape.h"
 
 static const char *const collection_types[] = {
@@ -119,10 +120,7 @@ int read_timeout(struct cli_context *ctx, uint64_t default_ms, uint64_t *timeout
 {
     const char *text = cli_text(&ctx->args, CLI_OPT_TIMEOUT);
     *timeout_ms = default_ms;
-    if (text != NULL && !parse_seconds(text, timeout_ms)) {
-        return cli_usage(ctx, "--timeout takes seconds such as 5 or 0.5, not '%s'", text);
-    }
-    return CLI_EXIT_DONE;
+    return text != NULL ? read_seconds(ctx, "--timeout", text, timeout_ms) : CLI_EXIT_DONE;
 }
 
 int read_ack(struct cli_context *ctx, struct write_ack *ack)

@@ -184,7 +184,10 @@ bool io_write_all(int fd, const void *data, size_t len)
 
 static bool process_write(void *self, enum io_stream stream, const void *data, size_t len)
 {
-    (void)self;
+    const struct io_process *process = self;
+    if (stream == IO_DATA) {
+        return io_write_all(process->data_fd, data, len);
+    }
     bool wrote = io_write_all(stream == IO_OUT ? STDOUT_FILENO : STDERR_FILENO, data, len);
     if (!wrote && stream == IO_OUT && errno != EPIPE) { /* Who left did not want the rest. */
         (void)dprintf(STDERR_FILENO, "meshnode: the output cannot be written: %s\n",

@@ -13,7 +13,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-enum io_stream { IO_OUT = 0, IO_ERR = 1 };
+enum io_stream { IO_OUT = 0, IO_ERR = 1, IO_DATA = 2 /* A backup or bundle: streams.h. */ };
 
 enum { IO_BUFFER_BYTES = 64 * 1024 };
 
@@ -63,6 +63,7 @@ bool io_alive(struct io *io);
 /* Of this process: its standard output and error, and fd as input. */
 struct io_process {
     int in_fd;
+    int data_fd; /* Of IO_DATA. */
 };
 extern const struct io_ops io_process_ops;
 
