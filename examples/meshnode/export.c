@@ -129,9 +129,10 @@ static bool export_cell_value(struct export_run *run, const meshsync_value *valu
     if (point != NULL && run->style.decimal != '\0') {
         *point = run->style.decimal;
     }
-    /* Spreadsheets would round the first, and take the second for a formula. */
-    if (run->sheet && ((value->type == MESHSYNC_VALUE_INT && strlen(text) > EXPORT_DIGITS_MAX) ||
-                       strcmp(text, "-inf") == 0)) {
+    /* Spreadsheets round long integers and run -inf; arrays and rows are text with commas. */
+    const bool as_text = (value->type == MESHSYNC_VALUE_INT && strlen(text) > EXPORT_DIGITS_MAX) ||
+                         strcmp(text, "-inf") == 0 || text[0] == '{';
+    if (run->sheet && as_text) {
         good = export_text(run, text, strlen(text));
     } else {
         export_field(run, text, strlen(text));
@@ -274,8 +275,7 @@ int cmd_export(struct cli_context *ctx, int argc, char **argv)
         code = export_all(&run, csv);
         export_note(&run, "texts that a spreadsheet would run as formulas", run.runs,
                     "with --spreadsheet they stay texts there");
-        export_note(&run,
-                    "long texts written as base64url, since a part of them could run as a formula",
+        export_note(&run, "texts too long to protect from the spreadsheet, written as base64url",
                     run.encoded, "import reads them back");
         export_note(&run, "values with a time to live, which CSV leaves out", run.timed,
                     "--format jsonl keeps it");

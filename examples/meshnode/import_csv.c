@@ -233,14 +233,22 @@ static json_t *table_field(const struct text *field)
     return parts;
 }
 
-/* An array or a row, as export writes it. */
-static json_t *table_json(struct table *table, const char *text, size_t len)
+/* An array or a row, as export writes it: JSON, or "b64:" and base64url of that. */
+static json_t *table_json(struct table *table, const struct text *field)
 {
     struct json_wrong wrong;
-    json_t *json = json_read(text, len, &wrong);
-    if (json == NULL) {
-        (void)snprintf(table->words, sizeof table->words, "the value is no JSON: %s", wrong.words);
+    struct owned_bytes text = {.memory = NULL};
+    json_t *cell = table_cell(field);
+    json_t *json = NULL;
+    if (cell != NULL && bytes_from_json(cell, &text) == NULL) {
+        json = json_read((const char *)text.bytes.data, text.bytes.len, &wrong);
+        if (json == NULL) {
+            (void)snprintf(table->words, sizeof table->words, "the value is no JSON: %s",
+                           wrong.words);
+        }
     }
+    owned_bytes_fini(&text);
+    json_decref(cell);
     return json;
 }
 
@@ -269,7 +277,7 @@ static json_t *table_typed(struct table *table, const struct text *field, int32_
                        cell_show(text, field->len, shown));
         return NULL;
     case MESHSYNC_VALUE_ARRAY:
-    case MESHSYNC_VALUE_ROW: return table_json(table, text, field->len);
+    case MESHSYNC_VALUE_ROW: return table_json(table, field);
     case MESHSYNC_VALUE_BYTES:
     case MESHSYNC_VALUE_STRING:
     case MESHSYNC_VALUE_JSON:

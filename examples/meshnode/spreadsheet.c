@@ -89,7 +89,8 @@ static bool sheet_digit(const char *text, size_t len)
 
 /*
  * How dates are written depends on the language of the spreadsheet. So every short text with a
- * digit counts, and one with #, as in #N/A. Several lines are no number or date.
+ * digit counts, and one with #, as in #N/A. Several lines, or a JSON object, are no number or
+ * date.
  */
 static bool sheet_changes(const char *text, size_t len)
 {
@@ -105,7 +106,7 @@ static bool sheet_changes(const char *text, size_t len)
         digits = digits || text[i] == '#' || sheet_digit(text + i, len - i);
         letters += (uint8_t)text[i] >= 'A' ? 1 : 0;
     }
-    return (digits && letters <= SHEET_LETTERS_MAX) || sheet_runs(text, len) ||
+    return (digits && letters <= SHEET_LETTERS_MAX && text[0] != '{') || sheet_runs(text, len) ||
            cell_bool(text, len, &truth, words);
 }
 

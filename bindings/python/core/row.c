@@ -7,6 +7,24 @@
 
 #include <string.h>
 
+/* As PyErr_Format(), for messages with names of tables and columns, which other devices choose. */
+static void row_raise(PyObject *type, const char *format, ...)
+{
+    va_list list;
+    PyErr_Clear();
+    va_start(list, format);
+    PyObject *raw = PyUnicode_FromFormatV(format, list);
+    va_end(list);
+    PyObject *module = raw != NULL ? PyImport_ImportModule("meshsync._escape") : NULL;
+    PyObject *message = module != NULL ? PyObject_CallMethod(module, "escaped", "O", raw) : NULL;
+    if (message != NULL) {
+        PyErr_SetObject(type, message);
+    }
+    Py_XDECREF(message);
+    Py_XDECREF(module);
+    Py_XDECREF(raw);
+}
+
 static const struct {
     const char *name;
     int64_t least, most; /* Of whole numbers. */
@@ -41,7 +59,7 @@ int core_row_kinds(struct core_table *table, PyObject *columns)
 {
     const Py_ssize_t count = PyTuple_Size(columns);
     if (count < 1 || count > CORE_COLUMNS_MAX) {
-        PyErr_Format(PyExc_ValueError, "a schema has 1 to %d columns", CORE_COLUMNS_MAX);
+        row_raise(PyExc_ValueError, "a schema has 1 to %d columns", CORE_COLUMNS_MAX);
         return -1;
     }
     table->kinds = PyMem_Malloc((size_t)count);
@@ -62,7 +80,7 @@ int core_row_kinds(struct core_table *table, PyObject *columns)
         }
         PyObject *text = found == CORE_KINDS ? NULL : PyUnicode_InternFromString(name);
         if (text == NULL || PyTuple_SetItem(table->columns, i, text) != 0) {
-            PyErr_Format(PyExc_ValueError, "column %s: %s is no kind of a column", name, kind);
+            row_raise(PyExc_ValueError, "column %s: %s is no kind of a column", name, kind);
             return -1;
         }
         table->kinds[i] = (uint8_t)found;
@@ -73,10 +91,9 @@ int core_row_kinds(struct core_table *table, PyObject *columns)
 static int row_wrong(const struct core_table *table, Py_ssize_t column, PyObject *value)
 {
     if (!PyErr_Occurred() || PyErr_ExceptionMatches(PyExc_TypeError)) {
-        PyErr_Clear();
-        PyErr_Format(PyExc_TypeError, "table %s, column %U: %R is no %s", table->name,
-                     PyTuple_GetItem(table->columns, column), value,
-                     row_kinds[table->kinds[column]].name);
+        row_raise(PyExc_TypeError, "table %s, column %U: %R is no %s", table->name,
+                  PyTuple_GetItem(table->columns, column), value,
+                  row_kinds[table->kinds[column]].name);
     }
     return -1;
 }
@@ -94,9 +111,8 @@ static int row_put_int(const struct core_table *table, Py_ssize_t column, PyObje
     const long long number = PyLong_AsLongLongAndOverflow(whole, &overflow);
     Py_DECREF(whole);
     if (overflow != 0 || !core_kind_fits(kind, number)) {
-        PyErr_Format(PyExc_OverflowError, "table %s, column %U: %R does not fit into %s",
-                     table->name, PyTuple_GetItem(table->columns, column), value,
-                     row_kinds[kind].name);
+        row_raise(PyExc_OverflowError, "table %s, column %U: %R does not fit into %s", table->name,
+                  PyTuple_GetItem(table->columns, column), value, row_kinds[kind].name);
         return -1;
     }
     return core_mp_put_int(out, number) ? 0 : -1;
@@ -139,8 +155,8 @@ static int row_unknown(const struct core_table *table, PyObject *row)
         const int known = PySequence_Contains(table->columns, name);
         if (known <= 0) {
             if (known == 0) {
-                PyErr_Format(PyExc_ValueError, "table %s has no column %R: it has %R", table->name,
-                             name, table->columns);
+                row_raise(PyExc_ValueError, "table %s has no column %R: it has %R", table->name,
+                          name, table->columns);
             }
             return -1;
         }
@@ -154,9 +170,8 @@ int core_row_from(const struct core_table *table, PyObject *row, struct core_val
     const bool named = PyDict_Check(row);
     memset(out, 0, sizeof *out);
     if (!named && (!PyTuple_Check(row) || PyTuple_Size(row) != count)) {
-        PyErr_Format(PyExc_TypeError,
-                     "table %s has rows: give a dict, or a tuple of all %zd columns", table->name,
-                     count);
+        row_raise(PyExc_TypeError, "table %s has rows: give a dict, or a tuple of all %zd columns",
+                  table->name, count);
         return -1;
     }
     Py_ssize_t found = 0;

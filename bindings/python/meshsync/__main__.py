@@ -10,6 +10,7 @@ import sys
 import meshsync as ms
 
 from . import _core
+from ._escape import escaped
 
 
 def meshnode() -> None:
@@ -35,9 +36,10 @@ def main() -> None:
         print(f"{node.path}: node {node.id}, {node.stats()['store_used_bytes'] / 2**20:.1f} MiB")
         for name in node.spaces():
             space = node.space(name)
-            print(f"  {name}: digest {space.digest[:16]}, {space.info()['members']} members")
+            print(f"  {escaped(name)}: digest {space.digest[:16]}, "
+                  f"{space.info()['members']} members")
             for table, kind in space.tables().items():
-                print(f"    {table}: {kind}")
+                print(f"    {escaped(table)}: {kind}")
 
 
 if __name__ == "__main__":

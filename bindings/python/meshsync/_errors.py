@@ -5,6 +5,8 @@ from __future__ import annotations
 
 import threading
 
+from ._escape import escaped
+
 
 class Error(Exception):
     """A call of meshsync failed. The message names the cause and the cure."""
@@ -17,7 +19,7 @@ class Error(Exception):
     """The system's error number that caused it, if there is one."""
 
     def __str__(self) -> str:
-        return str(self.args[0]) if self.args else ""
+        return escaped(str(self.args[0])) if self.args else ""
 
 
 class Invalid(Error, ValueError):
