@@ -42,7 +42,8 @@ typedef struct meshsync_compact_report {
     uint64_t changes;     /**< Changes that were forgotten. */
     uint64_t bytes;       /**< By how much the store uses less of its file than before. The file
                                stays as large until meshsync_shrink(); new data goes into it. */
-    uint64_t looked_at;   /**< Changes that were looked at, or in a dry run would be. */
+    uint64_t looked_at;   /**< Changes that were looked at, including all that were discarded or
+                               trimmed. In a dry run: those that no earlier run has looked at. */
     uint64_t readable_ms; /**< Unix milliseconds from which on versions can be read; 0: all can. */
     uint64_t held_ms;     /**< Unix milliseconds: when the tag was made, the first change that the
                                device lacks, or the beginning of the history to keep; 0: nothing

@@ -22,6 +22,7 @@ struct compact_plan {
     uint32_t collection; /* Whose it is (log/floors.h). */
     uint64_t keep_ms;
     struct msy_keep keep;
+    uint64_t from;      /* The floor before this run. */
     uint64_t wanted;    /* keep.lsn if administrators had signed for all. */
     uint64_t looked_at; /* Changes from the floor up to keep.lsn. */
     bool trims;         /* An earlier run was stopped before it had trimmed all. */
@@ -86,6 +87,7 @@ static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn
         status = msy_keep_final(&in, wish->judge, node->id, &plan->keep);
     }
     if (status == MESHSYNC_OK) {
+        plan->from = floor.lsn;
         status = msy_keep_count(txn, space->number, floor.lsn, plan->keep.lsn, &plan->looked_at);
     }
     return status == MESHSYNC_OK
@@ -241,6 +243,7 @@ struct compact_job {
     bool others;          /* Also collections whose policy says nothing. */
     bool waited;          /* For administrators: once is enough. */
     uint64_t shortest_ms; /* Lowered to the histories of policies. */
+    uint64_t from, until; /* The longest stretch of the log that a floor has passed. */
     meshsync_compact_report *report;
 };
 
@@ -250,6 +253,7 @@ static meshsync_status compact_floor(struct compact_job *job, struct compact_pla
     meshsync_compact_report *report = job->report;
     const uint64_t looked_at = report->looked_at; /* All floors pass the same changes. */
     meshsync_status status = compact_plan(job->space, plan, error);
+    const uint64_t from = plan->from;
     report->looked_at = status == MESHSYNC_OK && job->options.dry_run != 0 ? plan->looked_at : 0;
     if (status == MESHSYNC_OK && job->options.dry_run == 0) {
         status = compact_round(job->space, plan, job->asked ? 1 : COMPACT_ASK_BYTES, report, error);
@@ -263,8 +267,31 @@ static meshsync_status compact_floor(struct compact_job *job, struct compact_pla
             }
         }
     }
-    report->looked_at = looked_at > report->looked_at ? looked_at : report->looked_at;
+    if (report->looked_at > looked_at) {
+        job->from = from;
+        job->until = plan->keep.lsn;
+    } else {
+        report->looked_at = looked_at;
+    }
     return status;
+}
+
+/* A run also discards and trims changes that an earlier run has passed, once their values are
+ * superseded. So it has looked at all that it discarded, and at those that it passed and kept. */
+static meshsync_status compact_recount(const struct compact_job *job, meshsync_error *error)
+{
+    meshsync_compact_report *report = job->report;
+    struct msy_store_txn *txn = NULL;
+    uint64_t kept = 0;
+    meshsync_status status = msy_node_begin_read(job->space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    /* The work is done: a damaged record only ends the count. */
+    (void)msy_keep_count(txn, job->space->number, job->from, job->until, &kept);
+    msy_node_end_read(txn);
+    report->looked_at = report->changes + (kept > report->trimmed ? kept : report->trimmed);
+    return MESHSYNC_OK;
 }
 
 /* ---- One space ---- */
@@ -356,7 +383,10 @@ meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_
 {
     struct compact_job job = {
         .space = space, .options = *options, .asked = true, .others = true, .report = report};
-    return compact_space(&job, error);
+    meshsync_status status = compact_space(&job, error);
+    return status == MESHSYNC_OK && report->changes + report->trimmed > 0
+               ? compact_recount(&job, error)
+               : status;
 }
 
 /* ---- By itself ---- */
