@@ -61,7 +61,7 @@ void columns_print(struct cli_context *ctx, meshsync_space *space, const char *c
     }
 }
 
-/* Reads one NAME:TYPE, perhaps after spaces. False: there is no name, or a part is too long. */
+/* Reads one NAME:TYPE, perhaps after spaces. False: no name, too long, or not UTF-8. */
 static bool column_read(const char *text, size_t len, meshsync_field *field)
 {
     for (; len > 0 && text[0] == ' '; len--) {
@@ -78,7 +78,7 @@ static bool column_read(const char *text, size_t len, meshsync_field *field)
     if (type_len > 0) {
         memcpy(field->type, colon + 1, type_len);
     }
-    return true;
+    return utf8_valid(text, len);
 }
 
 bool columns_good(const char *text)
@@ -96,21 +96,73 @@ bool columns_good(const char *text)
     }
 }
 
-int columns_set(struct cli_context *ctx, meshsync_space *space, const char *collection,
-                const char *text)
+/* The columns of a text that columns_good() accepts; the caller's to free. NULL: no memory. */
+static meshsync_field *columns_parse(const char *text, size_t *count)
 {
-    size_t count = 1;
+    *count = 1;
     for (const char *at = text; *at != '\0'; at++) {
-        count += *at == ',' ? 1 : 0;
+        *count += *at == ',' ? 1 : 0;
     }
-    meshsync_field *fields = calloc(count, sizeof *fields);
-    if (fields == NULL) {
-        return no_memory(ctx);
-    }
-    for (size_t i = 0; i < count; i++) {
+    meshsync_field *fields = calloc(*count, sizeof *fields);
+    for (size_t i = 0; fields != NULL && i < *count; i++) {
         const size_t len = strcspn(text, ",");
         (void)column_read(text, len, &fields[i]);
         text += len + 1;
+    }
+    return fields;
+}
+
+static int columns_compare(struct cli_context *ctx, meshsync_space *space, const char *collection,
+                           const meshsync_field *fields, size_t count)
+{
+    meshsync_field old = {.size = sizeof old};
+    if (count > MESHSYNC_FIELDS_MAX) {
+        return cli_fail(ctx, MESHSYNC_E_LIMIT, "a collection has 1 to %d columns, not %zu",
+                        MESHSYNC_FIELDS_MAX, count);
+    }
+    for (size_t i = 0; i < count; i++) {
+        for (size_t k = 0; k < i; k++) {
+            if (strcmp(fields[k].name, fields[i].name) == 0) {
+                return cli_usage(ctx, "--fields: columns %zu and %zu are both \"%s\"; rename one",
+                                 k, i, fields[i].name);
+            }
+        }
+    }
+    for (uint32_t i = 0;
+         meshsync_collection_field_at(space, collection, i, &old, NULL) == MESHSYNC_OK; i++) {
+        if (i == count || strcmp(old.name, fields[i].name) != 0 ||
+            strcmp(old.type, fields[i].type) != 0) {
+            return cli_usage(ctx,
+                             "column %u of \"%s\" is \"%s\" of type \"%s\" and stays so: new "
+                             "columns come after the old ones",
+                             (unsigned)i, collection, old.name, old.type);
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
+int columns_check(struct cli_context *ctx, meshsync_space *space, const char *collection,
+                  const char *text)
+{
+    size_t count = 0;
+    if (!columns_good(text)) {
+        return cli_usage(ctx, "--fields takes NAME:TYPE,... in UTF-8, with names of 1 to %d bytes",
+                         MESHSYNC_NAME_BYTES_MAX);
+    }
+    meshsync_field *fields = columns_parse(text, &count);
+    const int code =
+        fields != NULL ? columns_compare(ctx, space, collection, fields, count) : no_memory(ctx);
+    free(fields);
+    return code;
+}
+
+int columns_set(struct cli_context *ctx, meshsync_space *space, const char *collection,
+                const char *text)
+{
+    size_t count = 0;
+    meshsync_field *fields = columns_parse(text, &count);
+    if (fields == NULL) {
+        return no_memory(ctx);
     }
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status =

@@ -50,6 +50,9 @@ bool cmd_space_compact_reads(const struct cli_args *args);
 int cmd_shrink(struct cli_context *ctx, int argc, char **argv);
 int cmd_erase(struct cli_context *ctx, int argc, char **argv); /* erase.c */
 int cmd_collection(struct cli_context *ctx, int argc, char **argv);
+/* columns.c: refuses the text of --fields where columns_set() would. The collection may be new. */
+int columns_check(struct cli_context *ctx, meshsync_space *space, const char *collection,
+                  const char *text);
 int cmd_digest(struct cli_context *ctx, int argc, char **argv);
 int cmd_verify(struct cli_context *ctx, int argc, char **argv);
 int cmd_wait(struct cli_context *ctx, int argc, char **argv);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "commands.h"
@@ -65,88 +66,156 @@ static int collection_list(struct cli_context *ctx, meshsync_space *space)
     }
 }
 
-/* The view that a collection has, LWW when there is no such collection yet. */
-static int collection_view_now(struct cli_context *ctx, meshsync_space *space, const char *name,
-                               meshsync_view *view)
-{
-    meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_collection_info info = {.size = sizeof info};
-    meshsync_status status = meshsync_collection_find(space, name, &info, &error);
-    bool known =
-        status == MESHSYNC_OK && info.view >= MESHSYNC_VIEW_LWW && info.view <= MESHSYNC_VIEW_MIN;
-    *view = known ? (meshsync_view)info.view : MESHSYNC_VIEW_LWW;
-    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? CLI_EXIT_DONE
-                                                                   : cli_error(ctx, status, &error);
-}
+/* What the options ask for, with the current settings where they are silent. */
+struct collection_plan {
+    const char *name;
+    bool exists;
+    meshsync_collection_info info; /* Type, view and merge function. */
+    int32_t priority;              /* -1: unchanged. */
+    char *fields;                  /* Of all --fields; owned, or NULL. */
+    meshsync_policy policy;
+};
 
-static int collection_declare(struct cli_context *ctx, meshsync_space *space, const char *name)
+static int collection_read_schema(struct cli_context *ctx, meshsync_space *space,
+                                  struct collection_plan *plan)
 {
     const char *type_text = cli_text(&ctx->args, CLI_OPT_TYPE);
     const char *view_text = cli_text(&ctx->args, CLI_OPT_VIEW);
-    if (type_text == NULL) {
-        return cli_usage(ctx, "--type register, counter, set or map is needed");
-    }
-    int32_t type = collection_type_by_name(type_text);
-    if (type == 0) {
+    const int32_t type = type_text != NULL ? collection_type_by_name(type_text) : 0;
+    const int32_t view = view_text != NULL ? collection_view_by_name(view_text) : 0;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (type_text != NULL && type == 0) {
         return cli_usage(ctx, "--type takes register, counter, set or map, not '%s'", type_text);
     }
-    meshsync_view view = MESHSYNC_VIEW_LWW;
-    if (view_text != NULL) {
-        int32_t number = collection_view_by_name(view_text);
-        if (number == 0 || number == MESHSYNC_VIEW_CUSTOM) {
-            return cli_usage(ctx, "--view takes lww, mv, max or min, not '%s'", view_text);
-        }
-        view = (meshsync_view)number;
-    } else {
-        int code = collection_view_now(ctx, space, name, &view);
-        if (code != CLI_EXIT_DONE) {
-            return code;
-        }
+    if (view_text != NULL && (view == 0 || view == MESHSYNC_VIEW_CUSTOM)) {
+        return cli_usage(ctx, "--view takes lww, mv, max or min, not '%s'", view_text);
     }
-    meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status = meshsync_collection_create(space, name, (meshsync_collection_type)type,
-                                                        view, NULL, 0, &error);
-    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+    plan->info = (meshsync_collection_info){.size = sizeof plan->info, .view = MESHSYNC_VIEW_LWW};
+    meshsync_status status = meshsync_collection_find(space, plan->name, &plan->info, &error);
+    plan->exists = status == MESHSYNC_OK;
+    const bool settings = plan->priority >= 0 || plan->fields != NULL || policy_given(ctx);
+    if (type == 0 && !settings && !(plan->exists && view != 0)) {
+        return cli_usage(ctx, "--type register, counter, set or map is needed");
+    }
+    if (type == 0 && !plan->exists) {
+        return find_collection(ctx, space, plan->name, &plan->info); /* Reports it. */
+    }
+    if (!plan->exists && status != MESHSYNC_E_NOT_FOUND) {
+        return cli_error(ctx, status, &error);
+    }
+    const bool other_type = type != 0 && type != plan->info.type;
+    plan->info.type = type != 0 ? type : plan->info.type;
+    if (view != 0 || other_type) {
+        plan->info.view = view != 0 ? view : MESHSYNC_VIEW_LWW;
+        plan->info.merge_name[0] = '\0';
+        plan->info.merge_version = 0;
+    }
+    const bool values = plan->info.type == MESHSYNC_REGISTER || plan->info.type == MESHSYNC_MAP;
+    if (!values && plan->policy.ttl_ms != 0) {
+        return cli_fail(
+            ctx, MESHSYNC_E_TYPE,
+            "only values of registers and maps have a time to live: omit --ttl for a %s",
+            collection_type_name(plan->info.type));
+    }
+    if (!values && view > MESHSYNC_VIEW_LWW) {
+        return cli_usage(ctx, "only registers and maps have a choice of view: omit --view for a %s",
+                         collection_type_name(plan->info.type));
+    }
+    return CLI_EXIT_DONE;
 }
 
 /* percent: what follows the name, or NULL. */
-static int collection_make(struct cli_context *ctx, meshsync_space *space, const char *name,
-                           const char *percent)
+static int collection_read(struct cli_context *ctx, meshsync_space *space, const char *percent,
+                           struct collection_plan *plan)
 {
-    const char *priority_text = cli_text(&ctx->args, CLI_OPT_PRIORITY);
-    const char *fields_text = cli_text(&ctx->args, CLI_OPT_FIELDS);
-    int32_t priority = priority_text == NULL ? 0 : priority_by_name(priority_text);
+    const char *text = cli_text(&ctx->args, CLI_OPT_PRIORITY);
+    plan->priority = text != NULL ? priority_by_name(text) : -1;
+    if (text != NULL && plan->priority < 0) {
+        return cli_usage(ctx, "--priority takes critical, normal or bulk, not '%s'", text);
+    }
+    for (int i = 0; (text = cli_text_at(&ctx->args, CLI_OPT_FIELDS, i)) != NULL; i++) {
+        char *joined = NULL;
+        if (asprintf(&joined, "%s%s%s", i > 0 ? plan->fields : "", i > 0 ? "," : "", text) < 0) {
+            return no_memory(ctx);
+        }
+        free(plan->fields);
+        plan->fields = joined;
+    }
+    int code = policy_read(ctx, percent, &plan->policy);
+    if (code == CLI_EXIT_DONE && plan->fields != NULL) {
+        code = columns_check(ctx, space, plan->name, plan->fields);
+    }
+    return code == CLI_EXIT_DONE ? collection_read_schema(ctx, space, plan) : code;
+}
+
+/* Applies the policy to an existing collection. For a new one it only finds out whether the library
+ * would refuse the policy, which the library reports before the missing collection. */
+static int collection_policy_first(struct cli_context *ctx, meshsync_space *space,
+                                   const struct collection_plan *plan)
+{
+    const meshsync_collection_info *info = &plan->info;
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_collection_info info = {.size = sizeof info};
-    meshsync_policy policy;
-    int code = policy_read(ctx, percent, &policy);
+    if (!policy_given(ctx)) {
+        return CLI_EXIT_DONE;
+    }
+    if (!plan->exists) {
+        meshsync_status status =
+            meshsync_collection_set_policy(space, plan->name, &plan->policy, &error);
+        return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+                   ? CLI_EXIT_DONE
+                   : cli_error(ctx, status, &error);
+    }
+    /* This writes nothing, but refuses another type. */
+    meshsync_status status =
+        cli_given(&ctx->args, CLI_OPT_TYPE)
+            ? meshsync_collection_ensure(space, plan->name, (meshsync_collection_type)info->type,
+                                         MESHSYNC_VIEW_LWW, NULL, 0, &error)
+            : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? policy_set(ctx, space, plan->name, &plan->policy)
+                                 : cli_error(ctx, status, &error);
+}
+
+/* Each setting is a commit of its own, so whatever can be refused comes before the first one. */
+static int collection_apply(struct cli_context *ctx, meshsync_space *space,
+                            const struct collection_plan *plan)
+{
+    const meshsync_collection_info *info = &plan->info;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_status status = MESHSYNC_OK;
+    int code = collection_policy_first(ctx, space, plan);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    if (priority < 0) {
-        return cli_usage(ctx, "--priority takes critical, normal or bulk, not '%s'", priority_text);
+    if (cli_given(&ctx->args, CLI_OPT_TYPE) || cli_given(&ctx->args, CLI_OPT_VIEW)) {
+        status = meshsync_collection_create(space, plan->name, (meshsync_collection_type)info->type,
+                                            (meshsync_view)info->view, info->merge_name,
+                                            info->merge_version, &error);
     }
-    if (fields_text != NULL && !columns_good(fields_text)) {
-        return cli_usage(ctx, "--fields takes NAME:TYPE,... with names of 1 to %d bytes",
-                         MESHSYNC_NAME_BYTES_MAX);
+    if (status == MESHSYNC_OK && plan->priority >= 0) {
+        status = meshsync_collection_set_priority(space, plan->name,
+                                                  (meshsync_priority)plan->priority, &error);
     }
-    if ((priority_text == NULL && fields_text == NULL && !policy_given(ctx)) ||
-        cli_text(&ctx->args, CLI_OPT_TYPE) != NULL) {
-        code = collection_declare(ctx, space, name);
-    } else {
-        code = find_collection(ctx, space, name, &info);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
     }
-    if (code == CLI_EXIT_DONE && priority_text != NULL) {
-        meshsync_status status =
-            meshsync_collection_set_priority(space, name, (meshsync_priority)priority, &error);
-        code = status == MESHSYNC_OK ? code : cli_error(ctx, status, &error);
+    if (plan->fields != NULL) {
+        code = columns_set(ctx, space, plan->name, plan->fields);
     }
-    if (code == CLI_EXIT_DONE && fields_text != NULL) {
-        code = columns_set(ctx, space, name, fields_text);
-    }
+    return code == CLI_EXIT_DONE && !plan->exists
+               ? policy_set(ctx, space, plan->name, &plan->policy)
+               : code;
+}
+
+static int collection_make(struct cli_context *ctx, meshsync_space *space, const char *name,
+                           const char *percent)
+{
+    struct collection_plan plan = {.name = name};
+    meshsync_collection_info info = {.size = sizeof info};
+    int code = collection_read(ctx, space, percent, &plan);
     if (code == CLI_EXIT_DONE) {
-        code = policy_set(ctx, space, name, &policy);
+        code = collection_apply(ctx, space, &plan);
     }
+    free(plan.fields);
     if (code == CLI_EXIT_DONE) {
         code = find_collection(ctx, space, name, &info);
     }

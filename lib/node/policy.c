@@ -79,6 +79,24 @@ static meshsync_status policy_write(meshsync_space *space, meshsync_bytes name,
     return msy_admin_write(space, &record, NULL, error);
 }
 
+/* The writer has the last word on rights (replica/rights.c). This answers for a collection that does
+ * not exist yet, so that a caller need not create it to learn that its policy would be refused. */
+static bool policy_refused(meshsync_space *space, struct msy_store_txn *txn)
+{
+    struct msy_space_row_descriptor row;
+    struct msy_judge *judge = NULL;
+    const bool ruled =
+        msy_access_row(txn, space->number, &row) == MESHSYNC_OK && row.version == 2 && !row.joining;
+    msy_wipe(&row, sizeof row); /* It may hold the secret of an invitation. */
+    if (!ruled || msy_spaces_judge(space->node, txn, space->number, &judge) != MESHSYNC_OK) {
+        return false;
+    }
+    const struct msy_fold_answer now = msy_judge_now(judge, space->node->id);
+    const bool trusted = msy_judge_lenient(judge) && now.actions == MSY_ACTIONS_ALL;
+    msy_judge_free(judge);
+    return now.member && now.level >= MSY_FOLD_LEVELS && !trusted;
+}
+
 meshsync_status msy_policy_set(meshsync_space *space, const char *collection,
                                const meshsync_policy *wish, meshsync_error *error)
 {
@@ -98,10 +116,16 @@ meshsync_status msy_policy_set(meshsync_space *space, const char *collection,
     }
     msy_buf_init(&array, &space->node->alloc, POLICY_BYTES_MAX);
     status = policy_make(txn, space->number, name, wish, &array);
+    if (status == MESHSYNC_E_NOT_FOUND &&
+        (wish->guard_keys | wish->ttl_ms | wish->history_ms) != 0 && policy_refused(space, txn)) {
+        status = MESHSYNC_E_REFUSED;
+    }
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         (void)msy_fail(error, status, "collection \"%s\": %s", collection,
                        status == MESHSYNC_E_NOT_FOUND ? "there is none"
+                       : status == MESHSYNC_E_REFUSED
+                           ? "this device may not change a policy; ask an administrator"
                        : status == MESHSYNC_E_TYPE
                            ? "only values of registers and maps have a time to live"
                            : "it cannot be read");
