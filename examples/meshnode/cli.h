@@ -162,7 +162,8 @@ struct cli_args {
         enum cli_option option;
         const char *text; /* Its argument, or NULL; points into words. */
     } given[CLI_GIVEN_MAX];
-    char *words; /* Memory of all texts; owned. */
+    cli_options repeated; /* Given again with the same meaning; given has the first use. */
+    char *words;          /* Memory of all texts; owned. */
 };
 
 /* One run of a command. */
@@ -172,7 +173,9 @@ struct cli_context {
     struct io io;
     meshsync_node *node; /* NULL for local commands. */
     const char *dir;     /* Data folder. */
+    char *warnings;      /* JSON lines that wait for the outcome, or NULL; see warn.c. */
     uint64_t started_ms; /* Of the running node, monotonic; 0: no node runs. */
+    uint32_t absent;     /* Files that did not exist before a node was created; see creation.c. */
     bool running;        /* node is on the network. */
     bool created;        /* The node did not exist before this command. */
     bool json;
@@ -194,7 +197,7 @@ void cli_second_words(const char *word, char text[CLI_MESSAGE_BYTES_MAX]);
 bool cli_parse(const struct cli_command *command, int argc, char **argv, struct cli_args *args,
                char message[CLI_MESSAGE_BYTES_MAX]);
 void cli_args_fini(struct cli_args *args);
-/* The last text given for an option, NULL when it was not given. */
+/* The text given for an option, NULL when it was not given. */
 const char *cli_text(const struct cli_args *args, enum cli_option option);
 bool cli_given(const struct cli_args *args, enum cli_option option);
 /* The index-th text of an option that may be repeated; NULL past the last. */
@@ -203,8 +206,17 @@ const char *cli_text_at(const struct cli_args *args, enum cli_option option, int
  * node is asked. *words is the caller's to free. False: no memory. */
 bool cli_words(const struct cli_command *command, const struct cli_args *args, char **words,
                size_t *len);
+/* Its long name, without the dashes. */
+const char *cli_option_name(enum cli_option option);
+/* Whether both paths exist and name the same file or directory. */
+bool cli_same_file(const char *a, const char *b);
 void cli_help(const struct cli_command *command, struct io *io);
 void cli_help_all(struct io *io);
+
+/* rules.c: refuses options that contradict each other or cannot apply. Returns an exit code. */
+int cli_check(struct cli_context *ctx);
+/* rules.c: checks the options, warns about those without effect, and calls the handler. */
+int cli_execute(struct cli_context *ctx);
 
 /* report.c */
 int cli_exit_code(meshsync_status status);
@@ -224,6 +236,8 @@ int cli_usage(struct cli_context *ctx, const char *format, ...)
 /* warn.c: one line on standard error, {"warning":{"message":...}} with --json. */
 void cli_warn(struct cli_context *ctx, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* warn.c: prints the warnings that wait, unless the command ended with an error. */
+void cli_warn_end(struct cli_context *ctx, int code);
 
 /* numbers.c: text to numbers; false when it is none, or out of range. */
 bool parse_i64(const char *text, int64_t *number);

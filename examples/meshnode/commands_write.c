@@ -87,9 +87,6 @@ static int write_condition(struct write_run *run)
     const char *with = cli_text(&ctx->args, CLI_OPT_CONTEXT);
     const char *when = cli_text(&ctx->args, CLI_OPT_IF_CONTEXT);
     bool absent = cli_given(&ctx->args, CLI_OPT_IF_ABSENT);
-    if ((with != NULL) + (when != NULL) + (absent ? 1 : 0) > 1) {
-        return cli_usage(ctx, "only one of --context, --if-context and --if-absent can hold");
-    }
     if (absent) {
         run->condition.kind = MESHSYNC_IF_ABSENT;
         return CLI_EXIT_DONE;
@@ -118,12 +115,6 @@ static int write_value(struct cli_context *ctx, const char *text, struct owned_v
     *out = (struct owned_value){.memory = NULL};
     if (file == (text != NULL)) {
         return cli_usage(ctx, "give either a VALUE or --file FILE");
-    }
-    if (msgpack && (json || !file)) {
-        return cli_usage(ctx, "--msgpack goes with --file, and not with --json-value");
-    }
-    if (type != NULL && !json) {
-        return cli_usage(ctx, "--type goes with --json-value");
     }
     uint8_t *data = NULL;
     size_t len = text != NULL ? strlen(text) : 0;

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "commands.h"
+#include "durations.h"
 #include "helpers.h"
 
 static const char *compact_holder(int32_t held_by)
@@ -135,10 +136,10 @@ int cmd_space_compact(struct cli_context *ctx, int argc, char **argv)
     meshsync_compact_report report = {.size = sizeof report};
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
-    if (keep != NULL && !parse_span(keep, &options.keep_ms)) {
-        return cli_usage(ctx, "--keep takes a span such as 30d, 12h or 90min, not '%.80s'", keep);
+    int code = keep != NULL ? read_span(ctx, "--keep", keep, &options.keep_ms) : CLI_EXIT_DONE;
+    if (code == CLI_EXIT_DONE) {
+        code = find_space(ctx, argv[0], &space);
     }
-    int code = find_space(ctx, argv[0], &space);
     if (code != CLI_EXIT_DONE) {
         return code;
     }

@@ -63,23 +63,30 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
     return report.held_by == MESHSYNC_HELD_BY_NOTHING ? CLI_EXIT_DONE : CLI_EXIT_FINDING;
 }
 
-/* Each key gets the fields of `below`. */
-static int erase_keys(struct cli_context *ctx, size_t count, char **argv,
-                      const struct field_path *below)
+/* Each key is combined with each of the field paths. */
+static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
+                      const struct field_path *fields, size_t fields_count)
 {
+    const size_t count = keys_count * fields_count;
+    size_t parts_count = 0;
+    for (size_t i = 0; i < fields_count; i++) {
+        parts_count += fields[i].count;
+    }
     meshsync_path *paths = (meshsync_path *)calloc(count, sizeof *paths);
-    meshsync_bytes *parts = (meshsync_bytes *)calloc(count * below->count, sizeof *parts);
+    meshsync_bytes *parts = (meshsync_bytes *)calloc(keys_count * parts_count, sizeof *parts);
     const meshsync_erasure erasure = {.size = sizeof erasure,
                                       .collection = argv[1],
                                       .paths = paths,
                                       .paths_count = count,
                                       .why = cli_text(&ctx->args, CLI_OPT_WHY)};
     const bool room = paths != NULL && parts != NULL;
+    meshsync_bytes *own = parts;
     for (size_t i = 0; i < count && room; i++) {
-        meshsync_bytes *own = parts + i * below->count;
+        const struct field_path *below = &fields[i % fields_count];
         memcpy(own, below->parts, below->count * sizeof *own);
-        own[0] = meshsync_bytes_of(argv[2 + i]);
+        own[0] = meshsync_bytes_of(argv[2 + i / fields_count]);
         paths[i] = (meshsync_path){own, below->count};
+        own += below->count;
     }
     const int code = room ? erase_run(ctx, argv[0], &erasure) : no_memory(ctx);
     free(parts);
@@ -89,18 +96,30 @@ static int erase_keys(struct cli_context *ctx, size_t count, char **argv,
 
 int cmd_erase(struct cli_context *ctx, int argc, char **argv)
 {
-    const char *field = cli_text(&ctx->args, CLI_OPT_FIELD);
-    struct field_path below;
-    if (argc == 1 && field == NULL && !cli_given(&ctx->args, CLI_OPT_WHY)) {
+    const struct cli_args *args = &ctx->args;
+    if (argc == 1 && !cli_given(args, CLI_OPT_FIELD) && !cli_given(args, CLI_OPT_WHY)) {
         return erase_run(ctx, argv[0], NULL);
     }
     if (argc < 3) {
         return cli_usage(ctx, "name the collection, and the keys whose values are to be erased");
     }
-    field_path_init(&below, meshsync_bytes_of(argv[2]));
-    const char *wrong = field != NULL ? field_path_add_dotted(&below, field, strlen(field)) : NULL;
+    struct field_path *fields = calloc(CLI_GIVEN_MAX, sizeof *fields);
+    if (fields == NULL) {
+        return no_memory(ctx);
+    }
+    const char *wrong = NULL;
+    int count = 0;
+    do { /* Without --field there is one path: the key alone. */
+        const char *field = cli_text_at(args, CLI_OPT_FIELD, count);
+        field_path_init(&fields[count], meshsync_bytes_of(argv[2]));
+        wrong = field != NULL ? field_path_add_dotted(&fields[count], field, strlen(field)) : NULL;
+        count++;
+    } while (wrong == NULL && cli_text_at(args, CLI_OPT_FIELD, count) != NULL);
     const int code = wrong != NULL ? cli_usage(ctx, "--field: %s", wrong)
-                                   : erase_keys(ctx, (size_t)argc - 2, argv, &below);
-    field_path_fini(&below);
+                                   : erase_keys(ctx, (size_t)argc - 2, argv, fields, (size_t)count);
+    for (int i = 0; i < count; i++) {
+        field_path_fini(&fields[i]);
+    }
+    free(fields);
     return code;
 }

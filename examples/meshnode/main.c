@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "creation.h"
 
 /* Options that stand before the command are moved behind it. */
 struct main_words {
@@ -57,7 +58,7 @@ static bool main_order(int argc, char **argv, int leading, struct main_words *wo
 static const char *main_dir(const struct cli_args *args)
 {
     const char *dir = cli_text(args, CLI_OPT_DIR);
-    if (dir == NULL || dir[0] == '\0') {
+    if (dir == NULL) {
         dir = getenv("MESHNODE_DIR");
     }
     return dir != NULL && dir[0] != '\0' ? dir : "./meshnode-data";
@@ -116,7 +117,20 @@ static int main_run(struct cli_context *ctx, const struct main_words *words, con
         cli_help(ctx->command, &ctx->io);
         return CLI_EXIT_DONE;
     }
-    return cli_dispatch(ctx);
+    int code = cli_check(ctx);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    if ((ctx->args.repeated & CLI_BIT(CLI_OPT_DIR)) != 0) { /* A running node never sees it. */
+        ctx->args.repeated &= ~CLI_BIT(CLI_OPT_DIR);
+        cli_warn(ctx, "--dir is repeated, which has no further effect");
+    }
+    code = cli_dispatch(ctx);
+    if (code != CLI_EXIT_DONE) {
+        creation_undo(ctx);
+    }
+    cli_warn_end(ctx, code);
+    return code;
 }
 
 static int main_start(struct cli_context *ctx, int argc, char **argv)
@@ -134,8 +148,8 @@ static int main_start(struct cli_context *ctx, int argc, char **argv)
         return main_help(ctx, argc - leading - 1, argv + leading + 1);
     }
     if (strcmp(first, "--version") == 0) {
-        io_printf(&ctx->io, "meshnode %s\n", meshsync_version());
-        return CLI_EXIT_DONE;
+        ctx->json = main_wants_json(argc, argv);
+        return cmd_version(ctx, 0, NULL);
     }
     if (first[0] == '-') {
         return cli_usage(ctx, "only -d DIR and --json may stand before a command; "

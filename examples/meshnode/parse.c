@@ -4,13 +4,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
-#include "cli.h"
+#include "commands.h"
 
 /* First value that getopt_long returns for a long option; above every letter. */
 enum { PARSE_CODE_FIRST = 256 };
+/* What getopt_long returns for a positional argument. */
+enum { PARSE_CODE_ARGUMENT = 1 };
 /* Stands before a negative number so that getopt does not take it for options. */
 enum { PARSE_NUMBER_MARK = '\001' };
+
+/* Options that accumulate: every use counts, or every distinct value. All others take one value. */
+#define PARSE_EVERY_USE (CLI_BIT(CLI_OPT_LISTEN) | CLI_BIT(CLI_OPT_INPUT))
+#define PARSE_EVERY_VALUE                                                                          \
+    (CLI_BIT(CLI_OPT_PEER) | CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_FIELD) |                    \
+     CLI_BIT(CLI_OPT_COMMENT))
 
 struct parse_option {
     const char *name;
@@ -24,9 +33,9 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
                      'd'},
     [CLI_OPT_JSON] = {"json", NULL, "answer and report errors as JSON", 0},
     [CLI_OPT_HELP] = {"help", NULL, "print this text", 'h'},
-    [CLI_OPT_VERBOSE] = {"verbose", NULL, "say what is going on; twice: in detail", 'v'},
-    [CLI_OPT_LISTEN] = {"listen", "ADDR:PORT", "listen here; may be repeated", 0},
-    [CLI_OPT_PEER] = {"peer", "ADDR:PORT", "dial this peer; may be repeated", 0},
+    [CLI_OPT_VERBOSE] = {"verbose", NULL, "say what is going on; run -vv: in detail", 'v'},
+    [CLI_OPT_LISTEN] = {"listen", "ADDR:PORT", "listen here", 0},
+    [CLI_OPT_PEER] = {"peer", "ADDR:PORT", "dial this peer", 0},
     [CLI_OPT_LAN] = {"lan", "IF", "look for nodes on the network of this interface, or 'all'", 0},
     [CLI_OPT_LAN_GROUP] = {"lan-group", "GROUP:PORT",
                            "multicast group for --lan (default: one of IPv4, one of IPv6)", 0},
@@ -57,7 +66,8 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_HOURS] = {"hours", "FROM-TO", "send changes at these hours (UTC) only, as 22-6", 0},
     [CLI_OPT_AS] = {"as", "NAME", "local name of the space (default: as in the ticket)", 0},
     [CLI_OPT_ERASE] = {"erase", NULL, "remove its data from this node too", 0},
-    [CLI_OPT_EXPIRES] = {"expires", "S", "the ticket is good for S seconds (default: for ever)", 0},
+    [CLI_OPT_EXPIRES] = {"expires", "S",
+                         "seconds, a duration such as 1h30min, or a time (default: never)", 0},
     [CLI_OPT_TYPE] = {"type", "TYPE", "register, counter, set or map", 0},
     [CLI_OPT_VIEW] = {"view", "VIEW", "lww, mv, max or min: what a read shows of concurrent values",
                       0},
@@ -65,7 +75,7 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
                           "critical, normal or bulk: what goes first when not all can", 0},
     [CLI_OPT_FIELDS] = {"fields", "NAME:TYPE,...",
                         "the columns of its rows, those that are there first", 0},
-    [CLI_OPT_FILE] = {"file", "FILE", "the value is the bytes of FILE", 0},
+    [CLI_OPT_FILE] = {"file", "FILE", "the value is the bytes of FILE ('-': standard input)", 0},
     [CLI_OPT_JSON_VALUE] = {"json-value", NULL, "the value is JSON", 0},
     [CLI_OPT_MSGPACK] = {"msgpack", NULL, "the value is one msgpack object (with --file)", 0},
     [CLI_OPT_VALUE_TYPE] = {"type", "TYPE",
@@ -76,7 +86,8 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_IF_CONTEXT] = {"if-context", "C", "only if nothing changed since context C was read",
                             0},
     [CLI_OPT_ACK] = {"ack", "A", "answer when queued, durable (default), or durable at K peers", 0},
-    [CLI_OPT_TIMEOUT] = {"timeout", "S", "seconds to wait (default 30; watch: for ever)", 0},
+    [CLI_OPT_TIMEOUT] = {"timeout", "S",
+                         "seconds, or a duration such as 1h30min (default 30; watch: forever)", 0},
     [CLI_OPT_PREFIX] = {"prefix", "P", "only keys that begin with P", 0},
     [CLI_OPT_FROM_KEY] = {"from", "K", "begin at key K", 0},
     [CLI_OPT_FROM_CURSOR] = {"from", "CURSOR", "go on after this cursor; 'start': the first op", 0},
@@ -103,7 +114,8 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_VERSION] = {"version", "TOKEN", "version to wait for (default: that of now)", 0},
     [CLI_OPT_PEERS] = {"peers", "K", "until K peers hold it durably", 0},
     [CLI_OPT_AGREED] = {"agreed", NULL, "and these have shown the same content by digest", 0},
-    [CLI_OPT_SINCE] = {"since", "BUNDLE", "leave out what the maker of this bundle held", 0},
+    [CLI_OPT_SINCE] = {"since", "BUNDLE",
+                       "leave out what the maker of this bundle held ('-': standard input)", 0},
     [CLI_OPT_AT] = {"at", "VERSION",
                     "as it was at this version: a tag, a token, or a time as 2026-07-01T12:00Z", 0},
     [CLI_OPT_BY] = {"by", "DEVICE", "what this device wrote: its id, or the beginning of it", 0},
@@ -116,7 +128,7 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_WHY] = {"why", "TEXT", "say why; 'history' shows it", 0},
     [CLI_OPT_JOB] = {"job", "NAME", "the program or pipeline that writes", 0},
     [CLI_OPT_RUN] = {"run", "ID", "which run of the job", 0},
-    [CLI_OPT_INPUT] = {"input", "REF", "what the data was made from; may be repeated", 0},
+    [CLI_OPT_INPUT] = {"input", "REF", "what the data was made from", 0},
     [CLI_OPT_GUARD] = {"guard", "KEYS [PERCENT]",
                        "refuse to delete more than both at once (default 50 %), or 'off'", 0},
     [CLI_OPT_MASS] = {"mass", NULL, "however much is removed is meant: no guard refuses it", 0},
@@ -156,7 +168,8 @@ static cli_options parse_options_of(const struct cli_command *command)
     return command->options | CLI_BIT(CLI_OPT_DIR) | CLI_BIT(CLI_OPT_JSON) | CLI_BIT(CLI_OPT_HELP);
 }
 
-/* Copies all words into one block; negative numbers get their mark. */
+/* Copies all words into one block; negative numbers get their mark, and so do words that begin
+ * with it. */
 static bool parse_copy(struct cli_args *args, const char *name, int argc, char **argv)
 {
     size_t bytes = strlen(name) + 1;
@@ -171,12 +184,10 @@ static bool parse_copy(struct cli_args *args, const char *name, int argc, char *
     char *at = args->words;
     args->argv[0] = at;
     at = stpcpy(at, name) + 1;
-    bool options = true;
     for (int i = 0; i < argc; i++) {
         const char *word = argv[i];
-        options = options && strcmp(word, "--") != 0;
         args->argv[i + 1] = at;
-        if (options && word[0] == '-' && word[1] >= '0' && word[1] <= '9') {
+        if (word[0] == PARSE_NUMBER_MARK || (word[0] == '-' && word[1] >= '0' && word[1] <= '9')) {
             *at++ = PARSE_NUMBER_MARK;
         }
         at = stpcpy(at, word) + 1;
@@ -192,10 +203,11 @@ static char *parse_unmark(char *word)
 
 /* Fills the tables of getopt_long from the options that the command takes. */
 static void parse_tables(cli_options options, struct option longs[CLI_OPT_COUNT + 1],
-                         char letters[2 * CLI_OPT_COUNT + 2])
+                         char letters[2 * CLI_OPT_COUNT + 3])
 {
     int count = 0;
     char *letter = letters;
+    *letter++ = '-'; /* Otherwise POSIXLY_CORRECT turns options after an argument into arguments. */
     *letter++ = ':';
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
         const struct parse_option *option = &parse_options[i];
@@ -230,17 +242,85 @@ static int parse_by_code(int code)
     return CLI_OPT_COUNT;
 }
 
-static bool parse_words(cli_options options, struct cli_args *args,
+const char *cli_option_name(enum cli_option option)
+{
+    return parse_options[option].name;
+}
+
+bool cli_same_file(const char *a, const char *b)
+{
+    struct stat first;
+    struct stat second;
+    return stat(a, &first) == 0 && stat(b, &second) == 0 && first.st_dev == second.st_dev &&
+           first.st_ino == second.st_ino;
+}
+
+/* Whether two arguments of an option mean the same, as 60s and 1min do. */
+static bool parse_same(const struct parse_option *option, const char *a, const char *b)
+{
+    uint64_t first = 0;
+    uint64_t second = 0;
+    if (option->argument == NULL || strcmp(a, b) == 0) {
+        return true;
+    }
+    if (strcmp(option->argument, "S") == 0 || strcmp(option->argument, "SPAN") == 0) {
+        const uint64_t unit_ms = option->argument[1] == '\0' ? 1000 : 0;
+        return meshsync_duration_parse(a, unit_ms, &first, NULL) == MESHSYNC_OK &&
+               meshsync_duration_parse(b, unit_ms, &second, NULL) == MESHSYNC_OK && first == second;
+    }
+    if (strcmp(option->argument, "BYTES") == 0) {
+        return parse_bytes(a, &first) && parse_bytes(b, &second) && first == second;
+    }
+    return strcmp(option->argument, "DIR") == 0 && cli_same_file(a, b);
+}
+
+/* Records one use of an option. A use that adds nothing is only noted in args->repeated. */
+static bool parse_add(const struct cli_command *command, struct cli_args *args,
+                      enum cli_option option, const char *text, char message[CLI_MESSAGE_BYTES_MAX])
+{
+    const cli_options bit = CLI_BIT(option);
+    /* The second -v of run raises the log level. */
+    const int first = option == CLI_OPT_VERBOSE && command->handler == cmd_run ? 1 : 0;
+    const char *earlier = NULL;
+    for (int i = first;
+         (bit & PARSE_EVERY_USE) == 0 && (earlier = cli_text_at(args, option, i)) != NULL; i++) {
+        if (parse_same(&parse_options[option], earlier, text)) {
+            args->repeated |= bit;
+            return true;
+        }
+        if ((bit & PARSE_EVERY_VALUE) == 0) {
+            (void)snprintf(message, CLI_MESSAGE_BYTES_MAX,
+                           "--%s was given twice, as '%.64s' and as '%.64s': give only one value",
+                           parse_options[option].name, earlier, text);
+            return false;
+        }
+    }
+    if (args->given_count == CLI_GIVEN_MAX) {
+        (void)snprintf(message, CLI_MESSAGE_BYTES_MAX, "more than %d options", CLI_GIVEN_MAX);
+        return false;
+    }
+    args->given[args->given_count].option = option;
+    args->given[args->given_count].text = text;
+    args->given_count++;
+    return true;
+}
+
+static bool parse_words(const struct cli_command *command, struct cli_args *args,
                         char message[CLI_MESSAGE_BYTES_MAX])
 {
     struct option longs[CLI_OPT_COUNT + 1];
-    char letters[2 * CLI_OPT_COUNT + 2];
-    parse_tables(options, longs, letters);
+    char letters[2 * CLI_OPT_COUNT + 3];
+    parse_tables(parse_options_of(command), longs, letters);
     optind = 0;
     opterr = 0;
     int code = 0;
+    int words = 0; /* Arguments move to the front, over words that getopt has passed. */
     while ((code = getopt_long(args->argc, args->argv, letters, longs, NULL)) != -1) {
-        const char *word = args->argv[optind > 1 ? optind - 1 : 1];
+        char *word = args->argv[optind > 1 ? optind - 1 : 1];
+        if (code == PARSE_CODE_ARGUMENT) {
+            args->argv[words++] = parse_unmark(word);
+            continue;
+        }
         int option = code == '?' || code == ':' ? CLI_OPT_COUNT : parse_by_code(code);
         if (code == ':') {
             (void)snprintf(message, CLI_MESSAGE_BYTES_MAX, "option '%.64s' needs an argument",
@@ -251,17 +331,13 @@ static bool parse_words(cli_options options, struct cli_args *args,
             (void)snprintf(message, CLI_MESSAGE_BYTES_MAX, "unknown option '%.64s'", word);
             return false;
         }
-        if (args->given_count == CLI_GIVEN_MAX) {
-            (void)snprintf(message, CLI_MESSAGE_BYTES_MAX, "more than %d options", CLI_GIVEN_MAX);
+        const char *text = optarg == word ? parse_unmark(word) : optarg;
+        if (!parse_add(command, args, (enum cli_option)option, text, message)) {
             return false;
         }
-        args->given[args->given_count].option = (enum cli_option)option;
-        args->given[args->given_count].text = parse_unmark(optarg);
-        args->given_count++;
     }
-    int words = args->argc - optind;
-    for (int i = 0; i < words; i++) {
-        args->argv[i] = parse_unmark(args->argv[optind + i]);
+    for (int i = optind; i < args->argc; i++) { /* After "--". */
+        args->argv[words++] = parse_unmark(args->argv[i]);
     }
     args->argv[words] = NULL;
     args->argc = words;
@@ -279,7 +355,7 @@ bool cli_parse(const struct cli_command *command, int argc, char **argv, struct 
         return false;
     }
     (void)pthread_mutex_lock(&parse_lock);
-    bool good = parse_words(parse_options_of(command), args, message);
+    bool good = parse_words(command, args, message);
     (void)pthread_mutex_unlock(&parse_lock);
     if (!good || cli_given(args, CLI_OPT_HELP)) {
         return good;
@@ -307,7 +383,7 @@ void cli_args_fini(struct cli_args *args)
 
 const char *cli_text(const struct cli_args *args, enum cli_option option)
 {
-    for (int i = args->given_count; i-- > 0;) {
+    for (int i = 0; i < args->given_count; i++) {
         if (args->given[i].option == option) {
             return args->given[i].text;
         }
@@ -351,11 +427,15 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
         if (args->given[i].option == CLI_OPT_DIR) {
             continue;
         }
-        (void)fprintf(out, "--%s", option->name);
-        if (option->argument != NULL) {
-            (void)fprintf(out, "=%s", args->given[i].text);
+        /* A repeat is passed on, so that the node warns about it. */
+        const int uses = (args->repeated & CLI_BIT(args->given[i].option)) != 0 ? 2 : 1;
+        for (int k = 0; k < uses; k++) {
+            (void)fprintf(out, "--%s", option->name);
+            if (option->argument != NULL) {
+                (void)fprintf(out, "=%s", args->given[i].text);
+            }
+            (void)fputc('\0', out);
         }
-        (void)fputc('\0', out);
     }
     (void)fputs("--", out);
     (void)fputc('\0', out);
@@ -377,7 +457,7 @@ void cli_help(const struct cli_command *command, struct io *io)
     io_printf(io, "usage: meshnode %s%s%s [options]\n\n%s.\n", command->name,
               command->arguments[0] != '\0' ? " " : "", command->arguments, command->summary);
     if (command->details != NULL) {
-        io_printf(io, "%s", command->details);
+        io_text(io, command->details);
     }
     char more[CLI_MESSAGE_BYTES_MAX];
     cli_second_words(command->name, more);
@@ -395,9 +475,11 @@ void cli_help(const struct cli_command *command, struct io *io)
         (void)snprintf(name, sizeof name, "--%s%s%s", option->name,
                        option->argument != NULL ? " " : "",
                        option->argument != NULL ? option->argument : "");
-        io_printf(io, "  %c%c%s %-20s %s\n", option->letter != 0 ? '-' : ' ',
+        io_printf(io, "  %c%c%s %-20s %s%s\n", option->letter != 0 ? '-' : ' ',
                   option->letter != 0 ? option->letter : ' ', option->letter != 0 ? "," : " ", name,
-                  option->help);
+                  option->help,
+                  (CLI_BIT(i) & (PARSE_EVERY_USE | PARSE_EVERY_VALUE)) != 0 ? "; may be repeated"
+                                                                            : "");
     }
 }
 

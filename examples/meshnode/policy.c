@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "durations.h"
 #include "helpers.h"
 
 enum { GUARD_PERCENT_DEFAULT = 50, GUARD_PERCENT_MAX = 99 };
@@ -11,11 +12,7 @@ int read_ttl(struct cli_context *ctx, uint64_t *ttl_ms)
 {
     const char *text = cli_text(&ctx->args, CLI_OPT_TTL);
     *ttl_ms = text != NULL && strcmp(text, "off") == 0 ? MESHSYNC_TTL_NONE : 0;
-    return text == NULL || *ttl_ms != 0 || parse_span(text, ttl_ms)
-               ? CLI_EXIT_DONE
-               : cli_usage(ctx,
-                           "--ttl takes a span such as 90s, 15min or 30d, or 'off', not '%.80s'",
-                           text);
+    return text == NULL || *ttl_ms != 0 ? CLI_EXIT_DONE : read_span(ctx, "--ttl", text, ttl_ms);
 }
 
 static int policy_read_history(struct cli_context *ctx, uint64_t *ms)
@@ -25,12 +22,9 @@ static int policy_read_history(struct cli_context *ctx, uint64_t *ms)
         return CLI_EXIT_DONE;
     }
     *ms = strcmp(text, "all") == 0 ? MESHSYNC_HISTORY_ALL : MESHSYNC_HISTORY_LIVE;
-    return strcmp(text, "all") == 0 || strcmp(text, "live") == 0 || parse_span(text, ms)
+    return strcmp(text, "all") == 0 || strcmp(text, "live") == 0
                ? CLI_EXIT_DONE
-               : cli_usage(ctx,
-                           "--history takes a span such as 12h or 30d, 'all', 'live' or 'off', "
-                           "not '%.80s'",
-                           text);
+               : read_span(ctx, "--history", text, ms);
 }
 
 static int policy_read_guard(struct cli_context *ctx, const char *percent, meshsync_policy *policy)

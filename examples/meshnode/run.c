@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* 'meshnode run': the node on the network, until a signal ends it. */
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
@@ -9,11 +10,15 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "commands.h"
 #include "control.h"
+#include "creation.h"
+#include "durations.h"
+#include "escape.h"
 #include "helpers.h"
 #include "notify.h"
 #include "opening.h"
@@ -32,16 +37,6 @@ static const char *const run_levels[] = {
     [MESHSYNC_LOG_INFO] = "info",
     [MESHSYNC_LOG_DEBUG] = "debug",
 };
-
-/* Names of others may be in it: they neither steer a terminal nor make up lines. */
-static void run_tame(char *line, size_t len)
-{
-    for (size_t i = 0; i < len; i++) {
-        if ((unsigned char)line[i] < ' ' || line[i] == 0x7f) {
-            line[i] = '?';
-        }
-    }
-}
 
 /* Called from any thread: one write for the whole line keeps lines apart. */
 static void run_on_log(void *user, int32_t level, const char *component, const char *message)
@@ -74,10 +69,13 @@ static void run_on_log(void *user, int32_t level, const char *component, const c
     } else {
         len = asprintf(&line, "%s.%03ldZ %-5s %s: %s\n", when, now.tv_nsec / 1000000, level_name,
                        component, message);
-        run_tame(line, len > 0 ? (size_t)len - 1 : 0);
     }
     if (len > 0) {
-        (void)io_write_all(STDERR_FILENO, line, (size_t)len); /* Nobody to tell otherwise. */
+        char *safe = escape_line(line);
+        if (safe != NULL) {
+            (void)io_write_all(STDERR_FILENO, safe, strlen(safe)); /* Nobody to tell otherwise. */
+        }
+        free(safe);
         free(line);
     }
 }
@@ -155,9 +153,7 @@ static int run_hours(struct cli_context *ctx, meshsync_options *options)
 static int run_history(struct cli_context *ctx, meshsync_options *options)
 {
     const char *text = cli_text(&ctx->args, CLI_OPT_HISTORY);
-    return text == NULL || parse_span(text, &options->history_ms)
-               ? CLI_EXIT_DONE
-               : cli_usage(ctx, "--history takes a span such as 30d or 12h, not '%.80s'", text);
+    return text == NULL ? CLI_EXIT_DONE : read_span(ctx, "--history", text, &options->history_ms);
 }
 
 /* Whom it may find by others, or from before. */
@@ -180,6 +176,7 @@ static int run_finding(struct cli_context *ctx, meshsync_options *options)
     return CLI_EXIT_DONE;
 }
 
+/* A new node is never made unseen: its folder may be that of a disk that is missing. */
 static void run_say_new(const struct cli_context *ctx, const struct run_log *log)
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
@@ -194,9 +191,8 @@ static void run_say_new(const struct cli_context *ctx, const struct run_log *log
     }
 }
 
-/* A new node is never made unseen: its folder may be that of a disk that is missing. */
-static int run_open_node(struct cli_context *ctx, const struct run_log *log,
-                         meshsync_options *options, const sigset_t *signals)
+static int run_open_node(struct cli_context *ctx, meshsync_options *options,
+                         const sigset_t *signals)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     struct opening opening;
@@ -205,12 +201,9 @@ static int run_open_node(struct cli_context *ctx, const struct run_log *log,
     meshsync_status status = meshsync_node_open(options, &ctx->node, &error);
     if (status == MESHSYNC_E_NOT_FOUND && !cli_given(&ctx->args, CLI_OPT_NO_CREATE)) {
         options->create = 1;
-        status = meshsync_node_open(options, &ctx->node, &error);
+        status = creation_open(ctx, options, &error);
     }
     opening_end(&opening);
-    if (status == MESHSYNC_OK && options->create != 0) {
-        run_say_new(ctx, log);
-    }
     if (status == MESHSYNC_E_STORE_LOCKED) {
         return cli_fail(ctx, status, "another node runs on '%s'", ctx->dir);
     }
@@ -247,16 +240,16 @@ static int run_open(struct cli_context *ctx, struct run_log *log, const sigset_t
     if (code == CLI_EXIT_DONE) {
         code = run_history(ctx, &options);
     }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
     const char *metered_text = cli_text(&ctx->args, CLI_OPT_METERED);
     meshsync_metered metered = MESHSYNC_METERED_NOT;
     if (metered_text != NULL && !metered_by_name(metered_text, &metered)) {
         return cli_usage(ctx, "--metered takes critical or notes, not '%s'", metered_text);
     }
     options.metered = metered;
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    return run_open_node(ctx, log, &options, signals);
+    return run_open_node(ctx, &options, signals);
 }
 
 /* A line on standard output: words and an address, or in JSON key and address. */
@@ -279,9 +272,7 @@ static int run_map_ports(struct cli_context *ctx)
     meshsync_error error = {.status = MESHSYNC_OK};
     const char *router = cli_text(&ctx->args, CLI_OPT_ROUTER);
     if (!cli_given(&ctx->args, CLI_OPT_MAP_PORTS)) {
-        return router == NULL
-                   ? CLI_EXIT_DONE
-                   : cli_fail(ctx, MESHSYNC_E_INVALID, "--router says nothing without --map-ports");
+        return CLI_EXIT_DONE;
     }
     meshsync_status status = meshsync_node_map_ports(ctx->node, router, &error);
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
@@ -293,9 +284,7 @@ static int run_lan(struct cli_context *ctx, struct run_log *log)
     const char *interface = cli_text(&ctx->args, CLI_OPT_LAN);
     const char *group = cli_text(&ctx->args, CLI_OPT_LAN_GROUP);
     if (interface == NULL) {
-        return group == NULL
-                   ? CLI_EXIT_DONE
-                   : cli_fail(ctx, MESHSYNC_E_INVALID, "--lan-group says nothing without --lan");
+        return CLI_EXIT_DONE;
     }
     run_note(log, "looking for nodes on the local network");
     bool all = strcmp(interface, "all") == 0;
@@ -461,6 +450,12 @@ static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_
                               : cli_fail(ctx, MESHSYNC_E_RESOURCE, "the control socket in '%s': %s",
                                          ctx->dir, strerror(errno));
     }
+    if (ctx->created) {
+        run_say_new(ctx, log);
+    }
+    ctx->created = false; /* It has run: a later failure does not remove it. */
+    ctx->running = true;
+    cli_warn_end(ctx, CLI_EXIT_DONE);
     run_say_ready(ctx);
     code = run_until_signal(ctx, log, queue, signals);
     /* A second signal ends the process at once. */
@@ -470,6 +465,61 @@ static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_
     return code;
 }
 
+/* The library saves listeners and peers as it goes. A run that fails to start must not change
+ * them: tickets would name an address on which nothing listens. */
+struct run_addresses {
+    char *path; /* Owned; NULL: the earlier content is unknown. */
+    char *text; /* Owned; NULL: there was no file. */
+};
+
+static struct run_addresses run_addresses_read(const char *dir)
+{
+    struct run_addresses saved = {.path = NULL};
+    size_t size = 0;
+    if (asprintf(&saved.path, "%s/addresses.txt", dir) < 0) {
+        return (struct run_addresses){.path = NULL};
+    }
+    FILE *file = fopen(saved.path, "re");
+    const bool known =
+        file != NULL ? getdelim(&saved.text, &size, '\0', file) >= 0 : errno == ENOENT;
+    if (file != NULL) {
+        (void)fclose(file);
+    }
+    if (!known) {
+        free(saved.path);
+        saved.path = NULL;
+    }
+    return saved;
+}
+
+/* Errors are not reported: the run has reported its own. */
+static void run_addresses_restore(const struct run_addresses *saved)
+{
+    char *temporary = NULL;
+    struct stat about;
+    if (saved->path == NULL || stat(saved->path, &about) != 0) {
+        return;
+    }
+    if (saved->text == NULL) {
+        (void)unlink(saved->path);
+        return;
+    }
+    if (asprintf(&temporary, "%s.XXXXXX", saved->path) < 0) {
+        return;
+    }
+    const int fd = mkostemp(temporary, O_CLOEXEC);
+    if (fd >= 0) {
+        /* Root may run the node of another user. */
+        if (fchown(fd, about.st_uid, about.st_gid) != 0 ||
+            !io_write_all(fd, saved->text, strlen(saved->text)) || fsync(fd) != 0 ||
+            rename(temporary, saved->path) != 0) {
+            (void)unlink(temporary);
+        }
+        (void)close(fd);
+    }
+    free(temporary);
+}
+
 int cmd_run(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -477,11 +527,18 @@ int cmd_run(struct cli_context *ctx, int argc, char **argv)
     struct run_log log = {.json = ctx->json};
     sigset_t signals;
     run_hold_signals(&signals);
+    struct run_addresses saved = run_addresses_read(ctx->dir);
     int code = run_open(ctx, &log, &signals);
     if (code == CLI_EXIT_DONE) {
         code = run_serve(ctx, &log, &signals);
     }
+    const bool refused = code != CLI_EXIT_DONE && ctx->node != NULL && !ctx->running;
     meshsync_status status = meshsync_node_close(ctx->node);
     ctx->node = NULL;
+    if (refused) {
+        run_addresses_restore(&saved);
+    }
+    free(saved.path);
+    free(saved.text);
     return code != CLI_EXIT_DONE || status == MESHSYNC_OK ? code : cli_error(ctx, status, NULL);
 }

@@ -52,7 +52,14 @@ static const char sync_details[] = "With each peer in turn, until both have the 
                                    "there. Where no node runs this process is it for so long, and "
                                    "dials the peers that it knows.\n";
 
-static const char bundle_details[] =
+#define FILE_OUT_DETAILS                                                                           \
+    "FILE is a new file, a pipe, or '-' for standard output; the report then goes to standard\n"   \
+    "error.\n"
+
+static const char file_out_details[] = FILE_OUT_DETAILS;
+static const char file_in_details[] = "FILE is a file, a pipe, or '-' for standard input.\n";
+
+static const char bundle_details[] = FILE_OUT_DETAILS
     "Without --since everything is written. --since names a bundle that the other node made (with\n"
     "'bundle request' or 'bundle create'), or for a one-way link the last one sent. A bundle is\n"
     "not encrypted.\n";
@@ -265,16 +272,16 @@ static const struct cli_command commands[] = {
      cmd_digest},
     {"verify", "SPACE", "Rebuild the state from the log and compare; check every signature", NULL,
      0, CLI_STAYS, 1, 1, cmd_verify},
-    {"backup", "FILE", "Write a consistent copy of the whole node, its identity included", NULL, 0,
-     CLI_WRITES | CLI_FILE_0, 1, 1, cmd_backup},
+    {"backup", "FILE", "Write a consistent copy of the whole node, its identity included",
+     file_out_details, 0, CLI_WRITES | CLI_FILE_0, 1, 1, cmd_backup},
     {"bundle create", "SPACE FILE", "Write changes to a file, for a node that no network reaches",
      bundle_details, CLI_BIT(CLI_OPT_SINCE), CLI_FILE_1, 2, 2, cmd_bundle_create},
     {"bundle request", "SPACE FILE", "Write what this node holds, to make a bundle for it from",
-     NULL, 0, CLI_FILE_1, 2, 2, cmd_bundle_request},
-    {"bundle apply", "FILE", "Take in the changes of a bundle, checked as from the network", NULL,
-     CLI_BIT(CLI_OPT_TRUST), CLI_WRITES | CLI_FILE_0, 1, 1, cmd_bundle_apply},
-    {"restore", "FILE", "Make a node from a backup, in an empty or missing data folder", NULL, 0,
-     CLI_LOCAL, 1, 1, cmd_restore},
+     file_out_details, 0, CLI_FILE_1, 2, 2, cmd_bundle_request},
+    {"bundle apply", "FILE", "Take in the changes of a bundle, checked as from the network",
+     file_in_details, CLI_BIT(CLI_OPT_TRUST), CLI_WRITES | CLI_FILE_0, 1, 1, cmd_bundle_apply},
+    {"restore", "FILE", "Make a node from a backup, in an empty or missing data folder",
+     file_in_details, 0, CLI_LOCAL, 1, 1, cmd_restore},
     {"shrink", "", "Give the free room in the store's file back to the disk; no node may run", NULL,
      0, CLI_LOCAL, 0, 0, cmd_shrink},
     {"repair", "", "Move a store that is damaged aside, to begin anew from its peers",

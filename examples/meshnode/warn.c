@@ -1,15 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Warnings: the command continues, and its exit code and standard output are not affected. */
+/*
+ * Warnings: the command continues, and its exit code and standard output are not affected. With
+ * --json a failed command prints exactly one line on standard error, so warnings wait for the
+ * outcome.
+ */
 #include <jansson.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "cli.h"
+#include "escape.h"
+
+static void warn_json(struct cli_context *ctx, const char *message)
+{
+    json_t *top = json_pack("{s:{s:s}}", "warning", "message", message);
+    char *json = json_dumps(top, JSON_COMPACT);
+    char *all = NULL;
+    char *line = json != NULL ? escape_line(json) : NULL;
+    if (line != NULL &&
+        asprintf(&all, "%s%s\n", ctx->warnings != NULL ? ctx->warnings : "", line) >= 0) {
+        free(ctx->warnings);
+        ctx->warnings = all;
+    }
+    free(line);
+    free(json);
+    json_decref(top);
+}
 
 void cli_warn(struct cli_context *ctx, const char *format, ...)
 {
     char *message = NULL;
+    char *line = NULL;
     va_list list;
     va_start(list, format);
     int len = vasprintf(&message, format, list);
@@ -17,17 +39,22 @@ void cli_warn(struct cli_context *ctx, const char *format, ...)
     if (len < 0) {
         return;
     }
-    json_t *top = ctx->json ? json_pack("{s:{s:s}}", "warning", "message", message) : NULL;
-    char *json = top != NULL ? json_dumps(top, JSON_COMPACT | JSON_ENSURE_ASCII) : NULL;
-    char *line = NULL;
-    len = json != NULL
-              ? asprintf(&line, "%s\n", json)
-              : asprintf(&line, "meshnode: %s: warning: %s\n", ctx->command->name, message);
-    if (len >= 0) {
+    if (ctx->json) {
+        warn_json(ctx, message);
+    } else if (asprintf(&line, "meshnode: %s: warning: %s\n", ctx->command->name, message) >= 0) {
         io_err(&ctx->io, line);
         free(line);
     }
-    free(json);
-    json_decref(top);
     free(message);
+}
+
+void cli_warn_end(struct cli_context *ctx, int code)
+{
+    /* A finding, such as a difference, has output; an error has none. */
+    const bool answered = code == CLI_EXIT_DONE || ctx->io.flushed || ctx->io.buffer_len > 0;
+    if (ctx->warnings != NULL && answered) {
+        io_raw(&ctx->io, IO_ERR, ctx->warnings); /* Each line is escaped already. */
+    }
+    free(ctx->warnings);
+    ctx->warnings = NULL;
 }

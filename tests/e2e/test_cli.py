@@ -412,7 +412,7 @@ def bad_imports(case, space):
               (good + '{"key":"x","value":1,"type":"int"}{\n', "bad.jsonl", (), "line 1501"),
               (table + 'x,"cut off', "bad.csv", ("--key", "code"), "line 1502"),
               (table + "x\n", "bad.csv", ("--key", "code"), "line 1502"),
-              (table + 'x,a"b\n', "bad.csv", ("--key", "code"), "line 1502"),
+              (table + 'x,"a,"b\n', "bad.csv", ("--key", "code"), "line 1502"),
               (table, "bad.csv", ("--key", "nope"), "nope"),
               (table, "bad.csv", (), "--key"),
               ("", "bad.csv", ("--key", "code"), "columns"),

@@ -1,0 +1,175 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Which options go together. An option that cannot apply is refused where ignoring it would give a
+ * wrong result, and gets a warning where that is harmless. These rules need only the command line;
+ * a handler checks what depends on the data.
+ */
+#include <string.h>
+
+#include "commands.h"
+
+#define OPT(name) CLI_BIT(CLI_OPT_##name)
+#define TICKET_OPTIONS (OPT(EXPIRES) | OPT(ROLE) | OPT(USES) | OPT(MINE))
+
+enum rule_verdict { RULE_REFUSE, RULE_WARN };
+
+/* A rule is broken when one of its options is given and each of its other parts holds. */
+struct rule {
+    enum rule_verdict verdict;
+    cli_options options;
+    cli_options with;    /* One of these is given; 0: does not matter. */
+    cli_options without; /* None of these is given. */
+    bool (*when)(const struct cli_context *ctx, const char *text); /* Or NULL. */
+    const char *message; /* Follows the name of the option. */
+};
+
+static bool rule_has(const struct cli_context *ctx, enum cli_option option, const char *value)
+{
+    const char *text = cli_text(&ctx->args, option);
+    return text != NULL && strcmp(text, value) == 0;
+}
+
+static bool rule_empty(const struct cli_context *ctx, const char *text)
+{
+    (void)ctx;
+    return text[0] == '\0';
+}
+
+static bool rule_zero(const struct cli_context *ctx, const char *text)
+{
+    uint64_t bytes = 0;
+    (void)ctx;
+    return parse_bytes(text, &bytes) && bytes == 0;
+}
+
+/* Only a client of the control socket can send -d to a running node. */
+static bool rule_other_node(const struct cli_context *ctx, const char *text)
+{
+    return ctx->running && !cli_same_file(text, ctx->dir);
+}
+
+static bool rule_demo(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return ctx->command->handler == cmd_demo;
+}
+
+static bool rule_not_strict(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return !rule_has(ctx, CLI_OPT_SPACE_VERSION, "2");
+}
+
+/* Programs written for releases 0.1 and 0.2 rely on a silent '--json --ack queued --timeout'. */
+static bool rule_no_peers_awaited(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return (ctx->command->options & OPT(ACK)) != 0 &&
+           (!cli_given(&ctx->args, CLI_OPT_ACK) || rule_has(ctx, CLI_OPT_ACK, "durable") ||
+            (rule_has(ctx, CLI_OPT_ACK, "queued") && !ctx->json));
+}
+
+static bool rule_nobody_removed(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return ctx->command->handler == cmd_access_recover && ctx->args.argc < 2;
+}
+
+static const struct rule rules[] = {
+    {RULE_REFUSE, OPT(DIR), 0, 0, rule_empty, "is empty: name the data folder"},
+    {RULE_REFUSE, OPT(DIR), 0, 0, rule_other_node,
+     "is not the folder of this node: use the control socket in that folder"},
+    {RULE_WARN, OPT(DIR), 0, 0, rule_demo, "has no effect: the demo uses a temporary folder"},
+
+    {RULE_REFUSE, OPT(ROUTER), 0, OPT(MAP_PORTS), NULL, "needs --map-ports"},
+    {RULE_REFUSE, OPT(LAN_GROUP), 0, OPT(LAN), NULL, "needs --lan"},
+    {RULE_WARN, OPT(MAP_PORTS), 0, OPT(LISTEN), NULL, "has no port to map without --listen"},
+    {RULE_WARN, OPT(BURST), 0, OPT(RATE) | OPT(PEER_RATE), NULL,
+     "has no effect without --rate or --peer-rate"},
+    {RULE_WARN, OPT(RATE) | OPT(PEER_RATE) | OPT(BURST) | OPT(DAY_BYTES), 0, 0, rule_zero,
+     "0 has no effect: it is the same as omitting the option"},
+
+    {RULE_WARN, OPT(COMPACTABLE), 0, 0, rule_not_strict,
+     "has no effect without --version 2: every other space is compactable"},
+    {RULE_WARN, OPT(WITH_OLD) | OPT(WHY), OPT(DRY_RUN), 0, NULL, "has no effect in a dry run"},
+    {RULE_REFUSE, TICKET_OPTIONS, OPT(INVITES) | OPT(WITHDRAW), 0, NULL,
+     "applies only to a new ticket: omit it with --list and --withdraw"},
+    {RULE_REFUSE, OPT(WITHDRAW), OPT(INVITES), 0, NULL,
+     "cannot be combined with --list: run two commands"},
+    {RULE_REFUSE, OPT(WITHDRAW_TICKETS), 0, 0, rule_nobody_removed,
+     "needs OLD, the device to remove"},
+
+    {RULE_REFUSE, OPT(IF_ABSENT), OPT(CONTEXT) | OPT(IF_CONTEXT), 0, NULL,
+     "cannot be combined with --context or --if-context: give one condition"},
+    {RULE_REFUSE, OPT(CONTEXT), OPT(IF_CONTEXT), 0, NULL,
+     "cannot be combined with --if-context: give one condition"},
+    {RULE_REFUSE, OPT(MSGPACK), OPT(JSON_VALUE), 0, NULL,
+     "cannot be combined with --json-value: give one format"},
+    {RULE_REFUSE, OPT(MSGPACK), 0, OPT(FILE), NULL, "needs --file"},
+    {RULE_REFUSE, OPT(VALUE_TYPE), 0, OPT(JSON_VALUE), NULL, "needs --json-value"},
+    {RULE_WARN, OPT(TIMEOUT), 0, 0, rule_no_peers_awaited,
+     "has no effect without --ack K: only the wait for peers has a time limit"},
+};
+
+static cli_options rules_given(const struct cli_args *args)
+{
+    cli_options given = 0;
+    for (int i = 0; i < args->given_count; i++) {
+        given |= CLI_BIT(args->given[i].option);
+    }
+    return given;
+}
+
+/* Reports the broken rules that have this verdict. Returns an exit code. */
+static int rules_apply(struct cli_context *ctx, enum rule_verdict verdict)
+{
+    const struct cli_args *args = &ctx->args;
+    const cli_options given = rules_given(args);
+    for (size_t r = 0; r < sizeof rules / sizeof rules[0]; r++) {
+        const struct rule *rule = &rules[r];
+        if (rule->verdict != verdict || (rule->with != 0 && (given & rule->with) == 0) ||
+            (given & rule->without) != 0) {
+            continue;
+        }
+        for (int i = 0; i < args->given_count; i++) {
+            const enum cli_option option = args->given[i].option;
+            if ((rule->options & CLI_BIT(option)) == 0 ||
+                (rule->when != NULL && !rule->when(ctx, args->given[i].text))) {
+                continue;
+            }
+            if (verdict == RULE_REFUSE) {
+                return cli_usage(ctx, "--%s %s", cli_option_name(option), rule->message);
+            }
+            cli_warn(ctx, "--%s %s", cli_option_name(option), rule->message);
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
+int cli_check(struct cli_context *ctx)
+{
+    return rules_apply(ctx, RULE_REFUSE);
+}
+
+int cli_execute(struct cli_context *ctx)
+{
+    /* A client of the control socket has passed neither of the first two steps. */
+    if (cli_given(&ctx->args, CLI_OPT_HELP)) {
+        cli_help(ctx->command, &ctx->io);
+        return CLI_EXIT_DONE;
+    }
+    int code = cli_check(ctx);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    for (int i = 0; i < CLI_OPT_COUNT; i++) {
+        if ((ctx->args.repeated & CLI_BIT(i)) != 0) {
+            cli_warn(ctx, "--%s is repeated, which has no further effect",
+                     cli_option_name((enum cli_option)i));
+        }
+    }
+    (void)rules_apply(ctx, RULE_WARN); /* Warnings never fail. */
+    code = ctx->command->handler(ctx, ctx->args.argc, ctx->args.argv);
+    cli_warn_end(ctx, code);
+    return code;
+}
