@@ -88,6 +88,8 @@ struct msy_space_state {
     uint64_t erasure_controls; /* The same for erasures (replica/erasure.h). */
     uint64_t erasure_lsn;      /* The last of them that is not carried out; 0: none. */
     uint64_t erasure_since_ms; /* A tick found it open first; 0: none did. */
+    uint64_t erasure_hold_ms;  /* Erasures wait until then (replica/erasure_copies.h). */
+    uint64_t copies_lsn;       /* Not yet checked for copies of erased values; 0: nothing. */
     /* Of version 2 (replica/confirm.h), since the opening: */
     uint64_t confirm_controls; /* Those by which it was last looked for checkpoints. */
     uint64_t signed_lsn;       /* The last checkpoint of this device, or answer to one. */
