@@ -3,6 +3,7 @@
 
 #include "commands.h"
 #include "helpers.h"
+#include "streams.h"
 
 int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
 {
@@ -10,23 +11,28 @@ int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
     meshsync_space *space = NULL;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_bundle_info info = {.size = sizeof info};
+    struct streams streams;
+    const char *name = streams_name(argv[1]);
     int code = find_space(ctx, argv[0], &space);
+    if (code == CLI_EXIT_DONE) {
+        code = streams_begin(ctx, &streams, cli_text(&ctx->args, CLI_OPT_SINCE), argv[1]);
+    }
+    if (code == CLI_EXIT_DONE) {
+        meshsync_status status =
+            meshsync_bundle_create(space, streams.out, streams.in, &info, &error);
+        code = streams_end(ctx, &streams, status, &error);
+    }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    meshsync_status status =
-        meshsync_bundle_create(space, argv[1], cli_text(&ctx->args, CLI_OPT_SINCE), &info, &error);
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
-    }
     char bytes[32];
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s: %" PRIu64 " changes, %s; readable by whoever has it\n", argv[1],
+        io_printf(&ctx->io, "%s: %" PRIu64 " changes, %s; readable by whoever has it\n", name,
                   info.changes, show_bytes(info.bytes, bytes));
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
-    if (!json_put(line, "file", json_of_bytes(meshsync_bytes_of(argv[1]))) ||
+    if (!json_put(line, "file", json_of_bytes(meshsync_bytes_of(name))) ||
         !json_put(line, "changes", json_of_u64(info.changes)) ||
         !json_put(line, "bytes", json_of_u64(info.bytes))) {
         json_decref(line);
@@ -40,20 +46,25 @@ int cmd_bundle_request(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     meshsync_space *space = NULL;
     meshsync_error error = {.status = MESHSYNC_OK};
+    struct streams streams;
+    const char *name = streams_name(argv[1]);
     int code = find_space(ctx, argv[0], &space);
+    if (code == CLI_EXIT_DONE) {
+        code = streams_begin(ctx, &streams, NULL, argv[1]);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code =
+            streams_end(ctx, &streams, meshsync_bundle_request(space, streams.out, &error), &error);
+    }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    meshsync_status status = meshsync_bundle_request(space, argv[1], &error);
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
-    }
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s: give it to 'bundle create --since' at another node\n", argv[1]);
+        io_printf(&ctx->io, "%s: give it to 'bundle create --since' at another node\n", name);
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
-    if (!json_put(line, "file", json_of_bytes(meshsync_bytes_of(argv[1])))) {
+    if (!json_put(line, "file", json_of_bytes(meshsync_bytes_of(name)))) {
         json_decref(line);
         return no_memory(ctx);
     }
@@ -81,11 +92,17 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_bundle_info info = {.size = sizeof info};
-    meshsync_status status = cli_given(&ctx->args, CLI_OPT_TRUST)
-                                 ? meshsync_bundle_apply_trusted(ctx->node, argv[0], &info, &error)
-                                 : meshsync_bundle_apply(ctx->node, argv[0], &info, &error);
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
+    struct streams streams;
+    int code = streams_begin(ctx, &streams, argv[0], NULL);
+    if (code == CLI_EXIT_DONE) {
+        meshsync_status status =
+            cli_given(&ctx->args, CLI_OPT_TRUST)
+                ? meshsync_bundle_apply_trusted(ctx->node, streams.in, &info, &error)
+                : meshsync_bundle_apply(ctx->node, streams.in, &info, &error);
+        code = streams_end(ctx, &streams, status, &error);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
     }
     if (ctx->json) {
         return json_line(ctx, bundle_counts(&info)) ? CLI_EXIT_DONE : no_memory(ctx);

@@ -7,6 +7,7 @@
 
 #include "commands.h"
 #include "helpers.h"
+#include "streams.h"
 
 /* {"id", "path"} and one member more. */
 static int node_answer(struct cli_context *ctx, const uint8_t *id, const char *name, json_t *more)
@@ -122,23 +123,30 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status = meshsync_node_backup(ctx->node, argv[0], &error);
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
+    struct streams streams;
+    struct stat about = {.st_size = 0};
+    const char *name = streams_name(argv[0]);
+    int code = streams_begin(ctx, &streams, NULL, argv[0]);
+    if (code == CLI_EXIT_DONE) {
+        code = streams_end(ctx, &streams, meshsync_node_backup(ctx->node, streams.out, &error),
+                           &error);
     }
-    struct stat about;
-    if (stat(argv[0], &about) != 0) {
-        return cli_fail(ctx, MESHSYNC_E_IO, "the backup '%s' is not there", argv[0]);
+    if (code != CLI_EXIT_DONE) {
+        return code;
     }
+    if (name == argv[0] && stat(name, &about) != 0) {
+        return cli_fail(ctx, MESHSYNC_E_IO, "the backup '%s' is not there", name);
+    }
+    const uint64_t size = name == argv[0] ? (uint64_t)about.st_size : streams.out_bytes;
     char bytes[32];
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s: %s; it holds the node's secret key\n", argv[0],
-                  show_bytes((uint64_t)about.st_size, bytes));
+        io_printf(&ctx->io, "%s: %s; it holds the node's secret key\n", name,
+                  show_bytes(size, bytes));
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
-    if (!json_put(line, "file", json_of_bytes(meshsync_bytes_of(argv[0]))) ||
-        !json_put(line, "bytes", json_of_u64((uint64_t)about.st_size))) {
+    if (!json_put(line, "file", json_of_bytes(meshsync_bytes_of(name))) ||
+        !json_put(line, "bytes", json_of_u64(size))) {
         json_decref(line);
         return no_memory(ctx);
     }
@@ -149,9 +157,18 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status = meshsync_restore(argv[0], ctx->dir, &error);
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
+    struct streams streams;
+    uint32_t peers = 0;
+    int code = streams_begin(ctx, &streams, argv[0], NULL);
+    if (code == CLI_EXIT_DONE) {
+        code = streams_end(ctx, &streams, meshsync_restore(streams.in, ctx->dir, &error), &error);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    if (meshsync_known_peers(ctx->dir, &peers, NULL) == MESHSYNC_OK && peers == 0) {
+        cli_warn(ctx, "the restored node knows no peer; unless peers dial it, start it with 'run "
+                      "--peer ADDR:PORT' or 'run --lan all'");
     }
     return node_say(ctx, "path", ctx->dir, "restored to");
 }

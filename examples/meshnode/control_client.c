@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "control.h"
+#include "streams.h"
 
 struct control_client {
     struct cli_context *ctx;
@@ -56,7 +57,10 @@ static bool client_feed(struct control_client *client)
     }
     client->in_fd = -1;
     if (n < 0) {
-        return false;
+        client->done = true; /* Without the end of the input, the node abandons the command. */
+        client->code = cli_fail(client->ctx, MESHSYNC_E_IO, "the input could not be read: %s",
+                                strerror(errno));
+        return true;
     }
     return client_push(client, CONTROL_INPUT_END, NULL, 0);
 }
@@ -85,6 +89,12 @@ static bool client_frame(struct control_client *client, uint8_t type, const uint
     switch ((enum control_type)type) {
     case CONTROL_OUT: return io->ops->write(io->self, IO_OUT, data, len);
     case CONTROL_ERR: return io->ops->write(io->self, IO_ERR, data, len);
+    case CONTROL_DATA:
+        if (!io->ops->write(io->self, IO_DATA, data, len)) {
+            client->done = true;
+            client->code = files_output_failed(client->ctx, errno);
+        }
+        return true;
     case CONTROL_RESULT:
         client->done = len == 1;
         client->code = len == 1 ? data[0] : CLI_EXIT_UNREACHABLE;

@@ -106,10 +106,13 @@ static bool session_receive(struct control_session *session, void *data, size_t 
 static bool session_write(void *self, enum io_stream stream, const void *data, size_t len)
 {
     struct control_session *session = self;
+    const enum control_type type = stream == IO_OUT   ? CONTROL_OUT
+                                   : stream == IO_ERR ? CONTROL_ERR
+                                                      : CONTROL_DATA;
     const char *at = data;
     while (len > 0) {
         size_t part = len < CONTROL_PART_BYTES_MAX ? len : CONTROL_PART_BYTES_MAX;
-        if (!session_send_frame(session, stream == IO_OUT ? CONTROL_OUT : CONTROL_ERR, at, part)) {
+        if (!session_send_frame(session, type, at, part)) {
             return false;
         }
         at += part;

@@ -9,6 +9,10 @@
  * any order and any number of times. They are not encrypted: everybody who has the file can read
  * it.
  *
+ * Wherever a path is expected, it may also name a stream: a FIFO, a device, "/dev/stdin",
+ * "/dev/stdout" or "/dev/fd/N". A terminal is refused with MESHSYNC_E_INVALID, and a directory with
+ * MESHSYNC_E_EXISTS (writing) or MESHSYNC_E_IO (reading).
+ *
  * Threads: any function here may be called from any thread.
  */
 #ifndef MESHSYNC_BUNDLE_H
@@ -86,6 +90,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_request(meshsync
  * @retval MESHSYNC_E_NOT_FOUND      The file does not exist, or this node does not have the space.
  * @retval MESHSYNC_E_STATE          This node has left the space.
  * @retval MESHSYNC_E_REFUSED        Values in it were erased: see meshsync_bundle_apply_trusted().
+ *                                   No change was accepted.
  * @retval MESHSYNC_E_PROTOCOL       Some changes were refused; the others were accepted.
  * @retval MESHSYNC_E_STORE_CORRUPT  The file is damaged or is not a bundle; no change was accepted.
  * @retval MESHSYNC_E_STORE_VERSION  A newer version made the bundle; no change was accepted.

@@ -117,11 +117,15 @@ MESHSYNC_API meshsync_status meshsync_node_id(const meshsync_node *node,
                                               uint8_t id[MESHSYNC_NODE_ID_BYTES]);
 
 /**
- * Write a consistent copy of the whole node, with its identity, to a new file (mode 0600). The node
- * keeps working meanwhile.
+ * Write a consistent copy of the whole node, with its identity and the addresses of its peers, to a
+ * new file (mode 0600). The node keeps working meanwhile.
+ *
+ * @param[in] file  A new path, or a stream: a FIFO, a device, "/dev/stdout" or "/dev/fd/N". For a
+ *                  stream, the node's folder temporarily needs space for one copy of the store.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_EXISTS  The file exists already.
+ * @retval MESHSYNC_E_EXISTS  The file exists already, or is a directory.
+ * @retval MESHSYNC_E_INVALID  The stream is a terminal.
  * @retval MESHSYNC_E_IO      Or MESHSYNC_E_DISK_FULL; no file is left behind.
  *
  * @threads Any. Blocks on the disk.
@@ -134,12 +138,16 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_backup(meshsync_no
 /**
  * Restore a node from a backup into an empty or missing folder. The restored node begins a new
  * epoch at its first commit, so changes made after the backup are neither lost nor counted twice.
- * Cursors of the change feed taken before are not valid in the restored node.
+ * Cursors of the change feed taken before are not valid in the restored node. It dials the peers that
+ * it knew, unless release 0.1 or 0.2 made the backup: see meshsync_known_peers().
+ *
+ * @param[in] file  A file, or a stream such as a FIFO or "/dev/stdin".
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXISTS         The folder is not empty.
  * @retval MESHSYNC_E_STORE_CORRUPT  The file is damaged or is not a backup.
  * @retval MESHSYNC_E_STORE_VERSION  A newer version made the backup.
+ * @retval MESHSYNC_E_IO             Also when @p file is a directory.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.1
@@ -147,6 +155,21 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_backup(meshsync_no
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_restore(const char *file,
                                                                  const char *folder,
                                                                  meshsync_error *error);
+
+/**
+ * Count the addresses of peers that the node in a folder remembers for its next start. With none,
+ * it syncs only after meshsync_peer_add() or meshsync_node_lan(), or when a peer dials it.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The folder does not exist.
+ * @retval MESHSYNC_E_IO         Or MESHSYNC_E_PERMISSION.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_known_peers(const char *folder,
+                                                                     uint32_t *count,
+                                                                     meshsync_error *error);
 
 /**
  * Move a store aside that cannot be repaired: data.mdb becomes data.mdb.damaged-1, or the next free

@@ -48,6 +48,15 @@ meshsync_status meshsync_restore(const char *file, const char *folder, meshsync_
     return status;
 }
 
+meshsync_status meshsync_known_peers(const char *folder, uint32_t *count, meshsync_error *error)
+{
+    meshsync_status status = msy_check_given(folder, "folder", error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(count, "count", error);
+    }
+    return status == MESHSYNC_OK ? msy_remember_count(folder, count, error) : status;
+}
+
 meshsync_status meshsync_set_aside(const char *folder, meshsync_error *error)
 {
     meshsync_error words;

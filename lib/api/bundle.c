@@ -76,7 +76,10 @@ static meshsync_status bundle_apply(meshsync_node *node, const char *file, bool 
     if (status != MESHSYNC_OK) {
         return status;
     }
+    struct msy_thread_guard guard;
+    msy_thread_guard_files(&guard);
     status = msy_bundle_apply(node, file, trusted, &full, msy_check_words(&words));
+    msy_thread_unguard(&guard);
     status = msy_check_said(status, &words, "bundle", error);
     if (info != NULL) {
         (void)msy_check_write_sized(info, &full, sizeof full, "info", NULL); /* Checked above. */

@@ -15,8 +15,7 @@
 #include "base/owner.h"
 #include "net/address.h"
 
-#define REMEMBER_NAME "addresses.txt"
-#define REMEMBER_NEW_NAME REMEMBER_NAME ".new"
+#define REMEMBER_NEW_NAME MSY_REMEMBER_NAME ".new"
 
 static const char remember_peer_word[] = "peer ";
 static const char remember_listen_word[] = "listen ";
@@ -103,7 +102,7 @@ static meshsync_status remember_fail(const struct msy_remember *remember, int er
                                  ? MESHSYNC_E_DISK_FULL
                              : errno_value == EACCES || errno_value == EPERM ? MESHSYNC_E_PERMISSION
                                                                              : MESHSYNC_E_IO;
-    return msy_fail_errno(error, status, errno_value, "%.160s/" REMEMBER_NAME " cannot be %s",
+    return msy_fail_errno(error, status, errno_value, "%.160s/" MSY_REMEMBER_NAME " cannot be %s",
                           remember->folder, doing);
 }
 
@@ -117,7 +116,7 @@ static void remember_read(struct msy_remember *remember)
     char line[MESHSYNC_ADDRESS_BYTES_MAX + 96];
     uint32_t lines_left = 4 * MSY_REMEMBER_PEERS_MAX;
     int folder = remember_open_folder(remember);
-    int fd = folder < 0 ? -1 : openat(folder, REMEMBER_NAME, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    int fd = folder < 0 ? -1 : openat(folder, MSY_REMEMBER_NAME, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     FILE *file = fd < 0 ? NULL : fdopen(fd, "re");
     int failure = file == NULL && errno != ENOENT ? errno : 0;
     if (folder >= 0) {
@@ -185,34 +184,53 @@ void msy_remember_free(struct msy_remember *remember, struct msy_alloc *alloc)
     }
 }
 
-static bool remember_write_line(int fd, const char *word, const char *text)
+/* Where lines go: a file, or memory if text is not NULL. */
+struct remember_sink {
+    int fd;
+    char *text;
+    size_t size; /* Left at text, which always ends with a zero. */
+};
+
+static bool remember_write_line(struct remember_sink *sink, const char *word, const char *text)
 {
     char line[MESHSYNC_ADDRESS_BYTES_MAX + 128];
     int len = snprintf(line, sizeof line, "%s%s\n", word, text);
-    ssize_t wrote = len > 0 ? write(fd, line, (size_t)len) : 0;
+    if (sink->text != NULL) {
+        if (len > 0 && (size_t)len < sink->size) {
+            memcpy(sink->text, line, (size_t)len);
+            sink->text += len;
+            sink->size -= (size_t)len;
+        }
+        return true;
+    }
+    ssize_t wrote = len > 0 ? write(sink->fd, line, (size_t)len) : 0;
     errno = wrote < 0 ? errno : ENOSPC; /* Only a part was written, so the disk is full. */
     return len > 0 && wrote == (ssize_t)len;
 }
 
-static bool remember_write_lines(int fd, const char *word, remember_text *texts, uint32_t count)
+static bool remember_write_lines(struct remember_sink *sink, const char *word, remember_text *texts,
+                                 uint32_t count)
 {
     bool good = true;
     for (uint32_t i = 0; i < count && good; i++) {
-        good = remember_write_line(fd, word, texts[i]);
+        good = remember_write_line(sink, word, texts[i]);
     }
     return good;
 }
 
-static bool remember_write_told(int fd, const struct msy_remember *remember)
+static bool remember_write_all(struct remember_sink *sink, struct msy_remember *remember)
 {
-    bool good = true;
+    bool good =
+        remember_write_lines(sink, remember_listen_word, remember->listens,
+                             remember->listens_count) &&
+        remember_write_lines(sink, remember_peer_word, remember->peers, remember->peers_count);
     for (uint32_t i = 0; i < remember->told_count && good; i++) {
         char line[MESHSYNC_ADDRESS_BYTES_MAX + 96];
         char device[2 * sizeof remember->told[i].device];
         (void)msy_base64url_encode(device, remember->told[i].device,
                                    sizeof remember->told[i].device);
         (void)snprintf(line, sizeof line, "%s %s", device, remember->told[i].text);
-        good = remember_write_line(fd, remember_told_word, line);
+        good = remember_write_line(sink, remember_told_word, line);
     }
     return good;
 }
@@ -231,17 +249,13 @@ static int remember_write(struct msy_remember *remember, int folder)
     }
     msy_owner_follow(folder, REMEMBER_NEW_NAME);
     (void)pthread_mutex_lock(&remember->lock);
-    bool good =
-        remember_write_lines(fd, remember_listen_word, remember->listens,
-                             remember->listens_count) &&
-        remember_write_lines(fd, remember_peer_word, remember->peers, remember->peers_count) &&
-        remember_write_told(fd, remember);
+    bool good = remember_write_all(&(struct remember_sink){.fd = fd}, remember);
     remember->changed = false; /* Later changes are saved the next time. */
     (void)pthread_mutex_unlock(&remember->lock);
     good = good && fsync(fd) == 0;
     int failure = good ? 0 : errno;
     (void)close(fd); /* Synced already. */
-    if (failure == 0 && renameat(folder, REMEMBER_NEW_NAME, folder, REMEMBER_NAME) != 0) {
+    if (failure == 0 && renameat(folder, REMEMBER_NEW_NAME, folder, MSY_REMEMBER_NAME) != 0) {
         failure = errno;
     }
     if (failure != 0) {
@@ -293,6 +307,55 @@ meshsync_status msy_remember_save(struct msy_remember *remember, meshsync_error 
     (void)pthread_mutex_unlock(&remember->lock);
     meshsync_status status = changed ? remember_save(remember, error) : MESHSYNC_OK;
     (void)pthread_mutex_unlock(&remember->file_lock);
+    return status;
+}
+
+void msy_remember_export(struct msy_remember *remember, char *text, size_t size)
+{
+    (void)pthread_mutex_lock(&remember->lock);
+    (void)remember_write_all(&(struct remember_sink){.text = text, .size = size}, remember);
+    (void)pthread_mutex_unlock(&remember->lock);
+}
+
+meshsync_status msy_remember_import(struct msy_alloc *alloc, const char *folder, char *text,
+                                    meshsync_error *error)
+{
+    char *rest = NULL;
+    struct msy_remember *remember = msy_remember_new(alloc, folder, NULL);
+    if (remember == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the addresses of peers");
+    }
+    for (const char *line = strtok_r(text, "\n", &rest); line != NULL;
+         line = strtok_r(NULL, "\n", &rest)) {
+        remember_line(remember, line);
+        remember->changed = true;
+    }
+    meshsync_status status = msy_remember_save(remember, error);
+    remember->changed = false; /* No second attempt: the caller cleans up. */
+    msy_remember_free(remember, alloc);
+    return status;
+}
+
+meshsync_status msy_remember_count(const char *folder, uint32_t *count, meshsync_error *error)
+{
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    struct msy_remember *remember = msy_remember_new(&alloc, folder, NULL);
+    if (remember == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the addresses of peers");
+    }
+    *count = remember->peers_count;
+    for (uint32_t i = 0; i < remember->told_count; i++) {
+        const uint32_t at =
+            remember_find(remember->peers, remember->peers_count, remember->told[i].text);
+        *count += at == remember->peers_count ? 1 : 0;
+    }
+    meshsync_status status =
+        remember->folder[0] == '\0'
+            ? msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no folder \"%.160s\"", folder)
+        : remember->unreadable != 0 ? remember_fail(remember, remember->unreadable, "read", error)
+                                    : MESHSYNC_OK;
+    msy_remember_free(remember, &alloc);
     return status;
 }
 

@@ -18,6 +18,8 @@
 #include "base/log.h"
 #include "net/bounds.h"
 
+#define MSY_REMEMBER_NAME "addresses.txt"
+
 /* An address on which a device says that it listens. */
 struct msy_told {
     uint8_t device[32];
@@ -53,6 +55,14 @@ struct msy_remember *msy_remember_new(struct msy_alloc *alloc, const char *folde
 /* Writes changes durably. Blocks on the disk. Logs the first failure in a row; the next call tries
  * again. */
 meshsync_status msy_remember_save(struct msy_remember *remember, meshsync_error *error);
+/* Writes as many lines of the file as fit into text, which has size zeros: listeners, then peers,
+ * the newest first. */
+void msy_remember_export(struct msy_remember *remember, char *text, size_t size);
+/* Saves exported lines in the file of a folder. Modifies text. */
+meshsync_status msy_remember_import(struct msy_alloc *alloc, const char *folder, char *text,
+                                    meshsync_error *error);
+/* Counts the addresses of other nodes in the file of a folder. */
+meshsync_status msy_remember_count(const char *folder, uint32_t *count, meshsync_error *error);
 /* Forgets all peers, and keeps none from now on. */
 void msy_remember_no_peers(struct msy_remember *remember);
 /* Saves changes, then frees remember. */

@@ -23,7 +23,8 @@ enum {
     BACKUP_AT_LENGTH = 24,
     BACKUP_AT_STORE_ID = 32,
     BACKUP_AT_NODE_ID = 48,
-    BACKUP_AT_SEED = 80
+    BACKUP_AT_SEED = 80,
+    BACKUP_AT_ADDRESSES = 112 /* Text up to the first zero. Releases 0.1 and 0.2 ignore it. */
 };
 
 static const uint8_t backup_magic[BACKUP_MAGIC_BYTES] = "meshsync backup";
@@ -62,6 +63,8 @@ static meshsync_status backup_header(meshsync_node *node, uint64_t length, uint8
     msy_put_be64(header + BACKUP_AT_LENGTH, length);
     memcpy(header + BACKUP_AT_NODE_ID, node->id, sizeof node->id);
     msy_identity_seed(node->identity, header + BACKUP_AT_SEED);
+    msy_remember_export(node->remember, (char *)header + BACKUP_AT_ADDRESSES,
+                        BACKUP_HEADER_BYTES - BACKUP_AT_ADDRESSES);
     return backup_store(node, header, error);
 }
 
@@ -91,24 +94,21 @@ static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *f
         return msy_fail(error, MESHSYNC_E_IO, "backup: the copy has no size");
     }
     status = backup_header(node, end - BACKUP_HEADER_BYTES, header, error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_file_write(file, header, BACKUP_HEADER_BYTES, 0, error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    return msy_file_seal(file, end, error);
+    return status == MESHSYNC_OK ? msy_file_seal(file, end, error) : status;
 }
 
 meshsync_status msy_backup_write(meshsync_node *node, const char *path, meshsync_error *error)
 {
-    struct msy_file file = {-1, backup_what, &node->alloc};
     uint8_t *header = (uint8_t *)msy_new(&node->alloc, BACKUP_HEADER_BYTES);
     if (header == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "backup: no memory");
     }
-    meshsync_status status = msy_file_create(&file, path, error);
+    struct msy_file file = {.fd = -1,
+                            .what = backup_what,
+                            .alloc = &node->alloc,
+                            .header = header,
+                            .header_len = BACKUP_HEADER_BYTES};
+    meshsync_status status = msy_file_create(&file, path, node->options.path, error);
     if (status == MESHSYNC_OK) {
         status = backup_fill(node, &file, header, error);
         status = msy_file_finish(&file, path, status, error);
@@ -131,14 +131,30 @@ struct restore {
     meshsync_error *error;
 };
 
-static meshsync_status restore_check(struct restore *restore)
+/* A missing folder counts as empty. */
+static meshsync_status restore_check_empty(const struct restore *restore)
 {
-    uint64_t size = 0;
-    meshsync_error *error = restore->error;
-    meshsync_status status = msy_file_size(&restore->file, &size, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_file_read(&restore->file, restore->header, BACKUP_HEADER_BYTES, 0, error);
+    bool empty = true;
+    DIR *entries = opendir(restore->folder);
+    if (entries == NULL) {
+        return errno == ENOENT
+                   ? MESHSYNC_OK
+                   : msy_file_fail(&restore->file, errno, "reading the folder", restore->error);
     }
+    const struct dirent *entry = readdir(entries);
+    while (entry != NULL && empty) {
+        empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0;
+        entry = readdir(entries);
+    }
+    (void)closedir(entries);
+    return empty ? MESHSYNC_OK
+                 : msy_fail(restore->error, MESHSYNC_E_EXISTS, "the folder is not empty");
+}
+
+static meshsync_status restore_check(struct restore *restore, const char *path)
+{
+    meshsync_error *error = restore->error;
+    meshsync_status status = msy_file_open(&restore->file, path, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -154,16 +170,15 @@ static meshsync_status restore_check(struct restore *restore)
                         (int)MSY_SCHEMA_VERSION_MAX);
     }
     restore->length = msy_get_be64(restore->header + BACKUP_AT_LENGTH);
-    if (size < BACKUP_HEADER_BYTES + MSY_HASH_BYTES ||
-        restore->length != size - BACKUP_HEADER_BYTES - MSY_HASH_BYTES) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the backup has not its length");
-    }
-    return msy_file_check(&restore->file, size - MSY_HASH_BYTES, error);
+    /* A stream can be read only once, and that may take long. */
+    status = restore->file.is_stream ? restore_check_empty(restore) : MESHSYNC_OK;
+    return status == MESHSYNC_OK
+               ? msy_file_verify(&restore->file, restore->length, restore->folder, error)
+               : status;
 }
 
 static meshsync_status restore_folder(struct restore *restore)
 {
-    bool empty = true;
     restore->made_folder = mkdir(restore->folder, 0700) == 0;
     if (!restore->made_folder && errno != EEXIST) {
         return msy_file_fail(&restore->file, errno, "making the folder", restore->error);
@@ -172,18 +187,7 @@ static meshsync_status restore_folder(struct restore *restore)
     if (restore->folder_fd < 0) {
         return msy_file_fail(&restore->file, errno, "opening the folder", restore->error);
     }
-    DIR *entries = opendir(restore->folder);
-    if (entries == NULL) {
-        return msy_file_fail(&restore->file, errno, "reading the folder", restore->error);
-    }
-    const struct dirent *entry = readdir(entries);
-    while (entry != NULL && empty) {
-        empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0;
-        entry = readdir(entries);
-    }
-    (void)closedir(entries);
-    return empty ? MESHSYNC_OK
-                 : msy_fail(restore->error, MESHSYNC_E_EXISTS, "the folder is not empty");
+    return restore_check_empty(restore);
 }
 
 static meshsync_status restore_copy(struct restore *restore)
@@ -194,8 +198,9 @@ static meshsync_status restore_copy(struct restore *restore)
         return msy_fail(restore->error, MESHSYNC_E_NO_MEMORY, "restore: no memory");
     }
     const struct msy_file data = {
-        openat(restore->folder_fd, "data.mdb", O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600),
-        "data.mdb", restore->alloc};
+        .fd = openat(restore->folder_fd, "data.mdb", O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600),
+        .what = "data.mdb",
+        .alloc = restore->alloc};
     if (data.fd < 0) {
         status = msy_file_fail(&restore->file, errno, "making data.mdb", restore->error);
     }
@@ -205,6 +210,10 @@ static meshsync_status restore_copy(struct restore *restore)
         status = msy_file_read(&restore->file, block, n, BACKUP_HEADER_BYTES + at, restore->error);
         if (status == MESHSYNC_OK) {
             status = msy_file_write(&data, block, n, at, restore->error);
+        }
+        if (restore->file.is_stream) { /* Frees the spool as the copy grows, where that works. */
+            (void)fallocate(restore->file.fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                            (off_t)(BACKUP_HEADER_BYTES + at), (off_t)n);
         }
         at += n;
     }
@@ -256,7 +265,8 @@ static meshsync_status restore_rename(struct restore *restore)
 
 static void restore_undo(const struct restore *restore)
 {
-    static const char *const names[] = {"data.mdb", "lock.mdb", "writer.lock", "identity.key"};
+    static const char *const names[] = {"data.mdb", "lock.mdb", "writer.lock", "identity.key",
+                                        MSY_REMEMBER_NAME};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         (void)unlinkat(restore->folder_fd, names[i], 0); /* Some of these files may not exist. */
     }
@@ -270,6 +280,11 @@ static meshsync_status restore_fill(struct restore *restore)
     meshsync_status status = restore_copy(restore);
     if (status == MESHSYNC_OK) {
         status = restore_rename(restore);
+    }
+    if (status == MESHSYNC_OK) {
+        restore->header[BACKUP_HEADER_BYTES - 1] = 0;
+        status = msy_remember_import(restore->alloc, restore->folder,
+                                     (char *)restore->header + BACKUP_AT_ADDRESSES, restore->error);
     }
     if (status == MESHSYNC_OK) {
         /* Write the key last. Without it, an unfinished folder does not look like a node. */
@@ -290,7 +305,7 @@ meshsync_status msy_backup_restore(const char *file, const char *folder, meshsyn
     struct msy_alloc alloc;
     struct restore restore = {.alloc = &alloc,
                               .folder = folder,
-                              .file = {-1, backup_what, &alloc},
+                              .file = {.fd = -1, .what = backup_what, .alloc = &alloc},
                               .folder_fd = -1,
                               .error = error};
     msy_alloc_init(&alloc, NULL, NULL, 0);
@@ -301,11 +316,9 @@ meshsync_status msy_backup_restore(const char *file, const char *folder, meshsyn
     if (restore.header == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "restore: no memory");
     }
-    meshsync_status status = msy_file_open(&restore.file, file, error);
-    if (status != MESHSYNC_OK) {
-        goto out;
-    }
-    status = restore_check(&restore);
+    restore.file.header = restore.header;
+    restore.file.header_len = BACKUP_HEADER_BYTES;
+    meshsync_status status = restore_check(&restore, file);
     if (status == MESHSYNC_OK) {
         status = restore_folder(&restore);
         if (status == MESHSYNC_OK) {
@@ -314,12 +327,10 @@ meshsync_status msy_backup_restore(const char *file, const char *folder, meshsyn
             (void)rmdir(folder);
         }
     }
-    (void)close(restore.file.fd); /* Only read. */
+    msy_file_close(&restore.file);
     if (restore.folder_fd >= 0) {
         (void)close(restore.folder_fd);
     }
-
-out:
     msy_wipe(restore.header, BACKUP_HEADER_BYTES);
     msy_free(&alloc, restore.header, BACKUP_HEADER_BYTES);
     return status;

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/bundle.h"
 
-#include <unistd.h>
-
 #include "node/file.h"
 #include "secure/crypto.h"
 #include "wire/change.h"
@@ -27,6 +25,7 @@ static const char bundle_what[] = "the bundle";
 /* A bundle being read or written. */
 struct bundle {
     struct msy_file file;
+    uint8_t header[BUNDLE_HEADER_BYTES];
     meshsync_bundle_info info;
     uint64_t at;               /* Current offset in the file. */
     uint64_t end;              /* Offset after the last message. */
@@ -42,7 +41,11 @@ struct bundle {
 static void bundle_init(struct bundle *bundle, struct msy_alloc *alloc, meshsync_error *error)
 {
     memset(bundle, 0, sizeof *bundle);
-    bundle->file = (struct msy_file){-1, bundle_what, alloc};
+    bundle->file = (struct msy_file){.fd = -1,
+                                     .what = bundle_what,
+                                     .alloc = alloc,
+                                     .header = bundle->header,
+                                     .header_len = sizeof bundle->header};
     bundle->info.size = sizeof bundle->info;
     bundle->error = error;
     msy_buf_init(&bundle->buf, alloc, (size_t)2 * MSY_MESSAGE_BYTES_MAX);
@@ -53,9 +56,7 @@ static void bundle_init(struct bundle *bundle, struct msy_alloc *alloc, meshsync
 
 static void bundle_fini(struct bundle *bundle)
 {
-    if (bundle->file.fd >= 0) {
-        (void)close(bundle->file.fd); /* This file was only read; writers use msy_file_finish(). */
-    }
+    msy_file_close(&bundle->file);
     if (bundle->change != NULL) {
         msy_change_fini(bundle->change);
         msy_free(bundle->alloc, bundle->change, sizeof *bundle->change);
@@ -67,17 +68,12 @@ static void bundle_fini(struct bundle *bundle)
 
 /* ---- Reading ---- */
 
-static meshsync_status bundle_open(struct bundle *bundle, const char *path)
+static meshsync_status bundle_open(struct bundle *bundle, const meshsync_node *node,
+                                   const char *path)
 {
-    uint8_t header[BUNDLE_HEADER_BYTES];
+    const uint8_t *header = bundle->header;
     meshsync_error *error = bundle->error;
     meshsync_status status = msy_file_open(&bundle->file, path, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_file_size(&bundle->file, &bundle->info.bytes, error);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_file_read(&bundle->file, header, sizeof header, 0, error);
-    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -91,16 +87,16 @@ static meshsync_status bundle_open(struct bundle *bundle, const char *path)
                         (int)BUNDLE_VERSION);
     }
     uint64_t length = msy_get_be64(header + BUNDLE_AT_LENGTH);
-    if (bundle->info.bytes < BUNDLE_HEADER_BYTES + MSY_HASH_BYTES ||
-        length != bundle->info.bytes - BUNDLE_HEADER_BYTES - MSY_HASH_BYTES) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the bundle has not its length");
+    status = msy_file_verify(&bundle->file, length, node->options.path, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     memcpy(bundle->info.space, header + BUNDLE_AT_SPACE, sizeof bundle->info.space);
     memcpy(bundle->info.maker, header + BUNDLE_AT_MAKER, sizeof bundle->info.maker);
-    bundle->info.changes = msy_get_be64(header + BUNDLE_AT_CHANGES);
     bundle->at = BUNDLE_HEADER_BYTES;
     bundle->end = BUNDLE_HEADER_BYTES + length;
-    return msy_file_check(&bundle->file, bundle->end, error);
+    bundle->info.bytes = bundle->end + MSY_HASH_BYTES;
+    return MESHSYNC_OK;
 }
 
 static meshsync_status bundle_malformed(const struct bundle *bundle)
@@ -143,15 +139,17 @@ static meshsync_status bundle_next(struct bundle *bundle, uint8_t *type, meshsyn
 }
 
 /* Reads the version vector of the bundle at path, which must belong to the space. */
-static meshsync_status bundle_base(struct bundle *base, const char *path, const uint8_t *space)
+static meshsync_status bundle_base(struct bundle *base, const char *path,
+                                   const meshsync_space *space)
 {
     uint8_t type = 0;
     meshsync_bytes content = {NULL, 0};
     struct msy_tips tips;
     struct msy_tip tip;
     base->file.what = "the base";
-    meshsync_status status = bundle_open(base, path);
-    if (status == MESHSYNC_OK && memcmp(base->info.space, space, sizeof base->info.space) != 0) {
+    meshsync_status status = bundle_open(base, space->node, path);
+    if (status == MESHSYNC_OK &&
+        memcmp(base->info.space, space->id, sizeof base->info.space) != 0) {
         status = msy_fail(base->error, MESHSYNC_E_INVALID, "the base is of another space");
     }
     while (status == MESHSYNC_OK) {
@@ -345,7 +343,7 @@ static meshsync_status bundle_plan(struct bundle *bundle, meshsync_space *space,
 
 static meshsync_status bundle_finish(struct bundle *bundle)
 {
-    uint8_t header[BUNDLE_HEADER_BYTES] = {0};
+    uint8_t *header = bundle->header;
     memcpy(header, bundle_magic, sizeof bundle_magic);
     msy_put_be32(header + BUNDLE_AT_VERSION, BUNDLE_VERSION);
     memcpy(header + BUNDLE_AT_SPACE, bundle->info.space, sizeof bundle->info.space);
@@ -353,8 +351,7 @@ static meshsync_status bundle_finish(struct bundle *bundle)
     msy_put_be64(header + BUNDLE_AT_CHANGES, bundle->info.changes);
     memcpy(header + BUNDLE_AT_MAKER, bundle->info.maker, sizeof bundle->info.maker);
     bundle->info.bytes = bundle->at + MSY_HASH_BYTES;
-    meshsync_status status = msy_file_write(&bundle->file, header, sizeof header, 0, bundle->error);
-    return status == MESHSYNC_OK ? msy_file_seal(&bundle->file, bundle->at, bundle->error) : status;
+    return msy_file_seal(&bundle->file, bundle->at, bundle->error);
 }
 
 static meshsync_status bundle_fill(struct bundle *bundle, meshsync_space *space,
@@ -390,10 +387,10 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
     bundle_init(&theirs, &space->node->alloc, error);
     bundle_init(&bundle, &space->node->alloc, error);
     if (base != NULL) {
-        status = bundle_base(&theirs, base, space->id);
+        status = bundle_base(&theirs, base, space);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_file_create(&bundle.file, path, error);
+        status = msy_file_create(&bundle.file, path, space->node->options.path, error);
     }
     if (status == MESHSYNC_OK) {
         status = bundle_fill(&bundle, space, &theirs.vector, content);
@@ -468,7 +465,7 @@ static meshsync_status bundle_submit(struct bundle *bundle, const meshsync_space
 
 /* Whoever had the file in hand could have blanked any value in it, so the user must vouch for it.
  * Ops that are gone need a roll call, which a file cannot answer. */
-static meshsync_status bundle_look(const struct bundle *bundle, meshsync_bytes list)
+static meshsync_status bundle_look(struct bundle *bundle, meshsync_bytes list)
 {
     struct msy_change_header header;
     struct msy_cursor cursor;
@@ -482,6 +479,7 @@ static meshsync_status bundle_look(const struct bundle *bundle, meshsync_bytes l
                                                                   &signature, &body) == MESHSYNC_OK
                                               ? msy_change_form_of(body)
                                               : MSY_FORM_FULL; /* The replica rejects it. */
+        bundle->info.changes += 1;
         if (form == MSY_FORM_PARTIAL) {
             return bundle_malformed(bundle);
         }
@@ -503,9 +501,8 @@ static meshsync_status bundle_gather(struct bundle *bundle, const meshsync_space
     if (!msy_message_get_changes(content, &channel, &flags, &list)) {
         return bundle_malformed(bundle);
     }
-    meshsync_status status = bundle_look(bundle, list);
-    if (status != MESHSYNC_OK) {
-        return status;
+    if (space == NULL) {
+        return bundle_look(bundle, list);
     }
     if (*work == NULL) {
         *work = msy_work_new(space->node);
@@ -517,11 +514,13 @@ static meshsync_status bundle_gather(struct bundle *bundle, const meshsync_space
                                                             : bundle_submit(bundle, space, work);
 }
 
+/* Applies all changes to the space. Without a space, only checks and counts them. */
 static meshsync_status bundle_read_all(struct bundle *bundle, const meshsync_space *space)
 {
     struct msy_work *work = NULL;
     uint8_t type = 0;
     meshsync_bytes content = {NULL, 0};
+    bundle->at = BUNDLE_HEADER_BYTES;
     meshsync_status status = bundle_next(bundle, &type, &content);
     while (status == MESHSYNC_OK) {
         if (type == MSY_MESSAGE_CHANGES) {
@@ -534,7 +533,7 @@ static meshsync_status bundle_read_all(struct bundle *bundle, const meshsync_spa
         }
     }
     if (status == MESHSYNC_E_END) {
-        status = bundle_submit(bundle, space, &work);
+        status = space != NULL ? bundle_submit(bundle, space, &work) : MESHSYNC_OK;
     }
     if (work != NULL) {
         work->release(work);
@@ -549,16 +548,21 @@ meshsync_status msy_bundle_apply(meshsync_node *node, const char *path, bool tru
     meshsync_space *space = NULL;
     bundle_init(&bundle, &node->alloc, error);
     bundle.trusted = trusted;
-    meshsync_status status = bundle_open(&bundle, path);
+    meshsync_status status = bundle_open(&bundle, node, path);
     if (status == MESHSYNC_OK) {
         status = bundle_space(&bundle, node, &space);
+    }
+    if (status == MESHSYNC_OK) {
+        status = bundle_read_all(&bundle, NULL); /* So that a refused bundle changes nothing. */
     }
     if (status == MESHSYNC_OK) {
         status = bundle_read_all(&bundle, space);
     }
     if (status == MESHSYNC_OK && bundle.info.rejected > 0) {
-        status = msy_fail(error, MESHSYNC_E_PROTOCOL, "%llu changes of the bundle were rejected",
-                          (unsigned long long)bundle.info.rejected);
+        status = msy_fail(
+            error, MESHSYNC_E_PROTOCOL,
+            "%llu changes of the bundle were rejected; %llu others were new and were applied",
+            (unsigned long long)bundle.info.rejected, (unsigned long long)bundle.info.accepted);
     }
     *info = bundle.info;
     bundle_fini(&bundle);

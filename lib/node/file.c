@@ -3,6 +3,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -22,6 +26,11 @@ meshsync_status msy_file_fail(const struct msy_file *file, int errno_value, cons
                              : errno_value == EEXIST                         ? MESHSYNC_E_EXISTS
                                                                              : MESHSYNC_E_IO;
     return msy_fail_errno(error, status, errno_value, "%s: %s", file->what, doing);
+}
+
+static meshsync_status file_cut_short(const struct msy_file *file, meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s: it is cut short", file->what);
 }
 
 meshsync_status msy_file_write(const struct msy_file *file, const void *bytes, size_t len,
@@ -56,65 +65,13 @@ meshsync_status msy_file_read(const struct msy_file *file, void *bytes, size_t l
             return msy_file_fail(file, errno, "reading the file", error);
         }
         if (got == 0) {
-            return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s: it is cut short", file->what);
+            return file_cut_short(file, error);
         }
         to += got;
         len -= (size_t)got;
         at += (uint64_t)got;
     }
     return MESHSYNC_OK;
-}
-
-/* Computes the hash of a file over blocks: h = H(h, block), beginning with 32 zero bytes. */
-static meshsync_status file_hash(const struct msy_file *file, uint64_t len,
-                                 uint8_t hash[MSY_HASH_BYTES], meshsync_error *error)
-{
-    uint8_t *block = (uint8_t *)msy_new(file->alloc, FILE_BLOCK_BYTES);
-    meshsync_status status = MESHSYNC_OK;
-    memset(hash, 0, MSY_HASH_BYTES);
-    if (block == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "%s: no memory", file->what);
-    }
-    for (uint64_t at = 0; at < len && status == MESHSYNC_OK;) {
-        uint64_t left = len - at;
-        size_t n = left < FILE_BLOCK_BYTES ? (size_t)left : (size_t)FILE_BLOCK_BYTES;
-        status = msy_file_read(file, block, n, at, error);
-        const meshsync_bytes parts[] = {{hash, MSY_HASH_BYTES}, {block, n}};
-        if (status == MESHSYNC_OK) {
-            msy_hash(hash, MSY_HASH_BYTES, parts, 2);
-        }
-        at += n;
-    }
-    msy_wipe(block, FILE_BLOCK_BYTES); /* The first block of a backup holds the secret seed. */
-    msy_free(file->alloc, block, FILE_BLOCK_BYTES);
-    return status;
-}
-
-meshsync_status msy_file_seal(const struct msy_file *file, uint64_t len, meshsync_error *error)
-{
-    uint8_t hash[MSY_HASH_BYTES];
-    meshsync_status status = file_hash(file, len, hash, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_file_write(file, hash, sizeof hash, len, error);
-    }
-    if (status == MESHSYNC_OK && fsync(file->fd) != 0) {
-        status = msy_file_fail(file, errno, "syncing the file", error);
-    }
-    return status;
-}
-
-meshsync_status msy_file_check(const struct msy_file *file, uint64_t len, meshsync_error *error)
-{
-    uint8_t hash[MSY_HASH_BYTES];
-    uint8_t stored[MSY_HASH_BYTES];
-    meshsync_status status = file_hash(file, len, hash, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_file_read(file, stored, sizeof stored, len, error);
-    }
-    if (status == MESHSYNC_OK && memcmp(hash, stored, sizeof hash) != 0) {
-        status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s: it is damaged", file->what);
-    }
-    return status;
 }
 
 meshsync_status msy_file_size(const struct msy_file *file, uint64_t *size, meshsync_error *error)
@@ -128,16 +85,275 @@ meshsync_status msy_file_size(const struct msy_file *file, uint64_t *size, meshs
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_file_create(struct msy_file *file, const char *path, meshsync_error *error)
+void msy_file_close(struct msy_file *file)
 {
-    file->fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
-    return file->fd >= 0 ? MESHSYNC_OK : msy_file_fail(file, errno, "making the file", error);
+    if (file->fd >= 0) {
+        (void)close(file->fd); /* It was only read, or is a spool. */
+    }
+    if (file->is_stream) {
+        (void)close(file->stream_fd); /* msy_file_seal() has synced what it wrote. */
+    }
+    file->fd = -1;
+    file->is_stream = false;
+}
+
+/* ---- Streams ---- */
+
+/* The descriptor that a path such as /dev/stdout or /dev/fd/63 names, or -1. */
+static int file_descriptor(const char *path)
+{
+    static const char *const standard[] = {"/dev/stdin", "/dev/stdout", "/dev/stderr"};
+    char *end = NULL;
+    for (int fd = 0; fd < 3; fd++) {
+        if (strcmp(path, standard[fd]) == 0) {
+            return fd;
+        }
+    }
+    const size_t skip = strncmp(path, "/dev/fd/", 8) == 0          ? 8
+                        : strncmp(path, "/proc/self/fd/", 14) == 0 ? 14
+                                                                   : 0;
+    const unsigned long fd = strtoul(path + skip, &end, 10);
+    return skip > 0 && end != path + skip && *end == '\0' && fd <= INT_MAX ? (int)fd : -1;
+}
+
+/* Makes the open fd the stream. */
+static meshsync_status file_begin_stream(struct msy_file *file, meshsync_error *error)
+{
+    file->is_stream = true;
+    file->stream_fd = file->fd;
+    file->fd = -1;
+    return isatty(file->stream_fd) == 1
+               ? msy_fail(error, MESHSYNC_E_INVALID,
+                          "%s is binary data, not for a terminal: use a file or a pipe", file->what)
+               : MESHSYNC_OK;
+}
+
+/* Creates the spool in folder; beside it if it does not exist yet; otherwise in /tmp. */
+static meshsync_status file_spool(struct msy_file *file, const char *folder, meshsync_error *error)
+{
+    char name[FILE_FOLDER_BYTES_MAX];
+    for (int place = 0; place < 3 && file->fd < 0; place++) {
+        (void)snprintf(name, sizeof name, "%s%s.spool-XXXXXX",
+                       place < 2 && folder != NULL ? folder : "/tmp/", place == 1 ? "" : "/");
+        file->fd = mkostemp(name, O_CLOEXEC);
+    }
+    return file->fd >= 0 && unlink(name) == 0
+               ? MESHSYNC_OK
+               : msy_file_fail(file, errno, "creating a temporary file", error);
+}
+
+/* Reads or writes (events is POLLIN or POLLOUT) *len bytes. *len is less at the end of the input. */
+static meshsync_status file_transfer(const struct msy_file *file, short events, uint8_t *bytes,
+                                     size_t *len, meshsync_error *error)
+{
+    struct pollfd stream = {.fd = file->stream_fd, .events = events};
+    size_t done = 0;
+    ssize_t n = 1;
+    while (done < *len && n != 0) {
+        n = events == POLLIN ? read(stream.fd, bytes + done, *len - done)
+                             : write(stream.fd, bytes + done, *len - done);
+        if (n >= 0) {
+            done += (size_t)n;
+        } else if (errno == EAGAIN) {
+            (void)poll(&stream, 1, -1); /* The next attempt reports any error. */
+        } else if (errno != EINTR) {
+            return msy_file_fail(file, errno, events == POLLIN ? "reading" : "writing", error);
+        }
+    }
+    *len = done;
+    return MESHSYNC_OK;
+}
+
+/* ---- Hashing ---- */
+
+/* Hashes the first len bytes over blocks: h = H(h, block), beginning with 32 zero bytes. With send,
+ * the blocks also go to the stream. */
+static meshsync_status file_hash(const struct msy_file *file, uint64_t len, bool send,
+                                 uint8_t hash[MSY_HASH_BYTES], meshsync_error *error)
+{
+    uint8_t *block = (uint8_t *)msy_new(file->alloc, FILE_BLOCK_BYTES);
+    meshsync_status status = MESHSYNC_OK;
+    memset(hash, 0, MSY_HASH_BYTES);
+    if (block == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "%s: no memory", file->what);
+    }
+    memcpy(block, file->header, file->header_len);
+    for (uint64_t at = 0; at < len && status == MESHSYNC_OK; at += FILE_BLOCK_BYTES) {
+        const size_t skip = at == 0 ? file->header_len : 0;
+        size_t n = len - at < FILE_BLOCK_BYTES ? (size_t)(len - at) : (size_t)FILE_BLOCK_BYTES;
+        status = msy_file_read(file, block + skip, n - skip, at + skip, error);
+        const meshsync_bytes parts[] = {{hash, MSY_HASH_BYTES}, {block, n}};
+        if (status == MESHSYNC_OK) {
+            msy_hash(hash, MSY_HASH_BYTES, parts, 2);
+            status = send ? file_transfer(file, POLLOUT, block, &n, error) : MESHSYNC_OK;
+        }
+    }
+    msy_wipe(block, FILE_BLOCK_BYTES); /* The first block of a backup holds the secret seed. */
+    msy_free(file->alloc, block, FILE_BLOCK_BYTES);
+    return status;
+}
+
+/* ---- Reading ---- */
+
+static meshsync_status file_is_directory(const struct msy_file *file, const char *path,
+                                         meshsync_status status, meshsync_error *error)
+{
+    return msy_fail_errno(error, status, EISDIR, "%s must be a file: \"%.150s\"", file->what, path);
 }
 
 meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_error *error)
 {
-    file->fd = open(path, O_RDONLY | O_CLOEXEC);
-    return file->fd >= 0 ? MESHSYNC_OK : msy_file_fail(file, errno, "opening the file", error);
+    struct stat about;
+    size_t len = file->header_len;
+    file->fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    if (file->fd < 0 && file_descriptor(path) >= 0) {
+        /* A socket, or the pipe of another user, cannot be opened again. */
+        file->fd = fcntl(file_descriptor(path), F_DUPFD_CLOEXEC, 3);
+    }
+    if (file->fd < 0 || fstat(file->fd, &about) != 0) {
+        return msy_file_fail(file, errno, "opening the file", error);
+    }
+    if (S_ISDIR(about.st_mode)) {
+        return file_is_directory(file, path, MESHSYNC_E_IO, error);
+    }
+    if (S_ISREG(about.st_mode)) {
+        return msy_file_read(file, file->header, len, 0, error);
+    }
+    meshsync_status status = file_begin_stream(file, error);
+    if (status == MESHSYNC_OK) {
+        status = file_transfer(file, POLLIN, file->header, &len, error);
+    }
+    return status == MESHSYNC_OK && len < file->header_len ? file_cut_short(file, error) : status;
+}
+
+/* Spools the rest of the stream. Stops when that is more than len bytes. */
+static meshsync_status file_receive(struct msy_file *file, uint64_t len, const char *folder,
+                                    meshsync_error *error)
+{
+    uint8_t *block = (uint8_t *)msy_new(file->alloc, FILE_BLOCK_BYTES);
+    size_t n = FILE_BLOCK_BYTES;
+    if (block == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "%s: no memory", file->what);
+    }
+    meshsync_status status = file_spool(file, folder, error);
+    for (uint64_t at = 0; at <= len && n == FILE_BLOCK_BYTES && status == MESHSYNC_OK; at += n) {
+        status = file_transfer(file, POLLIN, block, &n, error);
+        if (status == MESHSYNC_OK) {
+            status = msy_file_write(file, block, n, file->header_len + at, error);
+        }
+    }
+    msy_free(file->alloc, block, FILE_BLOCK_BYTES);
+    return status;
+}
+
+meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const char *folder,
+                                meshsync_error *error)
+{
+    uint8_t hash[MSY_HASH_BYTES];
+    uint8_t stored[MSY_HASH_BYTES];
+    uint64_t size = 0;
+    const uint64_t len = file->header_len + body_len;
+    meshsync_status status = body_len > INT64_MAX ? file_cut_short(file, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && file->is_stream) {
+        status = file_receive(file, body_len + MSY_HASH_BYTES, folder, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_file_size(file, &size, error);
+    }
+    if (status == MESHSYNC_OK && size != len + MSY_HASH_BYTES) {
+        return size < len + MSY_HASH_BYTES
+                   ? file_cut_short(file, error)
+                   : msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s: it has extra bytes at its end",
+                              file->what);
+    }
+    if (status == MESHSYNC_OK) {
+        status = file_hash(file, len, false, hash, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_file_read(file, stored, sizeof stored, len, error);
+    }
+    if (status == MESHSYNC_OK && memcmp(hash, stored, sizeof hash) != 0) {
+        status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s: it is damaged", file->what);
+    }
+    return status;
+}
+
+/* ---- Writing ---- */
+
+/* Another user could have put a FIFO at the path, in order to read the secret key. */
+static bool file_may_stream(const struct stat *about)
+{
+    return (S_ISFIFO(about->st_mode) || S_ISCHR(about->st_mode)) &&
+           (about->st_uid == geteuid() || about->st_uid == 0);
+}
+
+/* Opens the FIFO or device at a path where no new file can be created. */
+static meshsync_status file_open_existing(struct msy_file *file, const char *path,
+                                          meshsync_error *error)
+{
+    struct stat about;
+    const int errno_value = errno;
+    if (stat(path, &about) == 0 && S_ISDIR(about.st_mode)) {
+        return file_is_directory(file, path, MESHSYNC_E_EXISTS, error);
+    }
+    if (errno_value != EEXIST || lstat(path, &about) != 0 || !file_may_stream(&about)) {
+        return msy_file_fail(file, errno_value, "making the file", error);
+    }
+    file->fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY);
+    if (file->fd < 0 || fstat(file->fd, &about) != 0) {
+        return msy_file_fail(file, errno, "opening the file", error);
+    }
+    return file_may_stream(&about) ? MESHSYNC_OK
+                                   : msy_file_fail(file, EEXIST, "making the file", error);
+}
+
+meshsync_status msy_file_create(struct msy_file *file, const char *path, const char *folder,
+                                meshsync_error *error)
+{
+    const int descriptor = file_descriptor(path);
+    meshsync_status status = MESHSYNC_OK;
+    if (descriptor >= 0) {
+        file->fd = fcntl(descriptor, F_DUPFD_CLOEXEC, 3);
+        status = file->fd >= 0 ? status : msy_file_fail(file, errno, "opening the file", error);
+    } else {
+        file->fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
+        if (file->fd >= 0) {
+            return MESHSYNC_OK;
+        }
+        status = file_open_existing(file, path, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = file_begin_stream(file, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = file_spool(file, folder, error);
+    }
+    if (status != MESHSYNC_OK) {
+        msy_file_close(file);
+    }
+    return status;
+}
+
+meshsync_status msy_file_seal(const struct msy_file *file, uint64_t len, meshsync_error *error)
+{
+    uint8_t hash[MSY_HASH_BYTES];
+    size_t hash_len = sizeof hash;
+    const bool stream = file->is_stream;
+    meshsync_status status =
+        stream ? MESHSYNC_OK : msy_file_write(file, file->header, file->header_len, 0, error);
+    if (status == MESHSYNC_OK) {
+        status = file_hash(file, len, stream, hash, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = stream ? file_transfer(file, POLLOUT, hash, &hash_len, error)
+                        : msy_file_write(file, hash, hash_len, len, error);
+    }
+    /* A stream may lead to a file. Pipes and sockets cannot be synced. */
+    if (status == MESHSYNC_OK && fsync(stream ? file->stream_fd : file->fd) != 0 &&
+        !(stream && (errno == EINVAL || errno == EROFS))) {
+        status = msy_file_fail(file, errno, "syncing the file", error);
+    }
+    return status;
 }
 
 meshsync_status msy_file_sync_folder(const struct msy_file *file, const char *folder,
@@ -177,6 +393,10 @@ static meshsync_status file_sync_parent(const struct msy_file *file, const char 
 meshsync_status msy_file_finish(struct msy_file *file, const char *path, meshsync_status status,
                                 meshsync_error *error)
 {
+    if (file->is_stream) {
+        msy_file_close(file);
+        return status;
+    }
     if (close(file->fd) != 0 && status == MESHSYNC_OK) {
         status = msy_file_fail(file, errno, "closing the file", error);
     }

@@ -58,6 +58,7 @@ meshsync_status msy_thread_start(pthread_t *thread, const char *name, bool detac
 void msy_thread_guard(struct msy_thread_guard *guard)
 {
     sigset_t blocked;
+    guard->pipes = false;
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &guard->cancel);
     thread_signals(&blocked);
     (void)pthread_sigmask(SIG_BLOCK, &blocked, &guard->signals); /* Arguments are valid. */
@@ -65,23 +66,28 @@ void msy_thread_guard(struct msy_thread_guard *guard)
 
 void msy_thread_guard_files(struct msy_thread_guard *guard)
 {
-    sigset_t limit;
-    (void)sigemptyset(&limit);
-    (void)sigaddset(&limit, SIGXFSZ);
+    sigset_t writing;
+    guard->pipes = true;
+    (void)sigemptyset(&writing);
+    (void)sigaddset(&writing, SIGXFSZ);
+    (void)sigaddset(&writing, SIGPIPE);
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &guard->cancel);
-    (void)pthread_sigmask(SIG_BLOCK, &limit, &guard->signals); /* As above. */
+    (void)pthread_sigmask(SIG_BLOCK, &writing, &guard->signals); /* As above. */
 }
 
 void msy_thread_unguard(const struct msy_thread_guard *guard)
 {
     const struct timespec now = {0};
-    sigset_t limit;
+    sigset_t raised;
+    (void)sigemptyset(&raised);
     if (sigismember(&guard->signals, SIGXFSZ) == 0) {
-        (void)sigemptyset(&limit);
-        (void)sigaddset(&limit, SIGXFSZ);
-        while (sigtimedwait(&limit, NULL, &now) == SIGXFSZ) {
-            /* Drop the signal: the write that raised it has failed, and its error was handled. */
-        }
+        (void)sigaddset(&raised, SIGXFSZ);
+    }
+    if (guard->pipes && sigismember(&guard->signals, SIGPIPE) == 0) {
+        (void)sigaddset(&raised, SIGPIPE);
+    }
+    while (sigtimedwait(&raised, NULL, &now) > 0) {
+        /* Drop the signal: the write that raised it has failed, and its error was handled. */
     }
     (void)pthread_sigmask(SIG_SETMASK, &guard->signals, NULL);
     (void)pthread_setcancelstate(guard->cancel, NULL);

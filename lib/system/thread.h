@@ -21,11 +21,12 @@ meshsync_status msy_cond_init(pthread_cond_t *cond);
  * instead of ending the host program. */
 struct msy_thread_guard {
     int cancel;
+    bool pipes; /* The work may write to a pipe. */
     sigset_t signals;
 };
 void msy_thread_guard(struct msy_thread_guard *guard);
-/* The same for work that may take long: blocks only the signal of a limit on file sizes, which
- * would end the process. */
+/* The same for work that may take long: blocks only the signals of a limit on file sizes and of a
+ * closed pipe, which would end the process. */
 void msy_thread_guard_files(struct msy_thread_guard *guard);
 void msy_thread_unguard(const struct msy_thread_guard *guard);
 

@@ -1,0 +1,259 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Opens the files and streams that a command line names: see streams.h. */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "commands.h"
+#include "streams.h"
+
+/* The descriptor that a name stands for, or -1. "-" is standard_fd. */
+static int files_descriptor(const char *name, int standard_fd)
+{
+    static const char *const standard[] = {"/dev/stdin", "/dev/stdout", "/dev/stderr"};
+    static const char *const folders[] = {"/dev/fd/", "/proc/self/fd/"};
+    uint64_t number = 0;
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
+        if (strcmp(name, standard[fd]) == 0) {
+            return fd;
+        }
+    }
+    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+        const size_t len = strlen(folders[i]);
+        if (strncmp(name, folders[i], len) == 0 && parse_u64(name + len, INT_MAX, &number)) {
+            return (int)number;
+        }
+    }
+    return strcmp(name, "-") == 0 ? standard_fd : -1;
+}
+
+static int files_fail(struct cli_context *ctx, const char *name, int errno_value)
+{
+    meshsync_status status = errno_value == ENOENT || errno_value == EBADF ? MESHSYNC_E_NOT_FOUND
+                             : errno_value == EACCES                       ? MESHSYNC_E_PERMISSION
+                             : errno_value == EEXIST                       ? MESHSYNC_E_EXISTS
+                                                                           : MESHSYNC_E_IO;
+    return cli_fail(ctx, status, "'%s': %s", name, strerror(errno_value));
+}
+
+static int files_is_directory(struct cli_context *ctx, meshsync_status status, const char *name)
+{
+    return cli_fail(ctx, status, "'%s' is a directory, not a file: name a file in it", name);
+}
+
+int files_output_failed(struct cli_context *ctx, int errno_value)
+{
+    const bool full = errno_value == ENOSPC || errno_value == EDQUOT || errno_value == EFBIG;
+    return cli_fail(ctx, full ? MESHSYNC_E_DISK_FULL : MESHSYNC_E_IO,
+                    "the output is incomplete and must be discarded: %s", strerror(errno_value));
+}
+
+/* Marks *name as a stream, or makes it absolute: a running node has another working directory. */
+static int files_rename(struct cli_context *ctx, struct files *files, bool stream,
+                        const char **name)
+{
+    char *folder = stream || (*name)[0] == '/' ? NULL : getcwd(NULL, 0);
+    char *renamed = NULL;
+    int len = stream              ? asprintf(&renamed, STREAMS_MARK "%s", *name)
+              : (*name)[0] == '/' ? asprintf(&renamed, "%s", *name)
+              : folder != NULL    ? asprintf(&renamed, "%s/%s", folder, *name)
+                                  : -1;
+    const int errno_value = errno;
+    free(folder);
+    if (len < 0) {
+        return cli_fail(ctx, MESHSYNC_E_IO, "the working folder: %s", strerror(errno_value));
+    }
+    files->names[files->names_count++] = renamed;
+    *name = renamed;
+    return CLI_EXIT_DONE;
+}
+
+/* ---- Input ---- */
+
+static int files_open_input(struct cli_context *ctx, const char *name)
+{
+    struct io_process *process = ctx->io.self;
+    struct stat about;
+    const int descriptor = files_descriptor(name, STDIN_FILENO);
+    /* A regular file is opened again where possible, which reads it from the start. */
+    const bool again = descriptor < 0 || (descriptor != STDIN_FILENO &&
+                                          fstat(descriptor, &about) == 0 && S_ISREG(about.st_mode));
+    process->in_fd = again ? open(name, O_RDONLY | O_CLOEXEC | O_NOCTTY)
+                           : fcntl(descriptor, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+    if (process->in_fd < 0 || fstat(process->in_fd, &about) != 0) {
+        return files_fail(ctx, name, errno);
+    }
+    return S_ISDIR(about.st_mode) ? files_is_directory(ctx, MESHSYNC_E_IO, name) : CLI_EXIT_DONE;
+}
+
+static int files_refuse_terminal(struct cli_context *ctx, const char *name, int fd)
+{
+    return isatty(fd) == 1
+               ? cli_usage(ctx,
+                           "'%s' is a terminal, and the data is binary: name a file, or "
+                           "use a pipe or a redirection",
+                           name)
+               : CLI_EXIT_DONE;
+}
+
+/* A backup or bundle to read. */
+static int files_read(struct cli_context *ctx, struct files *files, const char **name)
+{
+    const struct io_process *process = ctx->io.self;
+    struct stat about;
+    const bool stream = files_descriptor(*name, STDIN_FILENO) >= 0 ||
+                        (stat(*name, &about) == 0 && !S_ISREG(about.st_mode));
+    int code = stream ? files_open_input(ctx, *name) : CLI_EXIT_DONE;
+    if (code == CLI_EXIT_DONE && stream) {
+        code = files_refuse_terminal(ctx, *name, process->in_fd);
+    }
+    return code == CLI_EXIT_DONE ? files_rename(ctx, files, stream, name) : code;
+}
+
+/* The name of the text or value that the command reads, or NULL. */
+static const char *files_text_input(const struct cli_context *ctx)
+{
+    const cli_handler handler = ctx->command->handler;
+    if ((ctx->command->flags & CLI_STDIN) == 0) {
+        return NULL;
+    }
+    if (handler == cmd_txn || handler == cmd_access_recover) {
+        return "-";
+    }
+    if (handler == cmd_import) {
+        return ctx->args.argv[2];
+    }
+    if (handler == cmd_space_join) {
+        return strcmp(ctx->args.argv[0], "-") == 0 ? "-" : NULL;
+    }
+    return cli_text(&ctx->args, CLI_OPT_FILE);
+}
+
+static int files_check_stdin(struct cli_context *ctx)
+{
+    int uses = 0;
+    for (int i = 0; i < ctx->args.given_count; i++) {
+        const enum cli_option option = ctx->args.given[i].option;
+        if ((option == CLI_OPT_FILE || option == CLI_OPT_SINCE) &&
+            files_descriptor(ctx->args.given[i].text, STDIN_FILENO) == STDIN_FILENO) {
+            uses++;
+        }
+    }
+    return uses > 1 ? cli_usage(ctx, "standard input can be read only once: name it once")
+                    : CLI_EXIT_DONE;
+}
+
+/* ---- Output ---- */
+
+/* Another user could have put a FIFO at the path, in order to read the secret key. */
+static bool files_may_stream(const struct stat *about)
+{
+    return (S_ISFIFO(about->st_mode) || S_ISCHR(about->st_mode)) &&
+           (about->st_uid == geteuid() || about->st_uid == 0);
+}
+
+static bool files_same(int fd, const struct stat *about)
+{
+    struct stat other;
+    return fstat(fd, &other) == 0 && other.st_dev == about->st_dev && other.st_ino == about->st_ino;
+}
+
+static int files_open_output(struct cli_context *ctx, const char *name, int descriptor)
+{
+    struct io_process *process = ctx->io.self;
+    struct stat about;
+    process->data_fd = descriptor >= 0 ? fcntl(descriptor, F_DUPFD_CLOEXEC, STDERR_FILENO + 1)
+                                       : open(name, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY);
+    if (process->data_fd < 0 || fstat(process->data_fd, &about) != 0) {
+        return files_fail(ctx, name, errno);
+    }
+    if (descriptor < 0 && !files_may_stream(&about)) {
+        return files_fail(ctx, name, EEXIST);
+    }
+    int code = files_refuse_terminal(ctx, name, process->data_fd);
+    (void)signal(SIGPIPE, SIG_IGN); /* A reader that leaves early is reported. */
+    if (code == CLI_EXIT_DONE && files_same(STDOUT_FILENO, &about)) {
+        /* The report goes to standard error, or nowhere if that is the stream too (2>&1). */
+        const bool mixed = files_same(STDERR_FILENO, &about);
+        const int fd = mixed ? open("/dev/null", O_WRONLY | O_CLOEXEC) : dup(STDERR_FILENO);
+        code = fd >= 0 && dup2(fd, STDOUT_FILENO) >= 0 ? code : files_fail(ctx, name, errno);
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+    }
+    return code;
+}
+
+/* A backup or bundle to write. */
+static int files_write(struct cli_context *ctx, struct files *files, const char **name)
+{
+    struct stat about;
+    const int descriptor = files_descriptor(*name, STDOUT_FILENO);
+    if (strcmp(*name, "-") != 0 && stat(*name, &about) == 0 && S_ISDIR(about.st_mode)) {
+        return files_is_directory(ctx, MESHSYNC_E_EXISTS, *name);
+    }
+    const bool stream = descriptor >= 0 || (lstat(*name, &about) == 0 && files_may_stream(&about));
+    int code = stream ? files_open_output(ctx, *name, descriptor) : CLI_EXIT_DONE;
+    return code == CLI_EXIT_DONE ? files_rename(ctx, files, stream, name) : code;
+}
+
+/* ---- All files of a command ---- */
+
+static int files_argument(struct cli_context *ctx, struct files *files)
+{
+    const cli_handler handler = ctx->command->handler;
+    const bool reads = handler == cmd_restore || handler == cmd_bundle_apply;
+    const uint32_t flags = ctx->command->flags;
+    if (!reads && (flags & (CLI_FILE_0 | CLI_FILE_1)) == 0) {
+        return CLI_EXIT_DONE;
+    }
+    char **argument = &ctx->args.argv[(flags & CLI_FILE_1) != 0 ? 1 : 0];
+    const char *name = *argument;
+    if (name[0] == '\0') {
+        return cli_usage(ctx, "the name of the file is empty");
+    }
+    int code = reads ? files_read(ctx, files, &name) : files_write(ctx, files, &name);
+    if (code == CLI_EXIT_DONE) {
+        *argument = files->names[files->names_count - 1];
+    }
+    return code;
+}
+
+int files_open(struct cli_context *ctx, struct files *files)
+{
+    struct io_process *process = ctx->io.self;
+    const char *text = files_text_input(ctx);
+    *files = (struct files){.names_count = 0};
+    process->data_fd = -1;
+    int code = files_check_stdin(ctx);
+    if (code == CLI_EXIT_DONE && text != NULL) {
+        code = files_open_input(ctx, text);
+    }
+    for (int i = ctx->args.given_count; code == CLI_EXIT_DONE && i-- > 0;) {
+        if (ctx->args.given[i].option == CLI_OPT_SINCE) {
+            code = files_read(ctx, files, &ctx->args.given[i].text);
+            break; /* The handler reads the last one. */
+        }
+    }
+    return code == CLI_EXIT_DONE ? files_argument(ctx, files) : code;
+}
+
+void files_close(struct cli_context *ctx, struct files *files)
+{
+    const struct io_process *process = ctx->io.self;
+    for (int i = 0; i < files->names_count; i++) {
+        free(files->names[i]);
+    }
+    if (process->in_fd >= 0) {
+        (void)close(process->in_fd); /* Only read. */
+    }
+    if (process->data_fd >= 0) {
+        (void)close(process->data_fd); /* Each write was checked. */
+    }
+}

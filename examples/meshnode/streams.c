@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "streams.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { STREAMS_PART_BYTES = 16 * 1024 };
+
+const char *streams_name(const char *name)
+{
+    const size_t len = strlen(STREAMS_MARK);
+    return strncmp(name, STREAMS_MARK, len) == 0 ? name + len : name;
+}
+
+static void streams_close(int *fd)
+{
+    if (*fd >= 0) {
+        (void)close(*fd); /* A socket: nothing is buffered here. */
+    }
+    *fd = -1;
+}
+
+static void *streams_copy(void *user)
+{
+    struct streams *streams = user;
+    struct io *io = streams->io;
+    char part[STREAMS_PART_BYTES];
+    sigset_t signals;
+    ssize_t n = 0;
+    (void)sigemptyset(&signals);
+    (void)sigaddset(&signals, SIGPIPE);
+    (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
+    while (streams->in_fds[1] >= 0 && (n = io_read(io, part, sizeof part)) > 0 &&
+           io_write_all(streams->in_fds[1], part, (size_t)n)) {
+        /* A failed write means that the library has stopped reading; it reports why. */
+    }
+    streams->in_failed = n < 0;
+    streams_close(&streams->in_fds[1]);
+    while (streams->out_fds[1] >= 0 && streams->out_errno == 0 &&
+           (n = read(streams->out_fds[1], part, sizeof part)) != 0) {
+        if (n > 0 && io->ops->write(io->self, IO_DATA, part, (size_t)n)) {
+            streams->out_bytes += (uint64_t)n;
+        } else if (n > 0 || errno != EINTR) {
+            streams->out_errno = errno != 0 ? errno : EIO;
+        }
+    }
+    streams_close(&streams->out_fds[1]);
+    return NULL;
+}
+
+/* If *name is a stream, replaces it with the path of a new socket. */
+static bool streams_connect(const char **name, int fds[2], char path[32])
+{
+    if (*name == NULL || streams_name(*name) == *name) {
+        return true;
+    }
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) != 0) {
+        return false;
+    }
+    (void)snprintf(path, 32, "/proc/self/fd/%d", fds[0]);
+    *name = path;
+    return true;
+}
+
+static void streams_stop(struct streams *streams)
+{
+    streams_close(&streams->in_fds[0]);
+    streams_close(&streams->out_fds[0]);
+    if (streams->started) {
+        (void)pthread_join(streams->thread, NULL);
+    }
+    streams_close(&streams->in_fds[1]);
+    streams_close(&streams->out_fds[1]);
+}
+
+int streams_begin(struct cli_context *ctx, struct streams *streams, const char *in, const char *out)
+{
+    *streams = (struct streams){
+        .in = in, .out = out, .io = &ctx->io, .in_fds = {-1, -1}, .out_fds = {-1, -1}};
+    int failure = streams_connect(&streams->in, streams->in_fds, streams->in_path) &&
+                          streams_connect(&streams->out, streams->out_fds, streams->out_path)
+                      ? 0
+                      : errno;
+    if (failure == 0 && (streams->in != in || streams->out != out)) {
+        failure = pthread_create(&streams->thread, NULL, streams_copy, streams);
+        streams->started = failure == 0;
+    }
+    if (failure == 0) {
+        return CLI_EXIT_DONE;
+    }
+    streams_stop(streams);
+    return cli_fail(ctx, MESHSYNC_E_RESOURCE, "setting up the stream: %s", strerror(failure));
+}
+
+int streams_end(struct cli_context *ctx, struct streams *streams, meshsync_status status,
+                const meshsync_error *error)
+{
+    streams_stop(streams);
+    if (streams->out_errno != 0) {
+        return files_output_failed(ctx, streams->out_errno);
+    }
+    if (status != MESHSYNC_OK && streams->in_failed) {
+        return cli_fail(ctx, MESHSYNC_E_IO, "the input could not be read");
+    }
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, error);
+}
