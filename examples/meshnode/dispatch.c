@@ -11,6 +11,7 @@
 
 #include "commands.h"
 #include "control.h"
+#include "creation.h"
 #include "helpers.h"
 #include "streams.h"
 
@@ -24,7 +25,7 @@ int cli_run(struct cli_context *ctx)
     if ((ctx->command->flags & CLI_RUNNING) != 0 && !ctx->running) {
         return cli_fail(ctx, MESHSYNC_E_UNREACHABLE, "no node runs on '%s'", ctx->dir);
     }
-    int code = ctx->command->handler(ctx, ctx->args.argc, ctx->args.argv);
+    int code = cli_execute(ctx);
     io_flush(&ctx->io);
     return code;
 }
@@ -42,7 +43,8 @@ static meshsync_status dispatch_try_open(struct cli_context *ctx, int create, me
     options.mode = reads ? MESHSYNC_MODE_READ : MESHSYNC_MODE_WRITE;
     options.busy_wait_ms = DISPATCH_SLICE_MS;
     options.snapshot_ms_max = DISPATCH_SNAPSHOT_MS_MAX;
-    return meshsync_node_open(&options, &ctx->node, error);
+    return create != 0 ? creation_open(ctx, &options, error)
+                       : meshsync_node_open(&options, &ctx->node, error);
 }
 
 /* Opens the store, making it when the command does that. */
@@ -51,7 +53,6 @@ static meshsync_status dispatch_open(struct cli_context *ctx, meshsync_error *er
     meshsync_status status = dispatch_try_open(ctx, 0, error);
     if (status == MESHSYNC_E_NOT_FOUND && (ctx->command->flags & CLI_CREATES) != 0) {
         status = dispatch_try_open(ctx, cli_given(&ctx->args, CLI_OPT_ANYWAY) ? 2 : 1, error);
-        ctx->created = status == MESHSYNC_OK;
     }
     return status;
 }

@@ -135,20 +135,6 @@ static const char *files_text_input(const struct cli_context *ctx)
     return cli_text(&ctx->args, CLI_OPT_FILE);
 }
 
-static int files_check_stdin(struct cli_context *ctx)
-{
-    int uses = 0;
-    for (int i = 0; i < ctx->args.given_count; i++) {
-        const enum cli_option option = ctx->args.given[i].option;
-        if ((option == CLI_OPT_FILE || option == CLI_OPT_SINCE) &&
-            files_descriptor(ctx->args.given[i].text, STDIN_FILENO) == STDIN_FILENO) {
-            uses++;
-        }
-    }
-    return uses > 1 ? cli_usage(ctx, "standard input can be read only once: name it once")
-                    : CLI_EXIT_DONE;
-}
-
 /* ---- Output ---- */
 
 /* Another user could have put a FIFO at the path, in order to read the secret key. */
@@ -231,14 +217,11 @@ int files_open(struct cli_context *ctx, struct files *files)
     const char *text = files_text_input(ctx);
     *files = (struct files){.names_count = 0};
     process->data_fd = -1;
-    int code = files_check_stdin(ctx);
-    if (code == CLI_EXIT_DONE && text != NULL) {
-        code = files_open_input(ctx, text);
-    }
+    int code = text != NULL ? files_open_input(ctx, text) : CLI_EXIT_DONE;
     for (int i = ctx->args.given_count; code == CLI_EXIT_DONE && i-- > 0;) {
         if (ctx->args.given[i].option == CLI_OPT_SINCE) {
             code = files_read(ctx, files, &ctx->args.given[i].text);
-            break; /* The handler reads the last one. */
+            break;
         }
     }
     return code == CLI_EXIT_DONE ? files_argument(ctx, files) : code;
