@@ -33,6 +33,19 @@ namespace meshsync
 inline namespace MESHSYNC_CPP
 {
 
+namespace detail
+{
+/* The library would see only the part of such a text before the null character. */
+inline bool has_null(std::string_view text) noexcept
+{
+    return text.find('\0') != std::string_view::npos;
+}
+inline words null_in_text() noexcept
+{
+    return {MESHSYNC_E_INVALID, "a folder, address or version contains a null character"};
+}
+} // namespace detail
+
 #ifdef __cpp_exceptions
 /** A function for the library that gives exceptions to @p handler, as std::exception_ptr. */
 template <class Function, class Handler> auto guarded(Function function, Handler handler)
@@ -135,6 +148,9 @@ class space
     /** A snapshot of what was here at an earlier version: the text of a token, or a time. */
     result<snapshot> pin_at(const std::string &version) const
     {
+        if (detail::has_null(version)) {
+            return detail::null_in_text();
+        }
         return detail::give<snapshot, meshsync_snapshot *>([&](auto *out, auto *error) {
             return meshsync_snapshot_open_at(raw_, version.c_str(), out, error);
         });
@@ -169,6 +185,9 @@ class space
     result<void> diff(const std::string &before, const std::string &after, Tell &&tell,
                       const meshsync_diff_options *options = nullptr) const
     {
+        if (detail::has_null(before) || detail::has_null(after)) {
+            return detail::null_in_text();
+        }
         using closer = void (*)(meshsync_diff *);
         meshsync_diff *opened = nullptr;
         detail::words error;
@@ -340,7 +359,7 @@ struct options : meshsync_options {
     }
     /** Of the node; counts unless `path` is set. */
     std::string folder;
-    /** Called by any thread of the node with level, component and message. */
+    /** Called by any thread of the node with level, component and message, as well as `log`. */
     std::function<void(std::int32_t, std::string_view, std::string_view)> on_log;
 };
 
@@ -350,11 +369,16 @@ class node
   public:
     static result<node> open(const options &options)
     {
+        if (options.path == nullptr && detail::has_null(options.folder)) {
+            return detail::null_in_text();
+        }
         std::unique_ptr<inside, closing> made(new inside);
         meshsync_options raw = options;
         raw.path = raw.path == nullptr ? options.folder.c_str() : raw.path;
         if (options.on_log) {
             made->log = options.on_log;
+            made->c_log = options.log;
+            made->c_log_user = options.log_user;
             raw.log = logged;
             raw.log_user = made.get();
         }
@@ -372,6 +396,9 @@ class node
     /** Gives the address with its real port. */
     result<std::string> listen(const std::string &address)
     {
+        if (detail::has_null(address)) {
+            return detail::null_in_text();
+        }
         char bound[MESHSYNC_ADDRESS_BYTES_MAX];
         detail::words error;
         if (!error.good(meshsync_node_listen(raw(), address.c_str(), bound, &error))) {
@@ -381,6 +408,9 @@ class node
     }
     result<void> add_peer(const std::string &address)
     {
+        if (detail::has_null(address)) {
+            return detail::null_in_text();
+        }
         return detail::done(
             [&](auto *error) { return meshsync_peer_add(raw(), address.c_str(), error); });
     }
@@ -470,6 +500,8 @@ class node
     struct inside {
         meshsync_node *raw = nullptr;
         std::function<void(std::int32_t, std::string_view, std::string_view)> log;
+        meshsync_log_fn c_log = nullptr;
+        void *c_log_user = nullptr;
         std::vector<std::unique_ptr<merge_function>> merges;
         std::function<void()> closed;
     };
@@ -501,7 +533,11 @@ class node
     static void logged(void *user, std::int32_t level, const char *component,
                        const char *message) noexcept
     {
-        static_cast<const inside *>(user)->log(level, component, message);
+        const inside *node = static_cast<const inside *>(user);
+        node->log(level, component, message);
+        if (node->c_log != nullptr) {
+            node->c_log(node->c_log_user, level, component, message);
+        }
     }
     static std::int32_t chosen(void *user, const meshsync_sibling *first, std::uint32_t count,
                                meshsync_merge_out *out) noexcept

@@ -272,7 +272,8 @@ typedef struct meshsync_policy {
  * places set concurrently the last one counts. Versions before this function ignore it.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID      A name or number is out of range.
+ * @retval MESHSYNC_E_INVALID      A name or number is out of range, or a new guard_percent comes
+ *                                 without guard_keys.
  * @retval MESHSYNC_E_NOT_FOUND    There is no such collection.
  * @retval MESHSYNC_E_TYPE         Counters and sets have no time to live.
  * @retval MESHSYNC_E_REFUSED      This device lacks a right, or the space is strict and it is no

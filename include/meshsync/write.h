@@ -166,7 +166,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_touch(meshsync_txn 
 /**
  * Give the values that this transaction puts from now on a time to live, counted from each put by
  * this node's clock. When it is over no read of now shows the value, at any node, and a running
- * node deletes it for all. Counters and elements of sets have none. See docs/expiry.md.
+ * node deletes it for all. Counters and elements of sets have none: the commit fails with
+ * MESHSYNC_E_TYPE if the time to live would apply to nothing but them. See docs/expiry.md.
  *
  * @param[in] ttl_ms  Or MESHSYNC_TTL_NONE. 0: as the policy of each collection says, which is how
  *                    a transaction begins.
@@ -228,6 +229,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_snapshot(meshsync_t
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_CONFLICT    A condition does not hold; nothing was written.
+ * @retval MESHSYNC_E_TYPE        Nothing was written: the time to live applied only to counters or
+ *                                sets.
  * @retval MESHSYNC_E_TIMEOUT     The commit is durable at this node, but fewer than k peers
  *                                confirmed it in time. @p token is set and stays valid.
  * @retval MESHSYNC_E_UNREACHABLE The options ask for k peers, and the node is not started.

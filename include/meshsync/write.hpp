@@ -113,9 +113,15 @@ class transaction
         return *this;
     }
 
-    /** The values that it puts from now on end after so long: meshsync_txn_set_ttl(). */
+    /**
+     * The values that it puts from now on end after so long: meshsync_txn_set_ttl(). Zero selects
+     * the collection's policy. A negative time makes the commit fail with MESHSYNC_E_INVALID.
+     */
     transaction &ttl(milliseconds time) noexcept
     {
+        if (time.count() < 0) {
+            return refuse(MESHSYNC_E_INVALID, "the time to live is negative: pass a positive one");
+        }
         if (error_.status == MESHSYNC_OK) {
             (void)error_.good(meshsync_txn_set_ttl(raw(), detail::count(time), &error_));
         }
@@ -212,7 +218,9 @@ class transaction
     }
     meshsync_commit_options how(std::int32_t ack, milliseconds timeout) const noexcept
     {
-        return {sizeof(meshsync_commit_options), detail::count(timeout), ack, 0, mass_};
+        /* 0 would select the default of 30 seconds, so a deadline that has passed gets 1 ms. */
+        const std::uint64_t wait_ms = timeout.count() < 0 ? 1 : detail::count(timeout);
+        return {sizeof(meshsync_commit_options), wait_ms, ack, 0, mass_};
     }
     static void committed(void *user, meshsync_status status, const meshsync_token *version,
                           const meshsync_error *error) noexcept

@@ -47,6 +47,44 @@ meshsync_status msy_check_write_sized(void *given, const void *full, size_t full
     return MESHSYNC_OK;
 }
 
+meshsync_status msy_check_result(const void *given, const char *what, meshsync_error *error)
+{
+    size_t size = given == NULL ? sizeof size : check_size_of(given);
+    return size >= sizeof size ? MESHSYNC_OK
+                               : msy_fail(error, MESHSYNC_E_INVALID,
+                                          "%s: size is %zu, set it to sizeof", what, size);
+}
+
+void msy_check_warn(meshsync_node *node, enum msy_warning warning)
+{
+    static const char *const texts[] = {
+        [MSY_WARN_READ_ONLY] = "options for writing and for the network have no effect with "
+                               "MESHSYNC_MODE_READ",
+        [MSY_WARN_BURST] = "send_burst_bytes has no effect without send_bytes_per_s or "
+                           "send_peer_bytes_per_s",
+        [MSY_WARN_COMPACTABLE] = "compactable has no effect unless the plan's version is 2: other "
+                                 "spaces can always be compacted",
+        [MSY_WARN_MERGE_VERSION] = "merge_version has no effect without MESHSYNC_VIEW_CUSTOM",
+        [MSY_WARN_EXPIRED_TICKET] = "expires_ms is in the past, so the ticket admits nobody: it is "
+                                    "a Unix time in milliseconds, not a duration",
+        [MSY_WARN_CONTEXT] = "a condition's context has no effect unless its kind is "
+                             "MESHSYNC_IF_CONTEXT or MESHSYNC_WITH_CONTEXT",
+        [MSY_WARN_NIL] = "the content of a value of type NIL is not stored: set its type",
+        [MSY_WARN_TTL] = "a transaction's time to live applies only to the values that it puts: "
+                         "its counters and set elements do not expire",
+        [MSY_WARN_DUE] = "due_ms is before 1974, so the values expire at once: it is a Unix time "
+                         "in milliseconds",
+        [MSY_WARN_TIMEOUT] = "a commit's timeout_ms has no effect unless ack asks for peers",
+        [MSY_WARN_FROM_NOW] = "from_now has no effect with a cursor: the feed resumes there",
+        [MSY_WARN_FEED_LOG] = "the feed option log has no effect except in a queue",
+        [MSY_WARN_NO_SPACE] = "a queue without a space uses only the feed option log",
+    };
+    const uint32_t bit = 1u << warning;
+    if ((atomic_fetch_or_explicit(&node->warned, bit, memory_order_relaxed) & bit) == 0) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "api", "%s", texts[warning]);
+    }
+}
+
 meshsync_status msy_check_name(const char *name, const char *what, meshsync_error *error)
 {
     meshsync_status status = msy_check_given(name, what, error);

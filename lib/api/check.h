@@ -59,5 +59,27 @@ static inline meshsync_status msy_check_said(meshsync_status status, const meshs
 meshsync_status msy_check_enter(meshsync_node *node, meshsync_error *error);
 /* E_INVALID for bytes that have a length but no data. */
 meshsync_status msy_check_bytes(meshsync_bytes bytes, const char *what, meshsync_error *error);
+/* E_INVALID when an optional result struct has no size. Call it before the work, which a refusal
+ * afterwards would not take back. */
+meshsync_status msy_check_result(const void *given, const char *what, meshsync_error *error);
+
+/* Arguments that have no effect, but that earlier releases accepted and that do no harm. */
+enum msy_warning {
+    MSY_WARN_READ_ONLY,
+    MSY_WARN_BURST,
+    MSY_WARN_COMPACTABLE,
+    MSY_WARN_MERGE_VERSION,
+    MSY_WARN_EXPIRED_TICKET,
+    MSY_WARN_CONTEXT,
+    MSY_WARN_NIL,
+    MSY_WARN_TTL,
+    MSY_WARN_DUE,
+    MSY_WARN_TIMEOUT,
+    MSY_WARN_FROM_NOW,
+    MSY_WARN_FEED_LOG,
+    MSY_WARN_NO_SPACE
+};
+/* Logs a warning once per node, so that a loop of such calls does not flood the log. */
+void msy_check_warn(meshsync_node *node, enum msy_warning warning);
 
 #endif

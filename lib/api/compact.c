@@ -35,8 +35,8 @@ meshsync_status meshsync_space_compact(meshsync_space *space,
     if (status == MESHSYNC_OK) {
         status = compact_check(options, &full, error);
     }
-    if (status == MESHSYNC_OK && report != NULL && report->size == 0) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "report: size is 0");
+    if (status == MESHSYNC_OK) {
+        status = msy_check_result(report, "report", error);
     }
     if (status == MESHSYNC_OK && full.dry_run == 0) {
         status = msy_check_enter(space->node, error);

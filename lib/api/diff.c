@@ -224,6 +224,9 @@ meshsync_status meshsync_diff_next(meshsync_diff *diff, meshsync_difference *dif
         return status;
     }
     status = msy_check_given(difference, "difference", error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_result(difference, "difference", error);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -65,8 +65,8 @@ meshsync_status meshsync_erase(meshsync_space *space, const meshsync_erasure *er
     meshsync_erase_report done = {.size = sizeof done};
     meshsync_error words;
     meshsync_status status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK && report != NULL && report->size == 0) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "report: size is 0");
+    if (status == MESHSYNC_OK) {
+        status = msy_check_result(report, "report", error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_enter(space->node, error);

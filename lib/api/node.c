@@ -9,6 +9,27 @@
 #include "base/inherit.h"
 #include "system/thread.h"
 
+static void node_warn_of_options(meshsync_node *node)
+{
+    const meshsync_options *given = &node->options;
+    meshsync_options usual;
+    meshsync_options_init(&usual, sizeof usual);
+    const uint64_t rates = given->send_bytes_per_s | given->send_peer_bytes_per_s;
+    /* These are 0 by default. */
+    const uint64_t settings = rates | given->send_burst_bytes | given->send_day_bytes |
+                              given->send_hours | given->compression | given->metered |
+                              given->exchange | given->history_ms;
+    if (node->read_only &&
+        (settings != 0 || given->create == 2 || given->remember != usual.remember ||
+         given->keepalive_ms != usual.keepalive_ms || given->retry_ms_max != usual.retry_ms_max ||
+         given->clock_ahead_ms_max != usual.clock_ahead_ms_max ||
+         given->store_bytes_max != given->store_map_bytes)) {
+        msy_check_warn(node, MSY_WARN_READ_ONLY);
+    } else if (given->send_burst_bytes != 0 && rates == 0) {
+        msy_check_warn(node, MSY_WARN_BURST);
+    }
+}
+
 meshsync_status meshsync_node_open(const meshsync_options *options, meshsync_node **node,
                                    meshsync_error *error)
 {
@@ -27,7 +48,10 @@ meshsync_status meshsync_node_open(const meshsync_options *options, meshsync_nod
         status = msy_node_open(&full, &made, msy_check_words(&words));
         msy_thread_unguard(&guard);
         status = msy_check_said(status, &words, "opening the node", error);
-        *node = made == NULL ? NULL : (meshsync_node *)made->handle;
+        if (made != NULL) {
+            node_warn_of_options(made);
+            *node = (meshsync_node *)made->handle;
+        }
     }
     return status;
 }

@@ -54,18 +54,27 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
     if (status == MESHSYNC_OK) {
         status = msy_check_read_sized(policy, &full, sizeof full, "policy", error);
     }
-    /* A program that knows nothing of the history leaves it as it is. */
-    if (status == MESHSYNC_OK && policy->size <= offsetof(meshsync_policy, history_ms)) {
-        meshsync_policy old = {.history_ms = 0};
+    meshsync_policy old = {.history_ms = 0};
+    if (status == MESHSYNC_OK) {
         status = policy_read(space, collection, &old, error);
-        full.history_ms = old.history_ms;
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
+    /* A program that knows nothing of the history leaves it as it is. */
+    if (policy->size <= offsetof(meshsync_policy, history_ms)) {
+        full.history_ms = old.history_ms;
+    }
     if (full.guard_percent > POLICY_PERCENT_MAX) {
         return msy_fail(error, MESHSYNC_E_INVALID, "policy: guard_percent is %llu, over %d",
                         (unsigned long long)full.guard_percent, POLICY_PERCENT_MAX);
+    }
+    /* A program that reads the policy and clears guard_keys passes the old percentage back. */
+    if (full.guard_keys == 0 && full.guard_percent != 0 &&
+        full.guard_percent != old.guard_percent) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "policy: guard_percent guards nothing without guard_keys: set that to 1 or "
+                        "more");
     }
     if (full.guard_keys > 0 && full.guard_percent == 0) {
         full.guard_percent = POLICY_PERCENT_DEFAULT;

@@ -46,6 +46,10 @@ static meshsync_status queue_open_mailbox(meshsync_queue *queue,
     if (status != MESHSYNC_OK && (queue->space != NULL || full.log != 0)) {
         return status;
     }
+    if (queue->space == NULL && (status != MESHSYNC_OK || full.collection != NULL ||
+                                 full.prefix.len > 0 || full.from.len > 0 || full.control != 0)) {
+        msy_check_warn(node, MSY_WARN_NO_SPACE);
+    }
     uint32_t flags = (queue->space != NULL ? MSY_MAILBOX_COMMITS : 0u) |
                      (full.log != 0 ? MSY_MAILBOX_LOGS : 0u) |
                      (node->read_only ? MSY_MAILBOX_POLLING : 0u);

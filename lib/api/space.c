@@ -113,6 +113,9 @@ meshsync_status meshsync_space_invite(meshsync_space *space, uint64_t expires_ms
         status = msy_check_enter(space->node, error);
     }
     if (status == MESHSYNC_OK) {
+        if (expires_ms != 0 && expires_ms < msy_node_unix_ms(space->node)) {
+            msy_check_warn(space->node, MSY_WARN_EXPIRED_TICKET);
+        }
         status = msy_invites_make(space, &wish, text, msy_check_words(&words));
         status = msy_check_said(status, &words, "inviting", error);
         msy_news_leave(&space->node->news);
@@ -230,6 +233,9 @@ static meshsync_status collection_make(meshsync_space *space,
         status = msy_check_enter(space->node, error);
     }
     if (status == MESHSYNC_OK) {
+        if (wish->merge_version != 0 && wish->view != MESHSYNC_VIEW_CUSTOM) {
+            msy_check_warn(space->node, MSY_WARN_MERGE_VERSION);
+        }
         status = msy_admin_collection(space, wish, msy_check_words(&words));
         status = msy_check_said(status, &words, "making the collection", error);
         msy_news_leave(&space->node->news);

@@ -7,6 +7,8 @@
 #include "system/clock.h"
 
 enum { TXN_TIMEOUT_MS = 30000 };
+/* A smaller due time is almost certainly in seconds, or a duration. */
+#define TXN_DUE_MS_MIN UINT64_C(100000000000)
 
 /* ---- Beginning ---- */
 
@@ -100,6 +102,11 @@ static meshsync_status txn_add(meshsync_txn *txn, const struct msy_intent *inten
 {
     meshsync_error words;
     meshsync_status status = msy_txn_add(txn, intent, msy_check_words(&words));
+    if (status == MESHSYNC_OK &&
+        (txn->due_ms != 0 || (txn->ttl_ms != 0 && txn->ttl_ms != MESHSYNC_TTL_NONE))) {
+        txn->ttl_applied |= intent->type == MSY_INTENT_PUT;
+        txn->ttl_missed |= intent->type == MSY_INTENT_ADD || intent->type == MSY_INTENT_SET_ADD;
+    }
     return msy_check_said(status, &words, "transaction", error);
 }
 
@@ -128,8 +135,8 @@ static meshsync_status txn_wrong_type(const char *collection, int32_t type, cons
                     msy_schema_type_name(type), what);
 }
 
-static meshsync_status txn_condition(const meshsync_condition *condition, struct msy_intent *intent,
-                                     meshsync_error *error)
+static meshsync_status txn_condition(meshsync_txn *txn, const meshsync_condition *condition,
+                                     struct msy_intent *intent, meshsync_error *error)
 {
     if (condition == NULL) {
         return MESHSYNC_OK;
@@ -144,6 +151,9 @@ static meshsync_status txn_condition(const meshsync_condition *condition, struct
     }
     intent->condition = (enum meshsync_condition_kind)condition->kind;
     if (condition->kind == MESHSYNC_IF_ANY || condition->kind == MESHSYNC_IF_ABSENT) {
+        if (condition->context.len > 0) {
+            msy_check_warn(txn->work.node, MSY_WARN_CONTEXT);
+        }
         return MESHSYNC_OK;
     }
     if (condition->context.data == NULL || condition->context.len == 0) {
@@ -206,9 +216,13 @@ static meshsync_status txn_put(meshsync_txn *txn, const char *collection, const 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = txn_condition(condition, &intent, error);
+    status = txn_condition(txn, condition, &intent, error);
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (value->type == MESHSYNC_VALUE_NIL &&
+        (value->bytes.len > 0 || value->integer != 0 || value->real < 0 || value->real > 0)) {
+        msy_check_warn(txn->work.node, MSY_WARN_NIL);
     }
     status = txn_encode(txn, value, &intent.payload, error);
     if (status == MESHSYNC_OK) {
@@ -242,7 +256,7 @@ static meshsync_status txn_delete(meshsync_txn *txn, const char *collection,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = txn_condition(condition, &intent, error);
+    status = txn_condition(txn, condition, &intent, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -373,6 +387,9 @@ static meshsync_status txn_set_end(meshsync_txn *txn, uint64_t ttl_ms, uint64_t 
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (due_ms != 0 && due_ms < TXN_DUE_MS_MIN) {
+        msy_check_warn(txn->work.node, MSY_WARN_DUE);
+    }
     txn->ttl_ms = ttl_ms;
     txn->due_ms = due_ms;
     return txn_give(txn, MESHSYNC_OK);
@@ -407,9 +424,10 @@ meshsync_status meshsync_txn_explain(meshsync_txn *txn, const meshsync_lineage *
     return status == MESHSYNC_OK ? txn_give(txn, txn_explain(txn, lineage, error)) : status;
 }
 
-static meshsync_status txn_options(const meshsync_node *node, const meshsync_commit_options *given,
+static meshsync_status txn_options(const meshsync_txn *txn, const meshsync_commit_options *given,
                                    meshsync_commit_options *full, meshsync_error *error)
 {
+    meshsync_node *node = txn->work.node;
     memset(full, 0, sizeof *full);
     full->size = sizeof *full;
     if (given != NULL) {
@@ -442,6 +460,17 @@ static meshsync_status txn_options(const meshsync_node *node, const meshsync_com
     }
     if (full->timeout_ms == 0) {
         full->timeout_ms = TXN_TIMEOUT_MS;
+    }
+    if (full->timeout_ms != TXN_TIMEOUT_MS && full->ack < 1) {
+        msy_check_warn(node, MSY_WARN_TIMEOUT);
+    }
+    if (txn->ttl_missed && !txn->ttl_applied) {
+        return msy_fail(error, MESHSYNC_E_TYPE,
+                        "counters and set elements cannot expire, and the transaction's time to "
+                        "live applies to nothing else: remove it, or put values instead");
+    }
+    if (txn->ttl_missed) {
+        msy_check_warn(node, MSY_WARN_TTL);
     }
     return MESHSYNC_OK;
 }
@@ -488,7 +517,7 @@ meshsync_status meshsync_txn_commit(meshsync_txn *txn, const meshsync_commit_opt
     if (token != NULL) {
         token->len = 0;
     }
-    status = txn_options(node, options, &full, error);
+    status = txn_options(txn, options, &full, error);
     if (status == MESHSYNC_OK) {
         status = msy_node_may_block(node, full.ack >= 1, error);
     }
@@ -522,7 +551,7 @@ meshsync_status meshsync_txn_commit_async(meshsync_txn *txn, const meshsync_comm
         status = msy_fail(error, MESHSYNC_E_INVALID, "callback is NULL");
     }
     if (status == MESHSYNC_OK) {
-        status = txn_options(node, options, &full, error);
+        status = txn_options(txn, options, &full, error);
     }
     if (status != MESHSYNC_OK) {
         msy_txn_end(txn);

@@ -177,6 +177,9 @@ meshsync_status meshsync_history_next(meshsync_history *history, meshsync_histor
         return status;
     }
     status = msy_check_given(change, "change", error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_result(change, "change", error);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }

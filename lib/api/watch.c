@@ -67,6 +67,9 @@ meshsync_status msy_feed_start(struct msy_feed_reader *reader, meshsync_space *s
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (full.from_now != 0 && full.from.len > 0) {
+        msy_check_warn(space->node, MSY_WARN_FROM_NOW);
+    }
     status = msy_feed_init(reader, &space->node->alloc, txn, space->number, &full,
                            msy_check_words(&words));
     msy_node_end_read(txn);
@@ -74,6 +77,17 @@ meshsync_status msy_feed_start(struct msy_feed_reader *reader, meshsync_space *s
         msy_feed_fini(reader); /* Also frees a reader that was opened only in part. */
     }
     return msy_check_said(status, &words, "opening the feed", error);
+}
+
+/* Starts the reader of a feed or a watch, neither of which delivers log messages. */
+static meshsync_status feed_start(struct msy_feed_reader *reader, meshsync_space *space,
+                                  const meshsync_feed_options *options, meshsync_error *error)
+{
+    meshsync_feed_options full;
+    if (msy_feed_options(options, &full, NULL) == MESHSYNC_OK && full.log != 0) {
+        msy_check_warn(space->node, MSY_WARN_FEED_LOG);
+    }
+    return msy_feed_start(reader, space, options, error);
 }
 
 meshsync_status msy_feed_step(struct msy_feed_reader *reader, meshsync_space *space,
@@ -173,7 +187,7 @@ meshsync_status meshsync_feed_open(meshsync_space *space, const meshsync_feed_op
     made->space = space;
     made->owned.release = feed_release;
     made->handle = msy_handle_new(MSY_HANDLE_FEED, made);
-    status = made->handle != NULL ? msy_feed_start(&made->reader, space, options, error)
+    status = made->handle != NULL ? feed_start(&made->reader, space, options, error)
                                   : msy_fail(error, MESHSYNC_E_NO_MEMORY, "feed: no memory");
     if (status != MESHSYNC_OK) {
         msy_handle_end(made->handle, false);
@@ -302,7 +316,7 @@ meshsync_status meshsync_watch_start(meshsync_space *space, const meshsync_feed_
     made->callback = callback;
     made->user = user;
     made->handle = msy_handle_new(MSY_HANDLE_WATCH, made);
-    status = made->handle != NULL ? msy_feed_start(&made->reader, space, options, error)
+    status = made->handle != NULL ? feed_start(&made->reader, space, options, error)
                                   : msy_fail(error, MESHSYNC_E_NO_MEMORY, "watch: no memory");
     if (status != MESHSYNC_OK) {
         msy_handle_end(made->handle, false);

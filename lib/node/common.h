@@ -72,6 +72,7 @@ struct meshsync_node {
     _Atomic uint64_t rounds;  /* Number of rounds so far. */
     _Atomic uint64_t schema_generation; /* Raised when schemas or members may have changed. */
     _Atomic uint64_t snapshots_held;
+    _Atomic uint32_t warned;                  /* A bit for each enum msy_warning that was logged. */
     _Atomic(struct msy_merge_entry *) merges; /* Grows only; freed when the node closes. */
 
     pthread_mutex_t lock; /* Guards the rest. */

@@ -89,6 +89,8 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
     txn->over_index = 0;
     txn->ttl_ms = 0;
     txn->due_ms = 0;
+    txn->ttl_applied = false;
+    txn->ttl_missed = false;
     msy_exclusive_give(&txn->exclusive);
     *out = txn;
     return MESHSYNC_OK;

@@ -35,6 +35,8 @@ struct meshsync_txn {
     uint64_t policy_ttl_ms;     /* Of the collection that msy_txn_type() looked up last. */
     uint64_t ttl_ms;            /* As meshsync_txn_set_ttl() said, */
     uint64_t due_ms;            /* or meshsync_txn_set_due(). */
+    bool ttl_applied;           /* A value was put with that time to live. */
+    bool ttl_missed;            /* A counter or set was added to instead. */
     meshsync_snapshot snapshot; /* Open after meshsync_txn_snapshot(). */
     bool has_snapshot;
     struct msy_store *over_store; /* The transaction's own writes, in memory. */
