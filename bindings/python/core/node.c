@@ -111,6 +111,20 @@ static int node_options(PyObject *given, meshsync_options *options)
     return 0;
 }
 
+/* options({option: text}): checks the options. Returns bytes that are equal for equal settings. */
+static PyObject *node_check_options(PyObject *module, PyObject *args)
+{
+    PyObject *given = NULL;
+    meshsync_options options;
+    (void)module;
+    meshsync_options_init(&options, sizeof options);
+    if (!PyArg_ParseTuple(args, "O!", &PyDict_Type, &given) || node_options(given, &options) != 0) {
+        return NULL;
+    }
+    options.path = NULL;
+    return PyBytes_FromStringAndSize((const char *)&options, sizeof options);
+}
+
 /* Node(path, {option: text}): all options have the names that the library gives them. */
 static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
@@ -401,7 +415,14 @@ static PyType_Spec node_spec = {
     .slots = node_slots,
 };
 
+static PyMethodDef node_functions[] = {
+    {"options", node_check_options, METH_VARARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+
 int core_add_node(PyObject *module)
 {
-    return core_add_type(module, &node_spec, &core.node);
+    return core_add_functions(module, node_functions) != 0
+               ? -1
+               : core_add_type(module, &node_spec, &core.node);
 }

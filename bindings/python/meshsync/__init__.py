@@ -14,16 +14,18 @@ from . import _core, _errors, _values
 _core.setup(_errors.of_status, _values.encode, _values.decode, _values.to_us, _values.from_us)
 
 from ._access import Access, Decision, Invitation, RecoveryKey  # noqa: E402
+from ._arguments import ArgumentWarning  # noqa: E402
 from ._columns import Columns  # noqa: E402
 from ._errors import (Busy, ClockWrong, Closed, Conflict, Corrupt, DiskFull, Error,  # noqa: E402
                       Exists, Expired, Forgotten, Forked, Invalid, Limit, Locked, MergeMissing,
                       NotFound, ReadOnly, Refused, Timeout, Unsupported, WrongState, WrongType)
 from ._frozen import Frozen, clean  # noqa: E402
 from ._history import Change, Op  # noqa: E402
-from ._node import Contested, Node, Snapshot, Space, Ticket, Txn, Written, open  # noqa: E402
+from ._node import Contested, Node, Snapshot, Space, Ticket, Written, open  # noqa: E402
 from ._policy import Policy  # noqa: E402
 from ._table import (ByColumn, Counters, Elements, Entry, Fields, Maps, Sets,  # noqa: E402
                      Table)
+from ._txn import Txn  # noqa: E402
 from ._values import Extension  # noqa: E402
 from ._versions import Compacted, Difference, Erased, Tag, Undone  # noqa: E402
 from ._watch import Event, Watch  # noqa: E402
@@ -31,10 +33,10 @@ from ._watch import Event, Watch  # noqa: E402
 __version__ = _core.version
 
 __all__ = [
-    "Access", "Busy", "ByColumn", "Change", "ClockWrong", "Closed", "Columns", "Compacted",
-    "Conflict", "Contested", "Corrupt", "Counters", "Decision", "Difference", "DiskFull",
-    "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields",
-    "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "Locked", "Maps",
+    "Access", "ArgumentWarning", "Busy", "ByColumn", "Change", "ClockWrong", "Closed", "Columns",
+    "Compacted", "Conflict", "Contested", "Corrupt", "Counters", "Decision", "Difference",
+    "DiskFull", "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension",
+    "Fields", "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "Locked", "Maps",
     "MergeMissing", "Node", "NotFound", "Op", "Policy", "ReadOnly", "RecoveryKey", "Refused",
     "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Txn", "Undone",
     "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "open", "restore",

@@ -13,6 +13,8 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any, TextIO, cast
 
 from . import _core
+from ._arguments import warn
+from ._errors import Invalid
 from ._schema import Columns as Schema
 from ._schema import kind_of
 
@@ -24,6 +26,22 @@ if TYPE_CHECKING:
 DTYPES = {"f4": "<f4", "f8": "<f8", "i1": "i1", "i2": "<i2", "i4": "<i4", "i8": "<i8", "u1": "u1",
           "u2": "<u2", "u4": "<u4", "bool": "?", "time": "<M8[us]"}
 Progress = bool | Callable[[int, int | None], object]
+
+
+def _fits(values: np.ndarray[Any, Any], dtype: np.dtype[Any]) -> bool:
+    """Whether a cast keeps the values. Rounding to a smaller float counts as keeping them."""
+    import numpy as np
+
+    if values.dtype == dtype or (dtype.kind == "f" and values.dtype.kind != "O"):
+        return True
+    try:
+        with np.errstate(invalid="ignore"):
+            converted = values.astype(dtype)
+    except (TypeError, ValueError, OverflowError):
+        return False
+    if dtype.kind in "iub" and values.dtype.kind in "iubf" or dtype.kind in "SU":
+        return bool(converted.tolist() == values.tolist())
+    return True
 
 
 class Columns:
@@ -80,9 +98,31 @@ class Columns:
         """A column of numbers, with a value where there is none."""
         import numpy as np
 
-        kind, _, data, _, _ = self._core.column(self._at[name])
+        kind, missing, data, _, _ = self._core.column(self._at[name])
+        if not _fits(np.asarray(value), np.dtype(DTYPES[kind])):
+            message = f"value={value!r} does not fit column {name!r}, whose kind is {kind}"
+            if missing:
+                raise Invalid(f"{message}: choose another value")
+            warn(message)
+            value = 0
         return np.where(self.present(name), np.frombuffer(data, DTYPES[kind]),
                         np.asarray(value, DTYPES[kind]))
+
+    def _copy_into(self, out: Any) -> Any:
+        """Fills an array with all columns but the keys, or raises and leaves it unchanged."""
+        columns = {name: self[name] for name in list(self)[1:]}
+        shape = (self.rows, len(columns))
+        if out.ndim != 2 or out.shape[0] != shape[0] or out.shape[1] < shape[1]:
+            raise Invalid(f"out has the shape {out.shape}, and the result needs {shape}")
+        for name, values in columns.items():
+            if not _fits(values, out.dtype):
+                raise Invalid(f"out has the dtype {out.dtype}, which cannot hold the values of "
+                              f"column {name!r}: pass an array of a wider type")
+        if out.shape[1] > shape[1]:
+            warn(f"out has {out.shape[1]} columns, of which only the first {shape[1]} are filled")
+        for at, values in enumerate(columns.values()):
+            out[:, at] = values
+        return out
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         return self._core.stream()
@@ -295,6 +335,9 @@ def source_of(frame: Any, schema: Schema | None) -> Source:
     if hasattr(frame, "schema") and hasattr(frame, "read_all") or hasattr(frame, "num_rows"):
         return _of_arrow(frame)
     if isinstance(frame, Mapping):
+        lengths = {name: len(column) for name, column in frame.items()}
+        if len(set(lengths.values())) > 1:
+            raise Invalid(f"the columns have different lengths, {lengths}: pad them with None")
         return Source(list(frame), zip(*frame.values()), None,
                       {name: kind_of(getattr(column, "dtype", None) or type(column[0]))
                        for name, column in frame.items()})

@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote
 
+from ._arguments import integer
 from ._columns import DTYPES, Columns
 from ._errors import Invalid, NotFound
 
@@ -169,9 +170,13 @@ class Frozen(Mapping[str, Any]):
         import numpy as np
 
         column = self._columns[name]
+        if column.kind not in _TEXT:
+            raise Invalid(f"column {name!r} has the kind {column.kind}, not text: use "
+                          f"frozen[{name!r}]")
         ends, data = self._file(f"{column.place}.ends"), self._file(f"{column.place}.bytes")
         found = np.empty(len(rows), dtype=object)
         for at, row in enumerate(rows):
+            row = range(self.rows)[row]  # A negative index counts from the end.
             part = data[ends[row]:ends[row + 1]].tobytes()
             found[at] = part.decode("utf-8", "surrogateescape") if column.kind == "str" else part
         return found
@@ -183,6 +188,7 @@ class Frozen(Mapping[str, Any]):
 def clean(folder: str | os.PathLike[str], keep: int = 3) -> int:
     """Removes all but the `keep` frozen tables of a folder that were used last. Processes that have
     one mapped go on reading it. Returns how many were removed."""
+    keep = integer("keep", keep, 0)
     found = [entry for entry in os.scandir(folder)
              if os.path.exists(os.path.join(entry.path, "meta.json"))]
     found.sort(key=lambda entry: entry.stat().st_mtime, reverse=True)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Nodes, spaces, transactions, snapshots and conflicts."""
+"""Nodes, spaces, snapshots and conflicts."""
 
 from __future__ import annotations
 
@@ -11,17 +11,19 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextvars import ContextVar, Token
+from contextvars import ContextVar
 from datetime import datetime, timedelta
 from html import escape
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import Any, NamedTuple, TypeVar
 
-from . import _access, _core, _log, _policy, _schema, _versions
-from ._errors import (Exists, Invalid, MergeMissing, NotFound, Timeout, WrongState, WrongType,
-                      process_ends)
+from . import _access, _arguments, _core, _log, _options, _policy, _schema, _versions
+from ._arguments import DEFAULT, U32_MAX, flag, integer, warn
+from ._errors import (Exists, Invalid, MergeMissing, NotFound, ReadOnly, Refused, Timeout,
+                      WrongState, WrongType, process_ends)
 from ._frozen import Frozen, freeze
 from ._history import Reason, version_of
 from ._table import _REPLACING_SEEN, ByColumn, Counters, Key, Maps, Sets, Table
+from ._txn import Txn
 from ._values import from_us, to_us
 from ._watch import Watch
 
@@ -30,6 +32,7 @@ _TYPES = {_REGISTER: "table", _COUNTER: "counters", _SET: "sets", _MAP: "maps"}
 _CUSTOM = 5
 _VIEWS = {"last": 1, "all": 2, "max": 3, "min": 4}
 _SLICE_S = 0.1
+_TXN_TIMEOUT_S = 30
 _open_lock = threading.Lock()
 _open_nodes: weakref.WeakValueDictionary[tuple[str, bool], Node] = weakref.WeakValueDictionary()
 
@@ -47,51 +50,59 @@ class Ticket(str):
 def _names(ticket: str, space_id: str) -> bool:
     """Whether a ticket is one of a space."""
     text = str(ticket).strip()[4:]
-    return bytes.fromhex(space_id) in base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
-
-
-def _texts(one_or_many: str | Sequence[str]) -> Sequence[str]:
-    return (one_or_many,) if isinstance(one_or_many, str) else one_or_many
+    try:
+        return bytes.fromhex(space_id) in base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
+    except ValueError:
+        return False
 
 
 def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
-         peers: str | Sequence[str] = (), lan: bool = False, read_only: bool = False,
-         network: bool = True, **options: object) -> Node:
+         peers: str | Sequence[str] = (), lan: bool = DEFAULT, read_only: bool = False,
+         network: bool = DEFAULT, **options: object) -> Node:
     """Opens the node in a folder, and makes it when there is none.
 
     `listen` and `peers` are addresses, "host:port". `lan=True` finds others on the local network.
     `read_only=True` reads beside a process that writes. `network=False` talks to nobody. Further
-    options have the names of the C library's, such as store_bytes_max="10GiB". A folder that this
-    process has open gives the same node."""
+    options have the names of the C library's, such as store_bytes_max="10GiB".
+
+    A folder that this process has open gives the same node. `listen`, `peers` and `lan=True` are
+    added to it; a setting that contradicts it raises WrongState."""
     folder = os.path.realpath(os.path.expanduser(os.fspath(path)))
-    texts = {name: str(int(value) if isinstance(value, bool) else value)
-             for name, value in options.items()}
-    if read_only:
-        texts["mode"] = "1"
+    if not os.fspath(path):
+        warn('path="" is treated as the working directory: pass "." for that')
+    listen, peers = _arguments.texts("listen", listen), _arguments.texts("peers", peers)
+    finds = None if lan is DEFAULT else flag("lan", lan)
+    online = None if network is DEFAULT else flag("network", network)
+    texts = _options.checked(options)
+    read_only = flag("read_only", read_only)
+    if "mode" in texts and read_only and not int(texts["mode"]):
+        warn("mode=0 has no effect with read_only=True: remove it")
+    read_only = read_only or bool(int(texts.get("mode", 0)))
+    if read_only or online is False:
+        _options.check_offline(read_only, listen, peers, finds, online)
     with _open_lock:
         node = _open_nodes.get((folder, read_only))
-        if node is None or node.closed:
-            _log.start()
-            node = Node(folder, texts)
-            node.path, node.read_only = folder, read_only
-            node._network = network and not read_only
-            _open_nodes[folder, read_only] = node
-            fresh = True
-        else:
-            fresh = False
-    try:
-        if fresh and node._network:
-            node.start()
-        for address in _texts(listen):
-            node.listen(address)
-        for address in _texts(peers):
-            node.add_peer(address)
-        if lan and fresh:
-            node._lan()
-    except BaseException:
-        if fresh:
+        if node is not None and not node.closed:
+            node._check_reopening(texts, finds, online, bool(listen or peers or finds))
+            node._connect(listen, peers, finds)
+            return node
+        texts = _options.for_new_node(texts, read_only, online is not False)
+        new = [] if read_only else _options.files_to_create(folder)
+        _log.start()
+        node = Node(folder, texts)
+        node.path, node.read_only = folder, read_only
+        try:
+            if online is not False and not read_only:
+                node.start()
+            node._connect(listen, peers, finds)
+        except BaseException:
+            unused = not node.spaces()  # Another process may have created the node meanwhile.
             node.close()
-        raise
+            for made in new if unused else ():
+                with contextlib.suppress(OSError):
+                    (os.rmdir if made == folder else os.remove)(made)
+            raise
+        _open_nodes[folder, read_only] = node
     return node
 
 
@@ -100,13 +111,54 @@ class Node(_core.Node):
 
     path: str
     read_only: bool
-    _network: bool
 
     def __init__(self, path: str, options: dict[str, str]) -> None:
-        del path, options  # The extension has read them.
+        del path  # The extension has read it.
+        self._options = options
+        self._network = False
+        self._finds_on_lan = False
         self._spaces_open: weakref.WeakValueDictionary[str, Space] = weakref.WeakValueDictionary()
         self._merges: dict[str, tuple[int, Merge]] = {}
         self._addresses: dict[str, str] = {}
+
+    def _check_reopening(self, options: dict[str, str], lan: bool | None, network: bool | None,
+                         connects: bool) -> None:
+        """Refuses arguments of open() that contradict this node. None: not given."""
+        def is_open(how: str) -> str:
+            return f"this process already has {self.path} open with {how}. Close that node first"
+
+        if not self.read_only:
+            if network is not None and network != self._network:
+                raise WrongState(f"network={network} cannot be applied: "
+                                 + is_open(f"network={self._network}"))
+            if network is None and not self._network and connects:
+                raise WrongState("listen, peers and lan need the network: "
+                                 + is_open("network=False"))
+            if lan is False and self._finds_on_lan:
+                raise WrongState(f"lan=False cannot be applied: {is_open('lan=True')}")
+        _options.check_open_node(options, self._options, self.path, self.read_only, self._network)
+        if network is None and not self._network and not self.read_only:
+            warn(f"the node stays offline: {is_open('network=False')}, or pass network=False")
+
+    def _connect(self, listen: Sequence[str], peers: Sequence[str], lan: bool | None) -> None:
+        """Dials last, so that no peer is contacted when an address cannot be bound."""
+        for address in listen:
+            self.listen(address)
+        if lan and not self._finds_on_lan:
+            self._lan()
+            self._finds_on_lan = True
+        known = {peer["address"] for peer in self.peers()} if len(peers) > 1 else set()
+        with contextlib.ExitStack() as undo:
+            for address in dict.fromkeys(peers):
+                self._peer(address)
+                if address not in known:
+                    undo.callback(self.remove_peer, address)
+            undo.pop_all()
+
+    def start(self) -> None:
+        """Turns on the network of a node that was opened with `network=False`."""
+        super().start()
+        self._network = True
 
     @property
     def id(self) -> str:
@@ -127,6 +179,8 @@ class Node(_core.Node):
     def add_peer(self, address: str) -> None:
         """Dials a peer, and again whenever the link ends."""
         self._peer(address)
+        if not self._network:
+            warn("add_peer() has no effect while the network is off: call node.start()")
 
     def remove_peer(self, address: str) -> None:
         """Stops to dial a peer."""
@@ -158,45 +212,75 @@ class Node(_core.Node):
         # Two objects for one space would not know each other's transactions.
         return self._spaces_open.setdefault(space.id, space)
 
-    def space(self, name: str, *, create: bool = True, version: int = 2) -> Space:
+    def space(self, name: str, *, create: bool = True, version: int = DEFAULT) -> Space:
         """The space of that name. When it is missing it is made, with this device as its
         administrator and without a recovery key. With `version=1` it is made without
         administrators, and nodes of earlier releases can join it."""
-        if version not in (1, 2):
-            raise ValueError(f"version is 1 or 2, not {version!r}")
-        makes = create and not self.read_only
+        if version is not DEFAULT:
+            if version not in (1, 2):
+                raise ValueError(f"version is 1 or 2, not {version!r}")
+            version = integer("version", version, 1, 2)
+        makes = flag("create", create) and not self.read_only
         if makes and version == 1:
             with contextlib.suppress(Exists):
                 _core.access_create(self, name, 1, False)
-        return self._space_of(name, 1 if makes else 0, None)
+        space = self._space_of(name, 1 if makes else 0, None)
+        if version is not DEFAULT and version != (found := space.info()["space_version"]):
+            warn(f"version={version} has no effect: space {name!r} exists and has version {found}. "
+                 + ("space.upgrade() raises it" if found == 1 else "Use another name"))
+        return space
 
-    def create_administered(self, name: str, *, compactable: bool = False,
+    def create_administered(self, name: str, *, compactable: bool = DEFAULT,
                             strict: bool = True) -> tuple[Space, _access.RecoveryKey]:
         """Makes a space, and returns it with its recovery key, which nobody can get again: whoever
         has its text rules the space. In a `strict` one only administrators change policies and
         erase, and it keeps all history for good unless it is `compactable`. Else it is as space()
         makes it."""
-        key = _access.RecoveryKey(_core.access_create(self, name, 2 if strict else 0, compactable))
+        strict = flag("strict", strict)
+        compacts = not strict if compactable is DEFAULT else flag("compactable", compactable)
+        if not strict and not compacts:
+            warn("compactable=False has no effect with strict=False: only a strict space keeps all "
+                 "history")
+        key = _access.RecoveryKey(
+            _core.access_create(self, name, 2 if strict else 0, strict and compacts))
         return self.space(name, create=False), key
 
     def join(self, ticket: str, name: str | None = None, *, wait: float | None = None) -> Space:
         """Joins a space with a ticket; one that this node has joined already is returned. With
         `wait`, returns when its data is here, and raises Timeout after so many seconds."""
+        if wait is False:
+            warn("wait=False is treated as None: pass a number of seconds, or None")
+        seconds = None if wait is None or wait is False else _arguments.timeout("wait", wait)
+        if (seconds is not None and not self._network and not self.read_only
+                and self._joined_with(ticket) is None):
+            raise Refused("wait needs the network, and this node has network=False: join without "
+                          "wait, or call node.start()")
         try:
             space = self._space_of(name, 2, str(ticket))
         except Exists:
-            # A program that is started again joins again.
-            known = [name for name in self.spaces() if _names(ticket, self.space(name).id)]
-            if not known:
+            known = self._joined_with(ticket)  # A program that is started again joins again.
+            if known is None:
                 raise
-            space = self.space(known[0])
-        if wait is not None:
-            space._wait_for(space._first, wait, "no data of the space")
+            space = known
+            if name is not None and name != space.name:
+                warn(f"name={name!r} has no effect: this node has already joined the space as "
+                     f"{space.name!r}")
+        if seconds is not None:
+            space._wait_for(space._first, seconds, "no data of the space")
         return space
+
+    def _joined_with(self, ticket: str) -> Space | None:
+        spaces = (self.space(name, create=False) for name in self.spaces())
+        return next((space for space in spaces if _names(ticket, space.id)), None)
 
     def merge(self, name: str, version: int = 1) -> Callable[[_F], _F]:
         """Registers a merge function for this node: it gets the list of values that were written
         at the same time, and returns what reads show. It must depend on nothing else."""
+        if _arguments.text("name", name) in _VIEWS:
+            raise Invalid(f"merge={name!r} selects a built-in rule, so a function of that name "
+                          "would never run: choose another name")
+        version = integer("version", version, 0, U32_MAX)
+
         def register(function: _F) -> _F:
             self._merges[name] = (version, function)
             return function
@@ -223,25 +307,53 @@ class Space(_access.Members):
 
     # Tables.
 
-    def _ready(self, name: str, kind: int, view: int = 1, merge: str | None = None,
-               version: int = 0) -> dict[str, Any] | None:
-        """Makes a collection that is missing; one that is there keeps its view unless another is
-        asked for."""
-        there = self._collection(name)
+    def _must_write(self, name: str, there: dict[str, Any] | None, kind: int,
+                    merge: str | None = None) -> bool:
+        """Whether a collection must be created or given another merge rule. Raises if it cannot."""
         if there is not None and there["type"] != kind:
             raise WrongType(f"{name!r} is there already, as {_TYPES[there['type']]}: use "
                             f"space.{_TYPES[there['type']]}({name!r})")
-        changes = view != 1 and there is not None and (
-            (view, merge or "", version) != (there["view"], there["merge"],
-                                             there["merge_version"]))
-        if (there is None or changes) and not self.node.read_only:
-            txn = self._joined.get()
-            if txn is not None and txn.has_read:
-                raise WrongState(f"{name!r} does not exist yet, and this transaction has read "
-                                 "already, so it could not write there: open it before")
-            self._create(name, kind, view, merge, version)
-            there = self._collection(name)
-        return there
+        if there is not None:
+            if merge is None or self._view_of(merge) == (
+                    there["view"], there["merge"] or None, there["merge_version"]):
+                return False
+            if merge == "last":
+                if there["view"] == _VIEWS["last"]:
+                    return False
+                raise Invalid(f"table {name!r} has another merge rule, and merge='last' does not "
+                              "reset it: omit merge, or use `meshnode collection --view lww`")
+            if self.node.read_only:
+                raise ReadOnly(f"table {name!r} has another merge rule than {merge!r}, and a "
+                               "read-only node cannot change it: omit merge")
+        if self.node.read_only:
+            if merge not in (None, "last"):
+                warn(f"merge={merge!r} has no effect: table {name!r} does not exist, and a "
+                     "read-only node cannot create it")
+            return False
+        txn = self._joined.get()
+        if txn is not None and txn.has_read:
+            raise WrongState(f"{name!r} does not exist yet, and this transaction has read "
+                             "already, so it could not write there: open it before")
+        return True
+
+    def _view_of(self, merge: str | None) -> tuple[int, str | None, int]:
+        """A merge rule as the library has it: view, name of the function, its version."""
+        if merge is None or merge in _VIEWS:
+            return _VIEWS[merge or "last"], None, 0
+        if merge not in self.node._merges:
+            raise MergeMissing(f"no merge function {merge!r}: register it with @node.merge, or "
+                               f"take one of {', '.join(_VIEWS)}")
+        return _CUSTOM, merge, self.node._merges[merge][0]
+
+    def _ready(self, name: str, kind: int, merge: str | None = None) -> dict[str, Any] | None:
+        """Makes a collection that is missing; one that is there keeps its view unless another is
+        asked for."""
+        view = self._view_of(merge)
+        there = self._collection(name)
+        if not self._must_write(name, there, kind, merge):
+            return there
+        self._create(name, kind, *view)
+        return self._collection(name)
 
     def _merge_of(self, name: str, facts: dict[str, Any] | None) -> Merge | None:
         if facts is None or facts["view"] not in (_VIEWS["all"], _CUSTOM):
@@ -260,7 +372,7 @@ class Space(_access.Members):
         return missing
 
     def table(self, name: str, schema: Mapping[str, Any] | None = None, *,
-              merge: str | None = None, by_column: bool = False) -> Table:
+              merge: str | None = None, by_column: bool = DEFAULT) -> Table:
         """A table; it is made when it is missing.
 
         With a schema, {"column": kind}, it has rows. `merge` says what reads show where several
@@ -269,16 +381,20 @@ class Space(_access.Members):
         different columns of one row at once, and the last writer of a column wins. It costs several
         times as much; a table that was made so stays so."""
         there = self._collection(name)
-        if by_column or self._is_by_column(there):
-            return self._table_by_column(name, schema, merge, there)
-        return self._table(name, schema, merge, None)
+        wanted = None if schema is None else _schema.columns_of(schema)
+        asked = None if by_column is DEFAULT else flag("by_column", by_column)
+        if asked or self._is_by_column(there):
+            if asked is False:
+                warn(f"by_column=False has no effect: table {name!r} is stored by column")
+            return self._table_by_column(name, wanted, merge, there)
+        return self._table(name, wanted, merge, None)
 
     def _is_by_column(self, facts: dict[str, Any] | None) -> bool:
         """Maps have a schema only when they are rows."""
         return (facts is not None and facts["type"] == _MAP
                 and _schema.stored(self, facts["name"]) is not None)
 
-    def _table_by_column(self, name: str, schema: Mapping[str, Any] | None, merge: str | None,
+    def _table_by_column(self, name: str, wanted: _schema.Columns | None, merge: str | None,
                          there: dict[str, Any] | None) -> Table:
         if merge not in (None, "last"):
             raise Invalid(f"table {name} is stored by column, where the last writer of a column "
@@ -286,24 +402,20 @@ class Space(_access.Members):
         if there is not None and not self._is_by_column(there):
             raise WrongType(f"{name!r} is there already, as {_TYPES[there['type']]}: rows by "
                             "column need a table of their own")
-        if there is None and schema is None:
+        if there is None and wanted is None:
             raise Invalid(f"table {name} needs a schema to be stored by column")
+        self._must_write(name, there, _MAP)
         # Others take it for maps until they know its schema, which therefore comes first.
-        columns = _schema.agree(self, name, None if schema is None else _schema.columns_of(schema))
+        columns = _schema.agree(self, name, wanted)
         self._ready(name, _MAP)
         return ByColumn._make(self, name, None, None, columns)
 
-    def _table(self, name: str, schema: Mapping[str, Any] | None, merge: str | None,
+    def _table(self, name: str, wanted: _schema.Columns | None, merge: str | None,
                snapshot: Snapshot | None) -> Table:
-        if merge is None or merge in _VIEWS:
-            facts = self._ready(name, _REGISTER, _VIEWS.get(merge or "last", 1))
-        elif merge in self.node._merges:
-            facts = self._ready(name, _REGISTER, _CUSTOM, merge, self.node._merges[merge][0])
-        else:
-            raise MergeMissing(f"no merge function {merge!r}: register it with @node.merge, or "
-                               f"take one of {', '.join(_VIEWS)}")
-        columns = _schema.columns_of(schema) if schema is not None else None
-        columns = (_schema.agree(self, name, columns) if snapshot is None
+        if wanted is not None and self._collection(name) is not None and merge is not None:
+            _schema.extends(name, _schema.stored(self, name), wanted)  # Before the rule changes.
+        facts = self._ready(name, _REGISTER, merge)
+        columns = (_schema.agree(self, name, wanted) if snapshot is None
                    else _schema.stored(self, name, snapshot))
         return Table._make(self, name, snapshot, self._merge_of(name, facts), columns)
 
@@ -348,7 +460,7 @@ class Space(_access.Members):
 
     # Writing and reading as a whole.
 
-    def txn(self, *, peers: int = 0, timeout: float = 30, why: str | None = None,
+    def txn(self, *, peers: int = 0, timeout: float = _TXN_TIMEOUT_S, why: str | None = None,
             job: str | None = None, run: str | None = None, inputs: Sequence[str] = (),
             notes: Mapping[str, str] | None = None, ttl: _policy.Span | None = None,
             mass: bool = False) -> Txn:
@@ -357,10 +469,17 @@ class Space(_access.Members):
         with its `run`, the `inputs` from which the data was made, and `notes` are kept with it:
         table.history(key) shows them. Values that are put inside end after `ttl`, a timedelta or
         seconds. `mass=True` says that all it deletes is meant: no guard refuses it."""
+        peers = integer("peers", peers, 0, U32_MAX)
+        if peers:
+            timeout = _arguments.timeout("timeout", timeout)
+        elif timeout != _TXN_TIMEOUT_S:
+            warn("timeout has no effect without peers: it limits only the wait for them")
         txn = Txn(self, peers, timeout)
         txn._ttl_ms = None if ttl is None else _policy.ttl_ms(ttl)
-        txn._mass = mass
-        txn._reason = Reason(why, job, run, inputs, notes)
+        txn._mass = flag("mass", mass)
+        for pair in (notes or {}).items():
+            _arguments.texts("notes", pair)
+        txn._reason = Reason(why, job, run, _arguments.texts("inputs", inputs), notes or None)
         return txn
 
     def _in_txn(self) -> bool:
@@ -418,20 +537,24 @@ class Space(_access.Members):
         version (`to`); or what a device wrote, or anybody, in a time. Newer writes stay.
         `dry_run=True` only tells what it would do."""
         return _versions.undo(self, commit, to, device, (since, until),
-                              (table, prefix, why, dry_run))
+                              (table, prefix, why, flag("dry_run", dry_run)))
 
     def compact(self, *, keep: timedelta | None = None,
                 dry_run: bool = False) -> _versions.Compacted:
         """Forgets changes of which nothing lives any more, at this node only, so that new data can
         use their room on disk. Versions of the last `keep` stay readable, and so do tags.
         `dry_run=True` only tells what holds."""
-        return _versions.compact(self, keep, dry_run)
+        return _versions.compact(self, keep, flag("dry_run", dry_run))
 
     def erase(self, table: str | None = None, *keys: str | bytes | tuple[str | bytes, ...],
               why: str | None = None) -> _versions.Erased:
         """Deletes keys of a table, and destroys all values that they ever had: at all nodes, also
         in histories and tags. Nothing takes that back. A tuple names a field of a map. Without
         arguments it tells whether an erasure still waits for an administrator."""
+        if table is None and keys:
+            raise Invalid("keys were given without a table: name the table to erase them from")
+        if table is None and why is not None:
+            warn("why has no effect without keys to erase")
         return _versions.erase(self, table, keys, why)
 
     @property
@@ -459,6 +582,8 @@ class Space(_access.Members):
         """Returns when this node has a version, and with `peers=k` when k peers have it, too. With
         `agreed` these, at least one, must have shown the same content by digest, which they do once
         nothing was written for 2 seconds. After a Timeout the version stays valid."""
+        timeout = _arguments.timeout("timeout", timeout)
+        peers, agreed = integer("peers", peers, 0, U32_MAX), flag("agreed", agreed)
         count = max(peers, 1) if agreed else peers
         why: str | None = None
 
@@ -476,6 +601,8 @@ class Space(_access.Members):
 
     def catch_up(self, timeout: float = 30) -> None:
         """Returns when this node is in touch with others and has all that they have."""
+        timeout = _arguments.timeout("timeout", timeout)
+
         def there(wait_ms: int) -> bool:
             peers = [peer for peer in self.node.peers() if peer["spaces"]]
             if peers and all(peer["state"] == "live" and not peer["behind"] for peer in peers):
@@ -486,7 +613,7 @@ class Space(_access.Members):
 
     def watch(self, *, since: str | None = None, node_events: bool = False) -> Watch:
         """All that is written in the space; see Table.watch()."""
-        return Watch(self, None, None, since, node_events)
+        return Watch(self, None, None, since, flag("node_events", node_events))
 
     def conflicts(self) -> Iterator[Contested]:
         """Where several places wrote at once, and nobody has decided yet."""
@@ -499,11 +626,10 @@ class Space(_access.Members):
         """A ticket. Whoever has its text may join the space. Where administrators decide, it can be
         for a number of devices (`uses`), as "reader", "writer" or "member" (`role`); or for another
         device of yours (`mine`): one, within ten minutes, unless you say something else."""
-        if isinstance(expires, timedelta):
-            expires_ms = int((time.time() + expires.total_seconds()) * 1000)
-        else:
-            expires_ms = to_us(expires) // 1000 if expires is not None else 0
-        return Ticket(_access.ticket(self, expires_ms, uses, role, mine))
+        if uses is not None:
+            uses = integer("uses", uses, 1, _arguments.U64_MAX)
+        mine = flag("mine", mine)
+        return Ticket(_access.ticket(self, _arguments.expiry_ms(expires), uses, role, mine))
 
     def access(self) -> list[_access.Access]:
         """The devices of the space, the founder first: what each may do, and how it came in."""
@@ -517,7 +643,7 @@ class Space(_access.Members):
 
     def leave(self, *, erase: bool = False) -> None:
         """Stops to sync. The data stays at this node unless `erase` is set."""
-        self._leave(erase)
+        self._leave(flag("erase", erase))
         self.node._spaces_open.pop(self.id, None)
 
     def __repr__(self) -> str:
@@ -542,89 +668,6 @@ class Space(_access.Members):
 
 
 _P = TypeVar("_P", Counters, Sets, Maps)
-
-
-class Txn:
-    """All writes of the `with` block, whole or not at all. Within another one it joins that."""
-
-    def __init__(self, space: Space, peers: int, timeout: float) -> None:
-        self._space = space
-        self._peers = peers
-        self._timeout = timeout
-        self._core: _core.Txn | None = None
-        self._token: Token[_core.Txn | None] | None = None
-        self._reason = Reason()
-        self._ttl_ms: int | None = None
-        self._outer_ttl_ms: int | None = None
-        self._mass = False
-        self.version: str | None = None
-        """What the commit made; None before, and within an outer transaction."""
-
-    @property
-    def writes(self) -> int:
-        """How many writes it has."""
-        return 0 if self._core is None else self._core.writes
-
-    def __enter__(self) -> Txn:
-        if self._core is not None:
-            raise WrongState("a transaction is used once: take another space.txn()")
-        outer = self._space._joined.get()
-        if outer is not None:
-            if self._reason != Reason():
-                raise WrongState("a transaction within another one has no reason of its own: give "
-                                 "it to the outer one")
-            if self._mass:
-                raise WrongState("a transaction within another one is not committed by itself: "
-                                 "give mass=True to the outer one")
-            self._core = outer
-            if self._ttl_ms is not None:
-                self._outer_ttl_ms = outer._ttl(self._ttl_ms)
-            return self
-        self._core = _core.Txn(self._space)
-        if self._ttl_ms is not None:
-            self._core._ttl(self._ttl_ms)
-        if self._reason != Reason():
-            self._reason.give(self._core)
-        self._token = self._space._joined.set(self._core)
-        self._space._joining(1)
-        return self
-
-    def _leave(self) -> bool:
-        """Whether there is something to end: an inner transaction leaves that to the outer one."""
-        if self._outer_ttl_ms is not None:
-            cast(_core.Txn, self._core)._ttl(self._outer_ttl_ms)
-            self._outer_ttl_ms = None
-        if self._token is None:
-            return False
-        self._space._joined.reset(self._token)
-        self._space._joining(-1)
-        self._token = None
-        return True
-
-    def _commit(self) -> None:
-        version = cast(_core.Txn, self._core)._commit(self._mass)
-        self.version = version or self._space.version
-        if self._peers > 0 and version:
-            self._space.wait(version, timeout=self._timeout, peers=self._peers)
-
-    def __exit__(self, kind: type[BaseException] | None, *args: object) -> None:
-        if self._leave():
-            if kind is None:
-                self._commit()
-            else:
-                cast(_core.Txn, self._core)._abort()
-
-    async def __aenter__(self) -> Txn:
-        return self.__enter__()
-
-    async def __aexit__(self, kind: type[BaseException] | None, *args: object) -> None:
-        if self._leave():
-            if kind is None:
-                import asyncio
-
-                await asyncio.to_thread(self._commit)
-            else:
-                cast(_core.Txn, self._core)._abort()
 
 
 class Written(NamedTuple):
@@ -709,6 +752,8 @@ class Snapshot(_core.Snapshot):
     def freeze(self, table: str, folder: str | os.PathLike[str] | None = None) -> Frozen:
         """The rows of a table as files for training, in the node's folder or another one. All
         processes that freeze the same rows share them."""
+        if folder == "":
+            warn('folder="" is treated as None, the folder of the node')
         return freeze(self, table, None if folder is None else os.fspath(folder))
 
     def __enter__(self) -> Snapshot:

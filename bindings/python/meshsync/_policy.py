@@ -8,7 +8,7 @@ import math
 from datetime import timedelta
 from typing import Literal, NamedTuple
 
-from . import _core
+from . import _arguments, _core
 from ._errors import Invalid
 
 Span = timedelta | float
@@ -73,9 +73,9 @@ def change(space: _core.Space, table: str, ttl: Span | None, keys: int | None,
         kept_ms = _history_ms(history)
     if ttl is not None:
         ms = ttl_ms(ttl) % _NEVER
-    keys = old_keys if keys is None else keys
-    if percent is not None and not (keys and 0 < percent < 100):
+    keys = old_keys if keys is None else _arguments.integer("guard_keys", keys, 0, _NEVER)
+    if percent is not None:
+        percent = _arguments.integer("guard_percent", percent, 1, 99)
+    if percent is not None and not keys:
         raise Invalid(f"guard_percent={percent!r}: it is 1 to 99, and goes with guard_keys")
-    if not 0 <= keys <= _NEVER:
-        raise Invalid(f"guard_keys={keys!r}: it is a number of keys, or 0 for no guard")
     space._set_policy(table, ms, keys, (percent or old_percent) if keys else 0, kept_ms)

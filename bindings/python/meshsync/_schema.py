@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from . import _core
+from . import _arguments, _core
 from ._errors import WrongType
 
 if TYPE_CHECKING:
@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 TABLE = "meshsync.schemas"
 KINDS = ("f4", "f8", "i1", "i2", "i4", "i8", "u1", "u2", "u4", "bool", "time", "str", "bytes")
+_COLUMNS_MAX = 4096  # CORE_COLUMNS_MAX of the extension.
 _TYPES: dict[Any, str] = {float: "f8", int: "i8", bool: "bool", str: "str", bytes: "bytes",
                           datetime: "time"}
 _LONG = {f"{name}{8 * size}": f"{name[0]}{size}" for name in ("float", "int", "uint")
@@ -43,11 +44,16 @@ def kind_of(wanted: Any) -> str:
 
 def columns_of(schema: Mapping[str, Any]) -> Columns:
     """The schema as names and kinds."""
+    if not hasattr(schema, "items"):
+        raise TypeError(f"schema must map column names to kinds, as in {{'x': 'f4'}}: {schema!r}")
     if "key" in schema:
         raise ValueError("no column can have the name key: rows have keys of their own")
     if not schema:
         raise ValueError("a schema has one column or more, besides the key")
-    return tuple((name, kind_of(wanted)) for name, wanted in schema.items())
+    if len(schema) > _COLUMNS_MAX:
+        raise ValueError(f"a schema has 1 to {_COLUMNS_MAX} columns, not {len(schema)}")
+    return tuple((_arguments.text("a column name", name), kind_of(wanted))
+                 for name, wanted in schema.items())
 
 
 def stored(space: Space, table: str, past: Snapshot | None = None) -> Columns | None:
@@ -68,17 +74,21 @@ def cell(columns: Columns | None, key: Any, convert: Callable[[Any], Any], value
     return convert(value) if is_time and value is not None else value
 
 
+def extends(table: str, there: Columns | None, wanted: Columns) -> bool:
+    """Whether the wanted schema adds columns to the stored one. Raises if they contradict."""
+    if there is not None and there[:len(wanted)] == wanted:
+        return False
+    if there is not None and wanted[:len(there)] != there:
+        raise WrongType(f"table {table} has the columns {dict(there)}: new ones are added "
+                        f"behind them, and {dict(wanted)} changes what is there")
+    return True
+
+
 def agree(space: Space, table: str, wanted: Columns | None) -> Columns | None:
     """Brings the wanted schema and the stored one together: columns are only added at the end."""
     there = stored(space, table)
-    if wanted is None or wanted == there:
+    if wanted is None or not extends(table, there, wanted):
         return there
-    if there is not None:
-        if there[:len(wanted)] == wanted:
-            return there
-        if wanted[:len(there)] != there:
-            raise WrongType(f"table {table} has the columns {dict(there)}: new ones are added "
-                            f"behind them, and {dict(wanted)} changes what is there")
     if space._collection(TABLE) is None:
         space._create(TABLE, 1, 1, None, 0)
     with space.txn(ttl=math.inf):  # The schema stays when the rows of a transaction around end.

@@ -9,7 +9,8 @@ from datetime import datetime
 from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple, SupportsIndex, Unpack, cast
 
-from . import _core
+from . import _arguments, _core
+from ._arguments import flag, warn
 from ._columns import Columns as ColumnsOf
 from ._columns import Progress, keyed, source_of, told
 from ._errors import Invalid, Limit, NotFound, ReadOnly, Unsupported
@@ -31,6 +32,7 @@ _KEYS, _VALUES, _ITEMS = 0, 1, 2
 _DELETE, _ADD, _SET_ADD, _SET_REMOVE, _TOUCH = 1, 2, 3, 4, 5
 _IF_ANY, _IF_ABSENT, _IF_SEEN, _REPLACING_SEEN = 0, 1, 2, 3
 _LAST_MS = 253402300799999  # Of the year 9999, behind which Python has no dates.
+_WRITE_OPTIONS = {"inputs", "job", "mass", "notes", "peers", "run", "ttl", "why"}
 _Range = tuple[Any, Any, Any, Any, bool, int]
 _EVERYTHING: _Range = (None, None, None, None, False, 0)
 
@@ -89,6 +91,18 @@ class _Items(ItemsView[str, Any]):
         return any(item == one for one in self)
 
 
+def _range(prefix: str | None, start: str | None, stop: str | None, reverse: bool,
+           limit: int) -> _Range:
+    """The range of a scan, as the extension takes it."""
+    if stop in ("", b""):
+        warn(f"stop={stop!r} is treated as None, no bound")
+    if isinstance(limit, int) and limit == -1:
+        warn("limit=-1 is treated as 0, no limit")
+        limit = 0
+    limit = min(_arguments.integer("limit", limit, 0), _arguments.U64_MAX)
+    return None, prefix, start, stop, flag("reverse", reverse), limit
+
+
 def _due(table: _core.Table, key: Key) -> datetime | None:
     due_ms = table._source()._due(table.name, key)
     if due_ms is None:
@@ -144,18 +158,18 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
     def keys(self, *, prefix: str | None = None, start: str | None = None,
              stop: str | None = None, reverse: bool = False, limit: int = 0) -> KeysView[str]:
         """The keys in order. `start` is the first one wanted, `stop` the first one not wanted."""
-        return _Keys(self, (None, prefix, start, stop, reverse, limit))
+        return _Keys(self, _range(prefix, start, stop, reverse, limit))
 
     def values(self, *, prefix: str | None = None, start: str | None = None,
                stop: str | None = None, reverse: bool = False, limit: int = 0) -> ValuesView[Any]:
         """The values in the order of their keys."""
-        return _Values(self, (None, prefix, start, stop, reverse, limit))
+        return _Values(self, _range(prefix, start, stop, reverse, limit))
 
     def items(self, *, prefix: str | None = None, start: str | None = None,
               stop: str | None = None, reverse: bool = False,
               limit: int = 0) -> ItemsView[str, Any]:
         """Keys and values in the order of the keys."""
-        return _Items(self, (None, prefix, start, stop, reverse, limit))
+        return _Items(self, _range(prefix, start, stop, reverse, limit))
 
     def entry(self, key: Key) -> Entry:
         """The value with all that was written at the same time, and what names it for a write."""
@@ -184,6 +198,10 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
         """Writes durably and returns the version; within a transaction None. With a condition it
         raises Conflict when somebody else was faster. The value ends after `ttl`, a timedelta or
         seconds."""
+        if if_absent is not False:
+            if_absent = flag("if_absent", if_absent)
+        if if_absent and if_seen is not None and if_seen.values:
+            raise Invalid("if_absent=True contradicts if_seen, which saw a value: pass only one")
         if ttl is not None:
             with self.space.txn(ttl=ttl) as txn:
                 self.put(key, value, if_absent=if_absent, if_seen=if_seen)
@@ -244,6 +262,10 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
 
     def update(self, other: Any = (), /, **more: Any) -> None:
         """Writes many keys in few transactions, of which each is whole by itself."""
+        if not isinstance(other, tuple) or other:
+            for name in sorted(more.keys() & _WRITE_OPTIONS):
+                warn(f"update() stores {name!r} as a key, as dict.update() does: for the option, "
+                     f"call it within `with space.txn({name}=...)`")
         pairs = other.items() if isinstance(other, Mapping) or hasattr(other, "items") else other
         self._fill_all(chain(pairs, more.items()) if more else pairs)
 
@@ -259,8 +281,15 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
         space.txn()."""
         if self._snapshot is not None or self.space.node.read_only:
             raise ReadOnly("load into the table of a space that is open for writing")
+        if isinstance(key, (set, frozenset)) and len(key) > 1:
+            raise TypeError("key is a set, whose order differs from run to run: pass a list")
+        if not callable(key) and not (key := _arguments.texts("key", key)):
+            raise Invalid("key is empty, so all rows would get the same key: name a column")
+        if not callable(progress):
+            progress = flag("progress", progress)
+        self.space.txn(ttl=ttl, **said)._rehearse()  # Before a schema is stored.
         source = source_of(frame, self.columns_kinds)
-        parts = set() if callable(key) else {key} if isinstance(key, str) else set(key)
+        parts = set() if callable(key) else set(key)
         if parts - set(source.names):
             raise Invalid(f"no column {sorted(parts - set(source.names))}: there are "
                           f"{source.names}")
@@ -284,18 +313,14 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
     def columns(self, *, prefix: str | None = None, start: str | None = None,
                 stop: str | None = None, limit: int = 0) -> ColumnsOf:
         """The rows as columns, for numpy and Arrow."""
-        return ColumnsOf(_core.columns(self, (None, prefix, start, stop, False, limit)))
+        return ColumnsOf(_core.columns(self, _range(prefix, start, stop, False, limit)))
 
     def gather(self, keys: Iterable[str], out: Any = None) -> Any:
         """The rows of these keys, in their order, as columns; a row that is absent has nothing in
         any. Or into `out`, an array of numpy with a line for each key and a column for each
         column."""
-        found = ColumnsOf(_core.columns(self, list(keys)))
-        if out is None:
-            return found
-        for at, name in enumerate(list(found)[1:]):
-            out[:, at] = found[name]
-        return out
+        found = ColumnsOf(_core.columns(self, _arguments.items("keys", keys)))
+        return found if out is None else found._copy_into(out)
 
     def to_polars(self) -> polars.DataFrame:
         """All rows as a frame of polars."""
@@ -334,7 +359,7 @@ class ByColumn(Table):
             if_seen: Entry | None = None, ttl: Span | None = None) -> str | None:
         """Writes the columns that differ, durably, and returns the version; within a transaction
         None. Where a time to live is given or taken away it writes all columns."""
-        if if_absent or if_seen is not None:
+        if flag("if_absent", if_absent) or if_seen is not None:
             raise Unsupported(f"table {self.name} is stored by column, where a row has no "
                               "condition: use a table with packed rows for that")
         with self.space.txn(ttl=ttl) as txn:
@@ -380,6 +405,8 @@ class Elements(MutableSet[str]):
     """One set. Adding wins over removing at the same time."""
 
     def __init__(self, sets: Sets, key: str | bytes) -> None:
+        if isinstance(key, tuple) and len(key) > 1:
+            raise TypeError(f"the key of a set is one str or bytes, not {key!r}: join its parts")
         self._sets = sets
         self._key = key
 
@@ -484,10 +511,11 @@ class Maps(_core.Table, Past, MutableMapping[str, Fields]):
         return Fields(self, (key,)) if key in self else default
 
     def __setitem__(self, key: str, value: Mapping[str, Any]) -> None:
+        fields = value.items()
         with self.space.txn():
             self._write(_DELETE, key)
             self._write(_TOUCH, key)
-            for name, item in value.items():
+            for name, item in fields:
                 Fields(self, (key,))[name] = item
 
     def __repr__(self) -> str:

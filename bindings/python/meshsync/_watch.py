@@ -3,12 +3,13 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import AsyncIterator, Iterator
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from . import _core
+from . import _arguments, _core
 from ._values import from_us
 
 if TYPE_CHECKING:
@@ -67,10 +68,11 @@ class Watch(Iterator[Event], AsyncIterator[Event]):
 
     def next(self, timeout: float | None = None) -> Event | None:
         """The next event, or None when none came in so many seconds."""
-        until = None if timeout is None else time.monotonic() + timeout
+        seconds = math.inf if timeout is None else _arguments.timeout("timeout", timeout)
+        until = time.monotonic() + seconds
         while True:
-            left = _SLICE_MS if until is None else int((until - time.monotonic()) * 1000)
-            event = self._take(max(0, min(_SLICE_MS, left)))
+            left = int(min(_SLICE_MS, (until - time.monotonic()) * 1000))
+            event = self._take(max(0, left))
             if event is not None or left <= 0:
                 return event
 

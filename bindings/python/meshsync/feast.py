@@ -27,6 +27,7 @@ from feast.protos.feast.types.Value_pb2 import Value
 from feast.repo_config import FeastConfigBaseModel, RepoConfig
 
 from . import _core, _node
+from ._arguments import DEFAULT
 from ._errors import Conflict, NotFound
 from ._values import from_us, to_us
 
@@ -45,7 +46,8 @@ class MeshOnlineStoreConfig(FeastConfigBaseModel):
     space: str = "feast"
     read_only: bool = False
     """To serve beside the process that writes to the folder."""
-    network: bool = True
+    network: bool | None = None
+    """On by default, unless this process has the node open already without it."""
 
 
 def _stored(features: dict[str, Value], at: datetime) -> bytes:
@@ -77,7 +79,8 @@ class MeshOnlineStore(OnlineStore):
     def _space(self, config: RepoConfig) -> _node.Space:
         store = config.online_store
         folder = os.path.join(config.repo_path or "", os.path.expanduser(store.node))
-        self._node = _node.open(folder, read_only=store.read_only, network=store.network)
+        self._node = _node.open(folder, read_only=store.read_only,
+                                network=DEFAULT if store.network is None else store.network)
         return self._node.space(store.space)
 
     @staticmethod

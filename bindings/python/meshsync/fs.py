@@ -14,11 +14,26 @@ from typing import Any
 from fsspec.spec import AbstractFileSystem
 from fsspec.transaction import Transaction
 
-from . import _node
+from . import _core, _node, _options
+from ._arguments import DEFAULT, flag, integer, warn
 from ._errors import Conflict, Invalid, Limit, NotFound, ReadOnly, WrongType
 from ._table import Table
 
 FILE_BYTES_MAX = 4 << 20
+_NAME_BYTES_MAX = 64
+# Arguments that fsspec itself uses or passes along. They concern caching and progress, not results.
+_OF_FSSPEC = {"asynchronous", "block_size", "cache_options", "cache_type", "callback", "detail",
+              "listings_expiry_time", "loop", "max_paths", "maxdepth", "on_error", "refresh",
+              "size", "skip_instance_cache", "use_listings_cache", "withdirs"}
+_OF_WRITES = {"if_absent", "if_seen", "ttl"}
+
+
+def _unused(options: dict[str, Any]) -> None:
+    """Reports keyword arguments that this file system does not implement."""
+    for name in sorted(options.keys() - _OF_FSSPEC):
+        if name in _OF_WRITES and options[name]:
+            raise Invalid(f"{name} is not supported for files: use Table.put({name}=...)")
+        warn(f"{name} has no effect on the meshsync file system: remove it")
 
 
 def _missing(path: str, why: str = "no such value") -> FileNotFoundError:
@@ -118,6 +133,7 @@ class MeshFileSystem(AbstractFileSystem):
     """The tables of a node as folders, and their values of bytes or text as files of up to 4 MiB.
 
     `node` is the node's folder. With `read_only=True` it is read beside the process that writes.
+    Further options are those of meshsync.open().
     A space is made by mkdir() or by the node; a table comes with its first file."""
 
     protocol = "meshsync"
@@ -125,20 +141,25 @@ class MeshFileSystem(AbstractFileSystem):
     transaction_type = _Together
 
     def __init__(self, node: str | os.PathLike[str] | None = None, read_only: bool = False,
-                 network: bool = True, **options: Any) -> None:
-        super().__init__(node=node, read_only=read_only, network=network, **options)
+                 network: bool = DEFAULT, **options: Any) -> None:
+        super().__init__(**options)
         if node is None:
             raise Invalid('which node? Give its folder, as in fsspec.open(url, node="~/mesh") or '
                           'storage_options={"node": "~/mesh"}, or set FSSPEC_MESHSYNC_NODE')
         self._folder = os.fspath(node)
-        self._read_only = read_only
-        self._network = network
+        self._read_only = flag("read_only", read_only)
+        self._settings = {name: value for name, value in options.items()
+                          if name in ("listen", "peers", "lan") or _options.exists(name)}
+        _unused({name: value for name, value in options.items() if name not in self._settings})
+        if network is not DEFAULT:
+            self._settings["network"] = flag("network", network)
+        self._node: _node.Node | None = None
 
     # Names.
 
     def _opened(self) -> _node.Node:
-        # An open node is given again; one that was closed, or is a parent's, is opened anew.
-        self._node = _node.open(self._folder, read_only=self._read_only, network=self._network)
+        if self._node is None or self._node.closed:  # A parent's node counts as closed.
+            self._node = _node.open(self._folder, read_only=self._read_only, **self._settings)
         return self._node
 
     def _space(self, name: str) -> _node.Space:
@@ -190,6 +211,7 @@ class MeshFileSystem(AbstractFileSystem):
 
     def info(self, path: str, **options: Any) -> dict[str, Any]:
         """Name, size and type of a file or folder."""
+        _unused(options)
         path = self._strip_protocol(path)
         space, table, _ = self._parts(path)
         if not table:
@@ -207,6 +229,8 @@ class MeshFileSystem(AbstractFileSystem):
 
     def ls(self, path: str, detail: bool = True, **options: Any) -> list[Any]:
         """What is in a folder; the parts of a key between "/" are folders, too."""
+        _unused(options)
+        detail = flag("detail", detail)
         path = self._strip_protocol(path)
         space, table, _ = self._parts(path)
         if not space:
@@ -231,6 +255,7 @@ class MeshFileSystem(AbstractFileSystem):
 
     def _open(self, path: str, mode: str = "rb", autocommit: bool = True,
               **options: Any) -> io.BytesIO:
+        _unused(options)
         if mode not in ("rb", "wb", "ab", "xb"):
             raise Invalid(f"a file is opened to read, write, append or create, not as {mode!r}")
         data = b""
@@ -247,7 +272,9 @@ class MeshFileSystem(AbstractFileSystem):
             raise ReadOnly(f"meshsync://{path}: the node is open for reading only")
         if not self._parts(path)[2]:
             raise Invalid(f"meshsync://{path} has no key: write to meshsync://space/table/key")
-        self._space(self._parts(path)[0])
+        space, table, key = self._parts(path)
+        # The library checks the table name and the key here, before a table is created for them.
+        _core.Table(self._space(space), table, None, None, None).get(key)
         return _Writing(self, path, data, mode == "xb", autocommit)
 
     # Writing.
@@ -260,27 +287,42 @@ class MeshFileSystem(AbstractFileSystem):
 
     def mkdir(self, path: str, create_parents: bool = True, **options: Any) -> None:
         """Makes a space, and a table in it; folders below come with their files."""
+        _unused(options)
         space, table, _ = self._parts(path)
-        made = self._opened().space(space)
+        parents = flag("create_parents", create_parents)
+        if len(table.encode()) > _NAME_BYTES_MAX or "\0" in table:
+            raise Invalid(f"{table!r} is not a table name: use at most {_NAME_BYTES_MAX} bytes")
+        made = self._opened().space(space) if parents or not table else self._space(space)
         if table:
             made.table(table)
 
     def makedirs(self, path: str, exist_ok: bool = False) -> None:
         """Like mkdir()."""
+        if not flag("exist_ok", exist_ok) and self.exists(path):
+            warn(f"exist_ok=False is not enforced: meshsync://{self._strip_protocol(path)} exists")
         self.mkdir(path)
 
     def cp_file(self, path1: str, path2: str, **options: Any) -> None:
         """Copies one file."""
+        _unused(options)
         if not self.isdir(path1):
             self.pipe_file(path2, self.cat_file(path1))
 
     def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
         """Deletes files, and with `recursive` all that are in a folder. Tables stay."""
+        recursive = flag("recursive", recursive)
+        if maxdepth is not None:
+            maxdepth = integer("maxdepth", maxdepth, 1)
+            if not recursive and "**" not in str(path):
+                warn("maxdepth has no effect without recursive=True")
+        files = []
         for one in self.expand_path(path, recursive=recursive, maxdepth=maxdepth):
             if self.info(one)["type"] != "directory":
-                self.rm_file(one)
+                files.append(one)
             elif not recursive:
                 raise IsADirectoryError(EISDIR, "a folder: use recursive=True", f"meshsync://{one}")
+        for one in files:  # Only now, so that a refused call deletes nothing.
+            self.rm_file(one)
 
     def _rm(self, path: str) -> None:
         path = self._strip_protocol(path)

@@ -13,6 +13,7 @@ from openlineage.client.facet_v2 import dataset_version_dataset, schema_dataset
 from openlineage.client.uuid import generate_new_uuid
 
 from . import _core
+from ._arguments import text, warn
 from ._errors import Invalid, NotFound
 from ._frozen import Frozen, _name_of
 from ._node import Space
@@ -48,6 +49,18 @@ def facets(of: Frozen | Table) -> dict[str, Any]:
     return found
 
 
+def _datasets(name: str, given: Iterable[Frozen | Table], space: Space) -> list[Frozen | Table]:
+    if isinstance(given, (str, Frozen, Table)):
+        raise TypeError(f"{name} must be a list of tables: pass [{given!r}]")
+    found = list(given)
+    for one in found:
+        if isinstance(one, Table) and one.space.id != space.id:
+            raise Invalid(f"{name} has table {one.name!r} of space {one.space.name!r}, which the "
+                          f"event would attribute to {space.name!r}: use facets() in an event of "
+                          "your own")
+    return found
+
+
 def emit(space: Space, job: str, inputs: Iterable[Frozen | Table] = (),
          outputs: Iterable[Frozen | Table] = (), *, state: str = "COMPLETE",
          run: str | None = None, client: OpenLineageClient | None = None) -> str:
@@ -58,6 +71,10 @@ def emit(space: Space, job: str, inputs: Iterable[Frozen | Table] = (),
     configuration says where events go."""
     if state not in RunState.__members__:
         raise Invalid(f"no state {state!r}: it is one of {', '.join(RunState.__members__)}")
+    inputs, outputs = _datasets("inputs", inputs, space), _datasets("outputs", outputs, space)
+    text("job", job)
+    if run is not None and not text("run", run):
+        warn('run="" is treated as None, a new run')
     run = run or str(generate_new_uuid())
     place = f"meshsync://{space.name}"
 

@@ -11,7 +11,8 @@ import numpy as np
 import torch
 from torch.utils.data import IterableDataset, get_worker_info
 
-from ._errors import Invalid
+from ._arguments import flag, integer, items, warn
+from ._errors import Invalid, NotFound
 from ._frozen import Frozen
 
 
@@ -28,6 +29,12 @@ class Batches(IterableDataset):
         super().__init__()
         if batch < 1 or not 0 <= rank < world:
             raise Invalid(f"no batches of {batch} rows for rank {rank} of {world}")
+        batch, world = integer("batch", batch, 1), integer("world", world, 1)
+        rank, shuffle = integer("rank", rank, 0), flag("shuffle", shuffle)
+        if seed is None:
+            warn("seed=None gives the same order in every run: pass a random integer to vary it")
+        elif seed != 0 and not shuffle:
+            warn("seed has no effect with shuffle=False")
         self.frozen = frozen
         self.batch = batch
         self.seed = seed
@@ -35,8 +42,10 @@ class Batches(IterableDataset):
         self.world = world
         self.shuffle = shuffle
         self.epoch = 0
-        self.columns = list(columns) if columns is not None else [name for name in frozen
-                                                                  if name != "key"]
+        self.columns = ([name for name in frozen if name != "key"] if columns is None
+                        else items("columns", columns))
+        if unknown := set(self.columns) - set(frozen):
+            raise NotFound(f"columns names {sorted(unknown)}, and the table has {list(frozen)}")
         self._first = 0  # The step that the loader begins with.
 
     def __len__(self) -> int:
@@ -54,8 +63,8 @@ class Batches(IterableDataset):
     def state(self, steps: int) -> dict[str, Any]:
         """For a checkpoint, after so many batches of this loop."""
         return {"digest": self.frozen.digest, "seed": self.seed, "epoch": self.epoch,
-                "step": self._first + steps, "batch": self.batch, "world": self.world,
-                "shuffle": self.shuffle}
+                "step": self._first + integer("steps", steps, 0), "batch": self.batch,
+                "world": self.world, "shuffle": self.shuffle}
 
     def _check(self, state: dict[str, Any]) -> None:
         """Refuses a checkpoint that names other batches."""

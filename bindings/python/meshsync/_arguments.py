@@ -1,0 +1,134 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Checks of arguments. One that would give a wrong result is refused before anything changes; one
+that is harmless but has no effect gives an ArgumentWarning."""
+
+from __future__ import annotations
+
+import math
+import numbers
+import operator
+import sys
+import time
+import warnings
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+from types import FrameType
+from typing import Any
+
+from ._errors import Invalid
+from ._values import to_us
+
+U32_MAX = 2**32 - 1
+U64_MAX = 2**64 - 1
+# Packages whose frames lie between the caller's code and a check.
+_LIBRARIES = ("meshsync", "fsspec", "feast", "contextlib")
+
+
+class ArgumentWarning(UserWarning):
+    """An argument had no effect, or had the wrong type and was converted. The call went ahead."""
+
+
+class _Default:
+    def __repr__(self) -> str:
+        return "..."
+
+
+DEFAULT: Any = _Default()
+"""The default of a parameter for which "not given" differs from every value."""
+
+
+def warn(message: str) -> None:
+    """Warns at the line that called into the package."""
+    frame: FrameType | None = sys._getframe()
+    level = 1
+    while frame is not None and frame.f_globals.get("__name__", "").partition(".")[0] in _LIBRARIES:
+        frame, level = frame.f_back, level + 1
+    warnings.warn(message, ArgumentWarning, stacklevel=level)
+
+
+def flag(name: str, value: Any) -> bool:
+    """A switch. Python treats "false" and ["a"] as true, which the caller cannot have meant."""
+    if value is True or value is False:
+        return value
+    if isinstance(value, numbers.Integral) or getattr(value, "dtype", None) == "bool":
+        if value in (0, 1):
+            return bool(value)
+    elif value and not (isinstance(value, str) and value.lower() in ("true", "yes", "on", "1")):
+        raise TypeError(f"{name} must be True or False, not {value!r}")
+    warn(f"{name}={value!r} is treated as {bool(value)}: pass True or False")
+    return bool(value)
+
+
+def integer(name: str, value: Any, low: int, high: float = math.inf) -> int:
+    """A whole number in a range. The extension would wrap one that is outside it."""
+    converted = isinstance(value, bool) or (isinstance(value, float) and value.is_integer())
+    try:
+        number = int(value) if converted else operator.index(value)
+    except TypeError:
+        raise TypeError(f"{name} must be an integer, not {value!r}") from None
+    if not low <= number <= high:
+        allowed = f"{low} or more" if high == math.inf else f"from {low} to {high}"
+        raise Invalid(f"{name}={value!r} is out of range: it must be {allowed}")
+    if converted:
+        warn(f"{name}={value!r} is treated as {number}: pass an integer")
+    return number
+
+
+def timeout(name: str, value: Any) -> float:
+    """The length of a wait, in seconds."""
+    if isinstance(value, timedelta):
+        value = value.total_seconds()
+    if not isinstance(value, numbers.Real):
+        raise TypeError(f"{name} must be a number of seconds, not {value!r}")
+    seconds = float(value)
+    if math.isnan(seconds):
+        raise Invalid(f"{name}={value!r} is not a number of seconds: use math.inf to wait forever")
+    if seconds < 0 or isinstance(value, bool):
+        seconds = max(seconds, 0.0)
+        warn(f"{name}={value!r} is treated as {seconds:g} s: pass a number of seconds, or math.inf "
+             "to wait forever")
+    return seconds
+
+
+def expiry_ms(expires: timedelta | datetime | None) -> int:
+    """When a ticket expires, in Unix milliseconds; 0: never."""
+    if expires is None:
+        return 0
+    now_ms = time.time() * 1000
+    at_ms = int(now_ms + expires / timedelta(milliseconds=1) if isinstance(expires, timedelta)
+                else to_us(expires) // 1000)
+    if not isinstance(expires, (timedelta, datetime)):  # Read as microseconds since 1970.
+        remedy = "pass a timedelta, a datetime with a time zone, or None for never"
+        if expires != 0 and not now_ms < at_ms <= U64_MAX:
+            raise TypeError(f"expires={expires!r} is not a time in the future: {remedy}")
+        warn(f"expires={expires!r} is treated as "
+             f"{'microseconds since 1970' if expires else 'never'}: {remedy}")
+        return at_ms
+    if at_ms <= now_ms:
+        warn(f"expires={expires!r} is in the past: the ticket will admit nobody")
+    return max(at_ms, 1)
+
+
+def text(name: str, value: Any) -> str:
+    """A string for the library, which would cut it at a null character."""
+    if not isinstance(value, str):
+        raise TypeError(f"{name} must be a str, not {value!r}")
+    if "\0" in value:
+        raise Invalid(f"{name} contains a null character: remove it from {value!r}")
+    return value
+
+
+def texts(name: str, value: str | Iterable[str]) -> tuple[str, ...]:
+    """One string or several."""
+    if isinstance(value, (str, bytes)) or not isinstance(value, Iterable):
+        return (text(name, value),)
+    return tuple(text(f"each item of {name}", item) for item in value)
+
+
+def items(name: str, value: Iterable[Any]) -> list[Any]:
+    """A list. A string in its place would be split into characters."""
+    if isinstance(value, bytes) or (isinstance(value, str) and len(value) != 1):
+        raise TypeError(f"{name} must be a list, not a single string: pass [{value!r}]")
+    if isinstance(value, str):
+        warn(f"{name} should be a list, not a single string: pass [{value!r}]")
+    return list(value)

@@ -1,0 +1,316 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Every parameter of every public function refuses nonsense, and a refused call changes nothing.
+
+The functions and their parameters are read from the package. A new one fails the tests until CALLS
+has a valid value for it; the invalid values follow from its annotation."""
+
+import importlib
+import inspect
+import math
+import os
+import re
+import warnings
+from collections.abc import Generator, MappingView
+from datetime import UTC, datetime, timedelta
+from functools import cached_property
+
+import pytest
+
+import meshsync as ms
+
+HOUR = timedelta(hours=1)
+OTHER = "ab" * 32
+RANGE = {"prefix": "", "start": "a", "stop": "z", "limit": 5}
+REASON = {"why": "w", "job": "j", "run": "r", "inputs": ["i"], "notes": {"n": "v"}}
+# Classes that programs construct. The package constructs all others.
+CONSTRUCTED = ("Frozen", "Batches", "MeshFileSystem")
+# Parameters for which every object is valid, or which the function only hands back.
+ANYTHING = {"Sets.get": "default", "Maps.get": "default", "Batches": "seed",
+            "Batches.set_epoch": "epoch"}
+
+
+class World:
+    """A node with one object of each public class, named after the class."""
+
+    def __init__(self, folder):
+        self.folder = folder
+        self.Node = ms.open(folder / "node", listen="127.0.0.1:0")
+        self.Space, self.key = self.Node.create_administered("lab", compactable=True)
+        self.Table = self.Space.table("t", {"n": int, "s": str})
+        self.version = self.Table.put("k", {"n": 1, "s": "x"})
+        self.Table["gaps"] = {}
+        self.Space.tag("v1")
+
+    ByColumn = cached_property(lambda self: self.Space.table("c", {"n": int}, by_column=True))
+    Columns = cached_property(lambda self: self.Table.columns())
+    Counters = cached_property(lambda self: self.Space.counters("hits"))
+    Sets = cached_property(lambda self: self.Space.sets("sets"))
+    Maps = cached_property(lambda self: self.Space.maps("maps"))
+    Elements = cached_property(lambda self: self.Sets["k"])
+    Snapshot = cached_property(lambda self: self.Space.snapshot())
+    Frozen = cached_property(lambda self: self.Snapshot.freeze("t"))
+    Watch = cached_property(lambda self: self.Table.watch(since=""))
+
+    @cached_property
+    def Contested(self):
+        return ms.Contested(self.Space, "t", "k", [], self.Table.entry("k").seen)
+
+    @cached_property
+    def Fields(self):
+        self.Maps["k"] = {"f": 1}
+        return self.Maps["k"]
+
+    @cached_property
+    def Batches(self):
+        return importlib.import_module("meshsync.torch").Batches(self.Frozen, 1)
+
+    @cached_property
+    def MeshFileSystem(self):
+        files = importlib.import_module("meshsync.fs").MeshFileSystem(self.Node.path)
+        files.pipe_file("lab/files/a", b"data")
+        return files
+
+    def backup(self):
+        self.Node.backup(self.folder / "backup")
+        return self.folder / "backup"
+
+    def closed_node(self):
+        ms.open(self.folder / "closed", network=False).close()
+        return self.folder / "closed"
+
+    def member(self):
+        self.Space.grant(OTHER, "reader")
+        return OTHER
+
+    def ticket(self):
+        with ms.open(self.folder / "far", network=False) as far:
+            return far.space("far").invite()
+
+    def invitation(self):
+        self.Space.invite()
+        return self.Space.invitations()[0]
+
+    def dialled(self):
+        self.Node.add_peer(self.Node.addresses[0])
+        return self.Node.addresses[0]
+
+    def state(self):
+        """Everything that a refused call could leave behind."""
+        files = {os.path.join(folder, name) for folder, folders, names in os.walk(self.folder)
+                 for name in folders + names if not name.startswith(("journal", "addresses"))}
+        return files, {name: self.Node.space(name).digest for name in self.Node.spaces()}
+
+
+def rows(count):
+    return pytest.importorskip("numpy").empty((count, 2), object)
+
+
+class Client(list):
+    """Takes the events of OpenLineage."""
+
+    emit = list.append
+
+
+# Valid arguments, with a value for every parameter.
+CALLS = {
+    "open": lambda w: dict(path=w.folder / "new", listen="127.0.0.1:0", peers=[], lan=False,
+                           read_only=False, network=True, options={"store_bytes_max": "1GiB"}),
+    "restore": lambda w: dict(file=w.backup(), folder=w.folder / "restored"),
+    "shrink": lambda w: dict(folder=w.closed_node()),
+    "clean": lambda w: dict(folder=os.path.dirname(w.Frozen.path), keep=0),
+    "Node.listen": lambda w: dict(address="127.0.0.1:0"),
+    "Node.add_peer": lambda w: dict(address=w.Node.addresses[0]),
+    "Node.remove_peer": lambda w: dict(address=w.dialled()),
+    "Node.backup": lambda w: dict(file=w.folder / "backup"),
+    "Node.space": lambda w: dict(name="new", create=True, version=1),
+    "Node.create_administered": lambda w: dict(name="new", compactable=True, strict=True),
+    "Node.join": lambda w: dict(ticket=w.ticket(), name="new", wait=None),
+    "Node.merge": lambda w: dict(name="union", version=1),
+    "Space.table": lambda w: dict(name="new", schema={"n": int}, merge="max", by_column=False),
+    "Space.counters": lambda w: dict(name="new"),
+    "Space.sets": lambda w: dict(name="new"),
+    "Space.maps": lambda w: dict(name="new"),
+    "Space.policy": lambda w: dict(table="t"),
+    "Space.set_policy": lambda w: dict(table="t", ttl=HOUR, guard_keys=5, guard_percent=10,
+                                       history="all"),
+    "Space.txn": lambda w: dict(peers=1, timeout=5, ttl=HOUR, mass=True, **REASON),
+    "Space.at": lambda w: dict(version="v1"),
+    "Space.tag": lambda w: dict(name="v2", version=w.version, note="n"),
+    "Space.alias": lambda w: dict(name="prod", of="v1"),
+    "Space.untag": lambda w: dict(name="v1"),
+    "Space.check": lambda w: dict(tag="v1"),
+    "Space.diff": lambda w: dict(before="v1", after=None, table="t", prefix="k"),
+    "Space.undo": lambda w: dict(commit=w.version, to=None, device=None, since=None, until=None,
+                                 table="t", prefix="k", why="w", dry_run=False),
+    "Space.compact": lambda w: dict(keep=HOUR, dry_run=False),
+    "Space.erase": lambda w: dict(table="t", keys=["k"], why="w"),
+    "Space.wait": lambda w: dict(version=w.version, timeout=5, peers=0, agreed=False),
+    "Space.catch_up": lambda w: dict(timeout=0),
+    "Space.watch": lambda w: dict(since="", node_events=True),
+    "Space.invite": lambda w: dict(expires=datetime.now(UTC) + HOUR, uses=1, role="reader",
+                                   mine=False),
+    "Space.explain": lambda w: dict(device=w.Node.id, action="read", table="t", key="k"),
+    "Space.leave": lambda w: dict(erase=True),
+    "Space.upgrade": lambda w: dict(anyway=True),
+    "Space.name_device": lambda w: dict(name="office"),
+    "Space.grant": lambda w: dict(device=OTHER, role="admin", level=3),
+    "Space.revoke": lambda w: dict(device=w.member(), with_invited=True, dry_run=False),
+    "Space.replace": lambda w: dict(old=w.member(), new="cd" * 32),
+    "Space.recover": lambda w: dict(key=w.key, instead=w.member()),
+    "Space.withdraw": lambda w: dict(invitation=w.invitation()),
+    "Snapshot.freeze": lambda w: dict(table="t", folder=w.folder / "frozen"),
+    "Contested.resolve": lambda w: dict(value={"n": 2}),
+    "Table.keys": lambda w: dict(RANGE, reverse=True),
+    "Table.values": lambda w: dict(RANGE, reverse=True),
+    "Table.items": lambda w: dict(RANGE, reverse=True),
+    "Table.columns": lambda w: dict(RANGE),
+    "Table.entry": lambda w: dict(key="k"),
+    "Table.due": lambda w: dict(key="k"),
+    "Table.view": lambda w: dict(key="absent"),
+    "Table.history": lambda w: dict(key="k"),
+    "Table.watch": lambda w: dict(prefix="k", since=""),
+    "Table.put": lambda w: dict(key="k", value={"n": 2}, if_absent=False,
+                                if_seen=w.Table.entry("k"), ttl=HOUR),
+    "Table.update": lambda w: dict(other={"a": {"n": 1}}, more={"b": {"n": 2}}),
+    "Table.load": lambda w: dict(frame=[{"id": "a", "n": 1}], key="id", progress=False, ttl=HOUR,
+                                 said=REASON),
+    "Table.gather": lambda w: dict(keys=["k"], out=rows(1)),
+    "ByColumn.put": lambda w: dict(key="k", value={"n": 2}, if_absent=False, if_seen=None,
+                                   ttl=HOUR),
+    "ByColumn.due": lambda w: dict(key="absent"),
+    "ByColumn.entry": lambda w: dict(key="k"),
+    "Counters.add": lambda w: dict(key="k", number=2),
+    "Sets.get": lambda w: dict(key="k", default=None),
+    "Maps.get": lambda w: dict(key="k", default=None),
+    "Elements.add": lambda w: dict(value="e"),
+    "Elements.discard": lambda w: dict(value="e"),
+    "Fields.due": lambda w: dict(field="f"),
+    "Columns.present": lambda w: dict(name="n"),
+    "Columns.filled": lambda w: dict(name="n", value=0),
+    "Frozen": lambda w: dict(path=w.Frozen.path),
+    "Frozen.kind": lambda w: dict(name="n"),
+    "Frozen.matrix": lambda w: dict(kind="i8"),
+    "Frozen.present": lambda w: dict(name="n"),
+    "Frozen.texts": lambda w: dict(name="s", rows=[0]),
+    "Watch.next": lambda w: dict(timeout=math.inf),
+    "MeshFileSystem": lambda w: dict(node=w.Node.path, read_only=False, network=True,
+                                     options={"store_bytes_max": 0}),
+    "MeshFileSystem.info": lambda w: dict(path="lab/files/a", options={}),
+    "MeshFileSystem.ls": lambda w: dict(path="lab/files", detail=False, options={}),
+    "MeshFileSystem.ukey": lambda w: dict(path="lab/files/a"),
+    "MeshFileSystem.mkdir": lambda w: dict(path="new/t", create_parents=True, options={}),
+    "MeshFileSystem.makedirs": lambda w: dict(path="new/t", exist_ok=True),
+    "MeshFileSystem.cp_file": lambda w: dict(path1="lab/files/a", path2="lab/new/b", options={}),
+    "MeshFileSystem.rm": lambda w: dict(path="lab/files", recursive=True, maxdepth=2),
+    "Batches": lambda w: dict(frozen=w.Frozen, batch=1, seed=1, rank=0, world=1, columns=["n"],
+                              shuffle=True),
+    "Batches.set_epoch": lambda w: dict(epoch=1),
+    "Batches.state": lambda w: dict(steps=1),
+    "Batches.load_state": lambda w: dict(state=w.Batches.state(0)),
+    "Batches.load_state_dict": lambda w: dict(state=w.Batches.state(0)),
+    "digest": lambda w: dict(of=w.Table),
+    "facets": lambda w: dict(of=w.Table),
+    "emit": lambda w: dict(space=w.Space, job="j", inputs=[w.Table], outputs=[w.Frozen],
+                           state="START", run=None, client=Client()),
+}
+# Valid calls that raise in this world.
+RAISES = {"Space.catch_up": ms.Timeout, "Table.view": ms.NotFound, "ByColumn.due": ms.NotFound,
+          "ByColumn.entry": ms.Unsupported}
+
+
+def public():
+    """The package's functions and methods that take arguments, by name. Feast and MLflow define
+    the signatures of their plugins, which only they call."""
+    found = {name: getattr(ms, name) for name in ms.__all__}
+    for name in ("fs", "openlineage", "torch"):
+        try:
+            module = importlib.import_module(f"meshsync.{name}")
+        except ImportError:
+            continue
+        found |= {name: one for name, one in vars(module).items()
+                  if getattr(one, "__module__", "") == module.__name__ and name[0] != "_"}
+    functions = {name: one for name, one in found.items()
+                 if inspect.isfunction(one) or name in CONSTRUCTED}
+    for name, kind in sorted(found.items(), key=lambda pair: pair[0] != "Table"):
+        for method, one in inspect.getmembers(kind, inspect.isfunction):
+            if (inspect.isclass(kind) and method[0] != "_" and one not in functions.values()
+                    and one.__module__.startswith("meshsync") and len(parameters(one)) > 0):
+                functions[f"{name}.{method}"] = one
+    return functions
+
+
+def signature(function):
+    """Of a class, that of __init__: fsspec's metaclass hides it."""
+    if not inspect.isclass(function):
+        return inspect.signature(function)
+    return inspect.Signature(list(inspect.signature(function.__init__).parameters.values())[1:])
+
+
+def parameters(function):
+    return {name: one for name, one in signature(function).parameters.items() if name != "self"}
+
+
+def call(function, arguments):
+    """Also enters a transaction and runs an iterator, which check their arguments only then."""
+    bound = inspect.BoundArguments(signature(function), arguments)
+    result = function(*bound.args, **bound.kwargs)
+    if isinstance(result, (Generator, MappingView)):
+        list(result)
+    elif isinstance(result, (ms.Txn, ms.Node, ms.Watch)):
+        with result:
+            pass
+
+
+def nonsense(parameter):
+    if parameter.kind is parameter.VAR_KEYWORD:
+        return [{"no_such_option": object()}]
+    if parameter.kind is parameter.VAR_POSITIONAL:
+        return [[object()]]
+    annotation = str(parameter.annotation)
+    types = set(re.findall(r"\w+", re.sub(r"\[.*\]", "", annotation)))
+    found = [object()]
+    if types & {"bool", "Progress"}:
+        found += ["false", ["a"]]
+    if "int" in types:
+        found += [-2, 1.5, "1"]
+    if types & {"float", "Span", "History"}:
+        found += [math.nan, "soon"]
+    if "datetime" in types:
+        found += [datetime(2030, 1, 1), 1900000000]
+    if "Sequence" in annotation:
+        found += [[5], ["a\0b"]]
+    return found
+
+
+FUNCTIONS = public()
+
+
+@pytest.mark.parametrize("name", sorted(FUNCTIONS))
+def test_each_parameter_refuses_nonsense(name, tmp_path):
+    assert name in CALLS, f"add valid arguments for {name}() to CALLS"
+    world = World(tmp_path)
+    with world.Node, warnings.catch_warnings():
+        warnings.simplefilter("error", ms.ArgumentWarning)
+        owner, _, method = name.rpartition(".")
+        function = getattr(getattr(world, owner), method) if owner else FUNCTIONS[name]
+        valid = CALLS[name](world)
+        assert valid.keys() == parameters(function).keys(), "give each parameter a value in CALLS"
+        before = world.state()
+        for parameter in parameters(function).values():
+            for value in nonsense(parameter) if ANYTHING.get(name) != parameter.name else ():
+                case = f"{name}({parameter.name}={value!r})"
+                try:
+                    call(function, {**valid, parameter.name: value})
+                except ms.Timeout:
+                    pytest.fail(f"{case} was accepted, and timed out")
+                except ms.ArgumentWarning:
+                    assert parameter.kind is parameter.VAR_KEYWORD, f"{case} only gave a warning"
+                except (ms.Error, TypeError, ValueError, LookupError, AttributeError, OSError):
+                    assert world.state() == before, f"{case} left something behind"
+                else:
+                    pytest.fail(f"{case} was accepted")
+        if name in RAISES:
+            with pytest.raises(RAISES[name]):
+                call(function, valid)
+        else:
+            call(function, valid)
