@@ -1,36 +1,20 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that this meshnode and the released one, built from its commit, share a space: with tags,
-policies and values that end, while the newer compacts and erases. That the older refuses in words
-what it cannot read, and that the newer goes on with its folder. Skipped without that commit."""
+"""Shows that the current meshnode and a released one, built from its commit, share a space: with
+tags, policies and TTL, while the newer one compacts and erases. The older one reports what it cannot
+read, and the newer one continues with its data directory.
+usage: mixed_mesh.py RELEASE"""
 
 import json
 import os
-import subprocess
 import sys
 
-from support import ROOT, Place, converged, digests, main, until
+import releases
 
-COMMIT = "7d4a990"
-SOURCES = os.path.join(os.environ.get("MESHSYNC_BUILD", os.path.join(ROOT, "build")), "released")
-RELEASED = os.path.join(SOURCES, "build", "meshnode")
-SKIPPED_CODE = 77
+sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
+from support import Place, converged, digests, main, until  # noqa: E402
+
 KEYS = 200
-
-
-def build():
-    """Not optimised, for that takes a minute."""
-    if os.path.exists(RELEASED):
-        return
-    archive = subprocess.run(["git", "-C", ROOT, "archive", COMMIT], capture_output=True,
-                             check=False)
-    if archive.returncode != 0:
-        print(f"commit {COMMIT} is not here")
-        sys.exit(SKIPPED_CODE)
-    os.makedirs(SOURCES, exist_ok=True)
-    subprocess.run(["tar", "-x", "-C", SOURCES], input=archive.stdout, check=True)
-    subprocess.run(["make", "-s", "-C", SOURCES, "CFLAGS=-O0", "meshnode"], check=True,
-                   stdout=subprocess.DEVNULL)
 
 
 def joins(checks, member, node, space="home"):
@@ -92,7 +76,7 @@ def forget(checks, old, new, late):
     together(checks, (old, new, late), "and writes")
 
 
-def refusals(checks, old, new, late):
+def after_0_1(checks, old, new, late):
     new.run("space", "create", "first", "--version", "1")
     old.run("space", "join", "-", data=new.run("space", "invite", "first").out)
     checks.that(converged((old, new), "first", 60), "the older joins a new space of version 1")
@@ -103,7 +87,7 @@ def refusals(checks, old, new, late):
         checks.equal(node.run("verify", "home").code, 0, "its log is sound")
         checks.equal(node.stop(), 0, "it ends")
     before = content(new)
-    new.program, current = RELEASED, new.program
+    new.program, current = old.program, new.program
     answer = new.run("scan", "home", "notes")
     checks.that(answer.code != 0 and "format" in answer.err, "no store that has forgotten", answer)
     new.program = old.program = current
@@ -112,15 +96,33 @@ def refusals(checks, old, new, late):
     checks.equal(old.run("verify", "home").code, 0, "which stays sound")
 
 
+def after_0_2(checks, old, new, late):
+    new.run("space", "create", "ruled")
+    new.run("collection", "ruled", "notes", "--type", "register")
+    ticket = new.run("space", "invite", "ruled", "--uses", "1").out
+    checks.equal(old.run("space", "join", "-", data=ticket).code, 0, "a single-use ticket")
+    checks.that(converged((old, new), "ruled", 60), "the older is admitted to a new space")
+    checks.equal(new.run("access", "revoke", "ruled", old.json("id").one()["id"]).code, 0, "revoke")
+    checks.that(until(lambda: old.run("put", "ruled", "notes", "k", "v").code == 5, 60),
+                "the older learns of its revocation")
+    for node in (old, new, late):
+        checks.equal(node.run("verify", "home").code, 0, "its log is sound")
+        checks.equal(node.stop(), 0, "it ends")
+    before = content(new)
+    old.program, new.program = new.program, old.program
+    checks.that(content(new) == content(old) == before, "each reads the other's directory")
+
+
 def test(checks):
+    release = sys.argv[1]
+    program = releases.meshnode(release)
     with Place("released") as place:
         old, new, late = (place.node(name) for name in ("old", "new", "late"))
-        old.program = late.program = RELEASED
+        old.program = late.program = program
         share(checks, old, new)
         forget(checks, old, new, late)
-        refusals(checks, old, new, late)
+        {"0.1": after_0_1, "0.2": after_0_2}[release](checks, old, new, late)
 
 
 if __name__ == "__main__":
-    build()
     main(test)

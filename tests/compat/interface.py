@@ -1,0 +1,56 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Shows that the C interface still has everything that a release had, with the same numbers and
+layout, and that each function's @since tag names the first version that had it."""
+
+import glob
+import re
+import sys
+
+from releases import COMMITS, ROOT, source_tree
+
+FUNCTION = re.compile(r"@since (\S+)(?:(?!@since).)*?\*/[^;(]*?\b(meshsync_\w+)\s*\(", re.DOTALL)
+STRUCT_SIZE = re.compile(r"struct \w+ size \d+")
+
+
+def read(path):
+    with open(path, encoding="utf-8") as file:
+        return file.read()
+
+
+def functions(tree):
+    """The @since tag of each public function, by name."""
+    return {name: since for path in glob.glob(f"{tree}/include/meshsync/*.h")
+            for since, name in FUNCTION.findall(read(path))}
+
+
+def wrong_tags():
+    version = re.search(r'VERSION_STRING "(\d+\.\d+)', read(f"{ROOT}/include/meshsync/export.h"))
+    released = {release: functions(source_tree(release)) for release in COMMITS}
+    current = functions(ROOT)
+    for name in read(f"{ROOT}/tests/abi/symbols.golden").split():
+        if name not in current:
+            yield f"{name} has no @since tag"
+    for name, since in sorted(current.items()):
+        first = next((release for release in COMMITS if name in released[release]), version[1])
+        if since != first:
+            yield f"{name} says @since {since}, but first appeared in {first}"
+
+
+def lost_lines(release):
+    """Accepting a new interface must not hide a break. Structs may grow, since they carry a size."""
+    for golden in ("symbols", "status", "layout"):
+        current = set(read(f"{ROOT}/tests/abi/{golden}.golden").splitlines())
+        for line in read(f"{source_tree(release)}/tests/abi/{golden}.golden").splitlines():
+            if line not in current and not STRUCT_SIZE.fullmatch(line):
+                yield f"release {release} had: {line}"
+
+
+def main():
+    problems = [*wrong_tags(), *(line for release in COMMITS for line in lost_lines(release))]
+    print("\n".join([*problems, f"interface: {len(problems)} problems"]))
+    return 1 if problems else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,91 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Shows that programs written for a release work with the current library, meshnode and Python
+package. The release's own examples and tests are those programs.
+usage: old_programs.py RELEASE examples|cli|python"""
+
+import glob
+import os
+import subprocess
+import sys
+import tempfile
+
+from releases import BUILD, ROOT, source_tree
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+# Enums may gain constants, so a switch over one needs a default.
+WARNINGS = ("-Wall", "-Wextra", "-Werror", "-Wno-switch")
+# Tests of what a script sees: commands, flags, exit codes and JSON.
+CLI_TESTS = {
+    "0.1": ("cli", "bundle"),
+    "0.2": ("cli", "access", "mistake", "files", "upgrade"),
+}
+PYTHON_TESTS = ("access", "by_column", "decide", "docs", "history", "mesh", "policy", "tables",
+                "vectors", "versions")
+
+
+def run(argv, cwd=None, **env):
+    print("$", " ".join(os.path.basename(word) for word in argv[:6]), flush=True)
+    return subprocess.run(argv, cwd=cwd, env={**os.environ, **env}, check=False).returncode == 0
+
+
+def packages(*names):
+    return subprocess.check_output(["pkg-config", "--cflags", "--libs", *names], text=True).split()
+
+
+def run_e2e(tree, name, **env):
+    test = os.path.join(tree, "tests", "e2e", f"test_{name}.py")
+    return run([sys.executable, os.path.join(HERE, "run_released_test.py"), test], tree, **env)
+
+
+def build(tree, sources, program):
+    """The sources must compile with the current headers. The program is built with the release's
+    headers and the current shared library, like a binary that was never rebuilt."""
+    cxx = sources[0].endswith(".cpp")
+    compiler = ["c++", "-std=c++17"] if cxx else ["cc", "-std=c11", "-D_GNU_SOURCE"]
+    if program.endswith("simulated"):  # The simulator is only a static library.
+        libraries = packages(os.path.join(BUILD, "meshsync-sim.pc"))
+        libraries = [f"{BUILD}/libmeshsync-sim.a", f"{BUILD}/libmeshsync.a",
+                     *(word for word in libraries if word.startswith("-l"))]
+    else:
+        libraries = [f"-L{BUILD}", f"-Wl,-rpath,{BUILD}", "-lmeshsync", "-lm",
+                     *packages("libuv", "jansson")]
+    return (run([*compiler, *WARNINGS, "-fsyntax-only", f"-I{ROOT}/include", *sources])
+            and run([*compiler, "-pthread", f"-I{tree}/include", "-o", program, *sources,
+                     *libraries]))
+
+
+def examples(release):
+    tree = source_tree(release)
+    with tempfile.TemporaryDirectory() as out:
+        programs = {os.path.basename(path).split(".")[0]: [path]
+                    for path in sorted(glob.glob(f"{tree}/examples/*.c*"))}
+        programs["meshnode"] = sorted(glob.glob(f"{tree}/examples/meshnode/*.c"))
+        if not all([build(tree, sources, f"{out}/{name}") for name, sources in programs.items()]):
+            return False
+        results = [run_e2e(tree, name, MESHNODE=f"{out}/meshnode", MESHSYNC_EXAMPLES=out)
+                   for name in ("examples", "bundle")]
+        if "notes" in programs:
+            results.append(run([f"{out}/notes", f"{out}/notes-data"]))
+        return all(results)
+
+
+def cli(release):
+    tree = source_tree(release)
+    return all([run_e2e(tree, name, MESHNODE=f"{BUILD}/meshnode") for name in CLI_TESTS[release]])
+
+
+def python(release):
+    tree = source_tree(release)
+    tests = [f"bindings/python/tests/test_{name}.py" for name in PYTHON_TESTS]
+    env = {"PYTHONPATH": f"{BUILD}/python", "PATH": f"{BUILD}:{os.environ['PATH']}",
+           "MESHSYNC_WITHOUT": "torch polars pandas pyarrow"}
+    with tempfile.TemporaryDirectory() as folder:
+        return all([run([sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *tests],
+                        tree, **env),
+                    run([sys.executable, f"{tree}/examples/hello.py"], folder, **env)])
+
+
+if __name__ == "__main__":
+    part = {"examples": examples, "cli": cli, "python": python}[sys.argv[2]]
+    sys.exit(0 if part(sys.argv[1]) else 1)
