@@ -93,7 +93,7 @@ $(O)/obj/bench/%.o: bench/%.c $(O)/flags
 
 $(O)/obj/tests/%.o: tests/%.c $(O)/flags
 	@mkdir -p $(@D)
-	$(call say,CC)$(COMPILE) -Iinclude -Ilib -Itests -Iexamples $(DEP_CFLAGS) $(CMOCKA_CFLAGS) \
+	$(call say,CC)$(COMPILE_TEST) -Iinclude -Ilib -Itests -Iexamples $(DEP_CFLAGS) $(CMOCKA_CFLAGS) \
 	    $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
 
 $(O)/obj/tests/%.o: tests/%.cpp $(O)/flags

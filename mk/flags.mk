@@ -60,6 +60,8 @@ COMPILE_CXX = $(CXX) -std=c++17 -pthread $(CXX_WARNINGS) $(FLAVOUR_CFLAGS_$(FLAV
 COMPILE = $(CC) $(MSY_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 # The same for size instead of speed; whoever asks for another level than -O2 gets that everywhere.
 COMPILE_SMALL = $(patsubst -O2,-Os,$(COMPILE))
+# Tests spend their time in the library, and compile in half the time this way.
+COMPILE_TEST = $(patsubst -g,-g1,$(patsubst -O2,-O1,$(COMPILE)))
 LINK = $(CC) $(MSY_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 LINK_CXX = $(CXX) $(MSY_LDFLAGS) $(CFLAGS) $(LDFLAGS)
 # -MMD -MP: which headers an object was made from, for the next run.

@@ -18,10 +18,14 @@ PYTHON_TESTED = $$(for python in $(PYTHON) /usr/bin/python3; do \
     $$python -c 'import numpy, pytest' 2>/dev/null && break; done; echo $$python)
 PYTEST = -m pytest -q -p no:cacheprovider bindings/python/tests
 
-.PHONY: python-check python-campaign wheel
+.PHONY: python-check python-released python-campaign wheel
 python-check: python
 	@PYTHONPATH=$(abspath $(O))/python PYTHONDONTWRITEBYTECODE=1 \
 	    MESHSYNC_WITHOUT='torch polars pandas pyarrow' $(PYTHON_TESTED) $(PYTEST)
+
+# The tests of release 0.2 on the current package.
+python-released: python meshnode
+	@MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_TESTED) tests/compat/old_programs.py 0.2 python
 
 # What comes from the package index. Debian's torch needs a numpy before 2, and so the others; Feast
 # needs a later one, and has an environment of its own with the newest of all.
@@ -75,12 +79,13 @@ python-sdist: $(PYTHON_VENV)/tools
 	@CFLAGS=-O0 $(O)/venv-sdist/bin/pip install -q $(O)/sdist/*.tar.gz
 	@$(O)/venv-sdist/bin/python -m meshsync
 
-# What was committed installs with the command of docs/python.md, and works.
+# What was committed installs with the command of docs/python.md, and works. python-sdist has shown
+# that pip can compile the sources, so this takes the binaries that are already built.
 .PHONY: python-git
-python-git:
+python-git: python meshnode
 	@rm -rf $(O)/venv-git
 	@$(PYTHON_TESTED) -m venv $(O)/venv-git
-	@CFLAGS=-O0 $(O)/venv-git/bin/pip install -q git+file://$(CURDIR)
+	@MESHSYNC_BUILD=$(abspath $(O)) $(O)/venv-git/bin/pip install -q git+file://$(CURDIR)
 	@cd $(O)/venv-git && bin/python $(CURDIR)/examples/hello.py
 
 $(O)/obj/bindings/python/core/%.o: bindings/python/core/%.c $(O)/flags

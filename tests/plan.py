@@ -3,9 +3,9 @@
 
 import glob
 import os
-import random
 import subprocess
 import sys
+import zlib
 
 BUILD = "build"
 CORE = "base clock wire secure store log state replica peer presence sync mesh couple".split()
@@ -13,30 +13,47 @@ CORE = "base clock wire secure store log state replica peer presence sync mesh c
 COVERAGE_LINES_MIN = 96.0
 COVERAGE_BRANCHES_MIN = 85.2
 
-# How much the tests that draw try at the most, and for how many seconds: on a slow day they try
-# less. Where there is no number here, they have one of their own, which is that of a check.
+# The seed of every plan but a soak. Nothing in CI depends on the date or on the machine's speed.
+SEED = 20260301
+
+# The randomized programs, each with the number of tries that takes about one second per loop. A
+# plan sets MESHSYNC_TRIES to a multiple of it.
+TRIES = {
+    "fault/test_alloc_replica": 40, "fault/test_damage": 300, "fault/test_read_fails": 1,
+    "fault/test_store_fails": 40, "history/test_history": 400, "laws/test_compacted": 60,
+    "laws/test_dead": 75, "laws/test_decisions": 1400, "laws/test_diff": 120,
+    "laws/test_exclude": 80, "laws/test_final": 22, "laws/test_forget": 28, "laws/test_forks": 4,
+    "laws/test_past": 80, "laws/test_removal": 45, "laws/test_repair": 80, "laws/test_routes": 35,
+    "laws/test_schedules": 160, "laws/test_spent": 47, "laws/test_undo": 70,
+    "sim/test_checkpoints": 3, "sim/test_expiry": 12, "sim/test_forgotten": 4,
+    "sim/test_histories": 22, "sim/test_malicious": 7, "sim/test_meetings": 14,
+    "sim/test_removal": 3, "sim/test_rulings": 2, "sim/test_sim": 3, "sim/test_upgrade": 2,
+    "unit/sync/test_compare_since": 12, "unit/sync/test_forgetful": 7,
+}
+# Programs that choose their fault injection points by the seed.
+STRIDED = ("fault/test_alloc_api", "fault/test_kill_syscalls", "fault/test_mesh_fails",
+           "fault/test_power", "fault/test_syscalls")
+# Revocation and compaction can lose data, so a campaign gives these programs many more tries.
+DEEP = ("laws/test_final", "laws/test_forget", "laws/test_removal")
+
+# Sizes of the tests. A test that has no variable here uses its own default.
+CHECK = {"MESHSYNC_SCHEDULES": 10000, "MESHSYNC_SEEDS": 300, "MESHSYNC_STEPS": 3,
+         "MESHSYNC_DAMAGES": 400, "MESHSYNC_HISTORIES": 2000, "MESHSYNC_ROUTES": 600,
+         "MESHSYNC_POWER_STATES": 150, "MESHSYNC_KILLS": 30, "MESHSYNC_KILL_STRIDE": 30,
+         "MESHSYNC_MESH_FAILS_STRIDE": 20, "MESHSYNC_STRIDE": 11}
 LESS = {"MESHSYNC_HISTORIES": 100, "MESHSYNC_ROUTES": 24, "MESHSYNC_HISTORY_SEEDS": 5,
         "MESHSYNC_MALICE_SEEDS": 3, "MESHSYNC_FORKS_SEEDS": 2, "MESHSYNC_STORE_FAILS": 100,
         "MESHSYNC_MEETINGS": 3, "MESHSYNC_READ_FAILS": 1, "MESHSYNC_REPAIRS": 20,
-        "MESHSYNC_SINCE": 4, "MESHSYNC_BEHIND": 1000, "MESHSYNC_MESH_FAILS_STRIDE": 15,
+        "MESHSYNC_SINCE": 4, "MESHSYNC_BEHIND": 1000, "MESHSYNC_MESH_FAILS_STRIDE": 45,
         "MESHSYNC_STRIDE": 25, "MESHSYNC_DAMAGES": 60, "MESHSYNC_POWER_STATES": 60,
         "MESHSYNC_KILL_STRIDE": 60, "MESHSYNC_STEPS": 2, "MESHSYNC_DECISIONS": 100,
-        "MESHSYNC_EXPIRIES": 3}
-LESS_ASAN = {**LESS, "MESHSYNC_SCHEDULES": 1500, "MESHSYNC_SEEDS": 60, "MESHSYNC_STEPS": 2,
-             "MESHSYNC_SECONDS": 3}
-LESS_TSAN = {**LESS, "MESHSYNC_SCHEDULES": 200, "MESHSYNC_SEEDS": 10, "MESHSYNC_SECONDS": 10}
+        "MESHSYNC_EXPIRIES": 3, "MESHSYNC_SCHEDULES": 1500, "MESHSYNC_SEEDS": 60}
 LESS_COVERAGE = {"MESHSYNC_HISTORIES": 100, "MESHSYNC_ROUTES": 24, "MESHSYNC_SCHEDULES": 300,
                  "MESHSYNC_SEEDS": 12, "MESHSYNC_STEPS": 2, "MESHSYNC_DAMAGES": 60,
                  "MESHSYNC_STORE_FAILS": 200, "MESHSYNC_READ_FAILS": 1,
                  "MESHSYNC_MESH_FAILS_STRIDE": 5, "MESHSYNC_STRIDE": 25,
                  "MESHSYNC_POWER_STATES": 60, "MESHSYNC_KILL_STRIDE": 60}
-LESS_VALGRIND = {**LESS, "MESHSYNC_SCHEDULES": 30, "MESHSYNC_SEEDS": 2, "MESHSYNC_SECONDS": 10}
-
-CHECK = {"MESHSYNC_SCHEDULES": 10000, "MESHSYNC_SEEDS": 300, "MESHSYNC_STEPS": 3,
-         "MESHSYNC_DAMAGES": 400, "MESHSYNC_HISTORIES": 2000, "MESHSYNC_ROUTES": 600,
-         "MESHSYNC_POWER_STATES": 300, "MESHSYNC_KILLS": 30, "MESHSYNC_KILL_STRIDE": 20,
-         "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_SECONDS": 6}
-# All that there is to try: a soak begins with it, a campaign takes part of it, elsewhere each time.
+# Everything that there is to try. A long soak begins with it.
 PROOFS = {"MESHSYNC_SCHEDULES": 100000, "MESHSYNC_SEEDS": 1000, "MESHSYNC_STEPS": 4,
           "MESHSYNC_HISTORIES": 10000, "MESHSYNC_HISTORY_SEEDS": 400, "MESHSYNC_ROUTES": 5000,
           "MESHSYNC_MALICE_SEEDS": 400, "MESHSYNC_MEETINGS": 400, "MESHSYNC_FORKS_SEEDS": 400,
@@ -46,28 +63,15 @@ PROOFS = {"MESHSYNC_SCHEDULES": 100000, "MESHSYNC_SEEDS": 1000, "MESHSYNC_STEPS"
           "MESHSYNC_MESH_FAILS_STRIDE": 1, "MESHSYNC_STRIDE": 1,
           "MESHSYNC_POWER_STATES": 10000, "MESHSYNC_KILLS": 1000, "MESHSYNC_KILL_STRIDE": 1,
           "MESHSYNC_DECISIONS": 50000, "MESHSYNC_EXPIRIES": 2000}
-CAMPAIGN = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 5, "MESHSYNC_STRIDE": 7,
-            "MESHSYNC_POWER_STATES": 1000, "MESHSYNC_KILLS": 100, "MESHSYNC_KILL_STRIDE": 7,
-            "MESHSYNC_SECONDS": 12}
-# Programs that draw what they try, so that running them again shows more than a check did.
-DRAWN = ("fault/test_alloc_api", "fault/test_alloc_replica", "fault/test_damage",
-         "fault/test_kill_syscalls", "fault/test_mesh_fails", "fault/test_power",
-         "fault/test_read_fails", "fault/test_store_fails", "history/test_history",
-         "laws/test_compacted", "laws/test_dead", "laws/test_decisions", "laws/test_diff",
-         "laws/test_exclude", "laws/test_forks", "laws/test_past",
-         "laws/test_repair", "laws/test_routes", "laws/test_schedules", "laws/test_undo",
-         "sim/test_checkpoints", "sim/test_rulings",
-         "sim/test_expiry", "sim/test_forgotten", "sim/test_histories", "sim/test_malicious",
-         "sim/test_meetings", "sim/test_upgrade", "unit/sync/test_compare_since",
-         "unit/sync/test_forgetful")
-# Seconds for each test that draws: 4 minutes of removals, and 3 of forgetting, in all.
-SCHEDULES = {"laws/test_removal": 120, "laws/test_forget": 120, "laws/test_final": 30}
-SWARM_SECONDS = 45  # For each of two processes.
-ANALYSED_SHARE = 12  # One file of so many goes through the slow analysers in a campaign.
-# For how long a campaign begins jobs of its samples. A soak runs them all.
-TSAN_SECONDS, VALGRIND_SECONDS, DRAWN_SECONDS = 80, 45, 100
+SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
+              "MESHSYNC_POWER_STATES": 300, "MESHSYNC_KILL_STRIDE": 20}
 
-# Long stories of whole meshes: what they run is what the other simulations run.
+# A campaign runs a fixed sample under the slowest tools; a long soak runs everything.
+ANALYSED_SHARE = 12  # One file in this many goes through the static analysers.
+TSAN_SAMPLE = ("conform/test_store_threads", "unit/api/", "unit/node/")
+VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/state/", "unit/wire/")
+
+# Long scenarios of whole meshes. They reach the same code as the other simulations.
 SIM_LONG = ("sim/test_members", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
             "sim/test_shared", "sim/test_storm")
 # Programs of one thread, in which nothing can race.
@@ -89,14 +93,11 @@ class Job:
 
 
 class Stage:
-    """A group of jobs, made only when the stages before are done, since those may build them.
-    With `seconds` it is a sample: jobs begin in a drawn order, and only for so long."""
+    """A group of jobs, made only when the stages before are done, since those may build them."""
 
-    def __init__(self, name, jobs, parallel=True, seconds=None):
+    def __init__(self, name, jobs):
         self.name = name
         self.jobs = jobs
-        self.parallel = parallel
-        self.seconds = seconds
 
 
 class Plan:
@@ -166,31 +167,37 @@ def build(flavour, *goals, minutes=15):
     def jobs(context):
         argv = context.make_argv(flavour, "-k", *goals)
         return [Job(f"build {flavour}", argv, minutes * 60)]
-    return Stage(f"build {flavour}", jobs, parallel=False)
+    return Stage(f"build {flavour}", jobs)
 
 
 # Tests.
 
-def tests(flavour, prefixes=("",), timeout_s=300, wrapper=(), label=None, **env):
-    def jobs(context):
+def tests(flavour, prefixes=("",), timeout_s=300, wrapper=(), label=None, effort=None, **env):
+    """effort: the multiple of TRIES that randomized programs get; None sets no limit."""
+    def job(program):
+        name = name_of(program)
         environment = environment_of(flavour, **env)
-        return [Job(f"{label or flavour} {name_of(program)}", [*wrapper, program], timeout_s,
-                    environment, shows=flavour == "plain" and not wrapper)
-                for program in context.lines_of(flavour, "test-list")
-                if name_of(program).startswith(prefixes)]
-    return jobs
+        if effort is not None and name in TRIES:
+            environment["MESHSYNC_TRIES"] = str(max(1, round(TRIES[name] * effort)))
+        return Job(f"{label or flavour} {name}", [*wrapper, program], timeout_s, environment,
+                   shows=flavour == "plain" and not wrapper)
+
+    return lambda context: [job(program) for program in context.lines_of(flavour, "test-list")
+                            if name_of(program).startswith(prefixes)]
 
 
-def swarm(seeds, seconds, timeout_s):
-    """Simulated meshes in each of two processes, as many as the seconds allow."""
+def without(jobs, names):
+    return lambda context: [job for job in jobs(context) if not job.name.endswith(names)]
+
+
+def swarm(seeds, timeout_s):
+    """Long simulated meshes, that many in each of two processes."""
     def jobs(context):
-        programs = [path for path in context.lines_of("plain", "test-list")
-                    if name_of(path) == "sim/test_sim"]
         seed = int(os.environ["MESHSYNC_SEED"])
-        return [Job(f"swarm from seed {first}", [program], timeout_s,
-                    environment_of("plain", MESHSYNC_PROFILE="long", MESHSYNC_SEEDS=seeds,
-                                   MESHSYNC_SEED=first, MESHSYNC_SECONDS=seconds), shows=True)
-                for program in programs for first in (seed, seed + seeds)]
+        return [job for first in (seed, seed + seeds)
+                for job in tests("plain", ("sim/test_sim",), timeout_s, label=f"swarm from {first}",
+                                 MESHSYNC_PROFILE="long", MESHSYNC_SEEDS=seeds,
+                                 MESHSYNC_SEED=first)(context)]
     return jobs
 
 
@@ -202,20 +209,10 @@ def kills(**numbers):
                shows=True)
 
 
-def drawn_tests(context):
-    """What draws goes on from seeds that the check has not come to."""
+def deep_tests(context):
+    """Continues from seeds that the check has not reached."""
     seed = int(os.environ["MESHSYNC_SEED"]) + 1000000
-    return [kills(**CAMPAIGN),
-            *tests("plain", DRAWN + ("sim/test_neighbours",), 900, label="more", **CAMPAIGN,
-                   MESHSYNC_SEED=seed)(context)]
-
-
-def schedules(context):
-    """Removing devices and forgetting can lose data, so each campaign draws many new schedules."""
-    seed = int(os.environ["MESHSYNC_SEED"]) + 1000000
-    return [job for program, seconds in SCHEDULES.items()
-            for job in tests("plain", (program,), 900, label="more", MESHSYNC_SEED=seed,
-                             **{**PROOFS, "MESHSYNC_SECONDS": seconds})(context)]
+    return tests("plain", DEEP, 900, label="more", effort=10, **CHECK, MESHSYNC_SEED=seed)(context)
 
 
 def proofs(context):
@@ -241,18 +238,26 @@ def end_to_end(context):
             for path in sorted(glob.glob("tests/e2e/test_*.py"))]
 
 
-def released(context):
-    """With the released meshnode, which is built for that."""
-    del context
-    return [Job("e2e released", [sys.executable, "tests/e2e/released.py"], 600,
-                environment_of("plain", PYTHONDONTWRITEBYTECODE=1))]
+def compatibility(context):
+    """Programs and nodes of each release against the current code."""
+    def job(script, *arguments):
+        return Job(" ".join(("compat", script, *arguments)),
+                   [sys.executable, f"tests/compat/{script}.py", *arguments], 900,
+                   environment_of("plain", PYTHONDONTWRITEBYTECODE=1))
+
+    releases = ("0.2", "0.1")
+    return [*(job("mixed_mesh", release) for release in releases),
+            *(job("old_programs", release, part)
+              for part in ("cli", "examples") for release in releases),
+            Job("compat old_programs 0.2 python", context.make_argv("plain", "python-released"),
+                600, environment_of("plain", PYTHONDONTWRITEBYTECODE=1))]
 
 
-def python(goal, timeout_s):
+def python(goal, timeout_s, **env):
     """The Python package, by the rules of mk/python.mk."""
     def jobs(context):
-        return [Job(goal, context.make_argv("plain", goal), timeout_s, environment_of("plain"),
-                    shows=True)]
+        return [Job(goal, context.make_argv("plain", goal), timeout_s,
+                    environment_of("plain", **env), shows=True)]
     return jobs
 
 
@@ -285,6 +290,7 @@ def rules(context):
             [sys.executable, "tests/abi/abi.py", "--lib", lib]),
         Job("consumer outside the tree", [sys.executable, "tests/abi/consumer.py",
                                           *context.make_argv("plain")]),
+        Job("compat interface", [sys.executable, "-B", "tests/compat/interface.py"]),
         Job("docs", [sys.executable, "tests/docs/docs.py"]),
         Job("the API as data", [sys.executable, "bindings/generate.py", "--check"]),
         Job("second reader of the change format", [sys.executable, "tests/docs/second.py"]),
@@ -309,11 +315,11 @@ def clang_tidy(name, files, *options, standard="c11"):
 
 def lint(analysed_share):
     """All files go through all rules but those of the analyser and of cppcheck, which take twenty
-    times as long as the others together: through them goes one of so many files, drawn."""
+    times as long as the others together: through them goes one file in analysed_share, chosen by a
+    hash of its path, so that a new file does not change the choice of the others."""
     def jobs(context):
         files = sorted(glob.glob("lib/*/*.c") + glob.glob("examples/**/*.c", recursive=True))
-        drawn = random.Random(int(os.environ["MESHSYNC_SEED"]))
-        some = drawn.sample(files, len(files) // analysed_share)
+        some = [path for path in files if zlib.crc32(path.encode()) % analysed_share == 0]
         # Its view of what is initialised does not follow status codes; valgrind and clang's does.
         cppcheck = Job("cppcheck", ["cppcheck", "--quiet", "--error-exitcode=1", "--inline-suppr",
                                     "--enable=warning,performance", "--std=c11",
@@ -353,16 +359,21 @@ def tsan_wrapper():
     return ()
 
 
-def tsan_tests(context):
+def tsan_tests(context, prefixes=("",)):
     """Not what forks and kills, or stands in front of system calls: TSan cannot follow it, and its
     threads are those of the others. Nor what has one thread only."""
     left_out = ("fault/test_power", "fault/test_kill_syscalls", "fault/test_syscalls",
                 "fault/test_pages", "conform/test_store_upgrade", "fault/test_situations",
                 "fault/test_load", "fault/test_shrink", "unit/api/test_place")
     single = tuple("tsan " + prefix for prefix in SINGLE_THREADED)
-    return [job for job in tests("tsan", timeout_s=1200, wrapper=tsan_wrapper(),
-                                 **LESS_TSAN)(context)
+    return [job for job in tests("tsan", prefixes, 1200, tsan_wrapper(), effort=0.2, **LESS)(context)
             if not job.name.endswith(left_out) and not job.name.startswith(single)]
+
+
+def build_tsan_sample(context):
+    programs = [path for path in context.lines_of("tsan", "test-list")
+                if name_of(path).startswith(TSAN_SAMPLE)]
+    return build("tsan", *programs).jobs(context)
 
 
 def fuzz(context):
@@ -385,11 +396,6 @@ def fuzz(context):
     return jobs
 
 
-def fuzz_shortly(context):
-    os.environ.setdefault("FUZZ_SECONDS", "8")
-    return fuzz(context)
-
-
 def coverage_report(context):
     del context
     filters = [part for folder in CORE for part in ("--filter", f"lib/{folder}/")]
@@ -402,22 +408,10 @@ def coverage_report(context):
                  "--fail-under-branch", str(COVERAGE_BRANCHES_MIN)], 900, shows=True)]
 
 
-BUILD_PLAIN = build("plain", "all", "tests", "benches")
+BUILD_PLAIN = build("plain", "all", "tests", "python")
+BUILD_BENCHES = build("plain", "all", "tests", "python", "benches")
 BUILD_ASAN = build("asan", "tests", "fuzz-replays")
-ASAN_TESTS = Stage("tests, ASan and UBSan", tests("asan", timeout_s=900, **LESS_ASAN))
-
-
-def check_tests(context):
-    """All but the longest story, which a campaign tells."""
-    return [job for job in tests("plain", timeout_s=900, **CHECK)(context)
-            if not job.name.endswith("sim/test_neighbours")]
-
-
-def asan_short(context):
-    """Without the long stories, which take longer than all others together."""
-    return [job for job in ASAN_TESTS.jobs(context) if not job.name.endswith(SIM_LONG)]
-
-
+ASAN_TESTS = Stage("tests, ASan and UBSan", tests("asan", timeout_s=900, effort=0.3, **LESS))
 REPLAY = Stage("replay of fuzzers", fuzz_replay)
 BUILD_TSAN = build("tsan", "tests")
 TSAN_TESTS = Stage("tests, TSan", tsan_tests)
@@ -432,16 +426,13 @@ def valgrind_tests(context):
                 "conform/test_store_lmdb", "conform/test_store_others", "unit/node/test_steady",
                 *SIM_LONG)
     prefixes = ("unit/", "conform/", "laws/", "sim/")
-    return [job for job in tests("plain", prefixes, 900, VALGRIND, "valgrind",
-                                 **LESS_VALGRIND)(context)
+    return [job for job in tests("plain", prefixes, 900, VALGRIND, "valgrind", effort=0.05,
+                                 **LESS)(context)
             if not job.name.endswith(left_out)]
 
 
-def valgrind_short(context):
-    """Units, but not those that take valgrind minutes; a soak has the others."""
-    long = ("valgrind unit/mesh/", "valgrind unit/sync/", "valgrind unit/presence/")
-    return [job for job in valgrind_tests(context)
-            if job.name.startswith("valgrind unit/") and not job.name.startswith(long)]
+def valgrind_sample(context):
+    return tests("plain", VALGRIND_SAMPLE, 900, VALGRIND, "valgrind", effort=0.05, **LESS)(context)
 
 
 def together(*kinds):
@@ -456,25 +447,26 @@ COVERAGE = (build("coverage", "tests"),
             Stage("coverage", coverage_report))
 
 PLANS = {
-    "check": Plan(30, BUILD_PLAIN, Stage("rules", rules),
-                  Stage("tests, small benches, python",
-                        together(python("python-check", 600), check_tests, bench_small)),
-                  Stage("end to end", end_to_end, parallel=False)),
-    "campaign": Plan(60, BUILD_PLAIN, BUILD_ASAN,
-                     Stage("python, lint, ASan and UBSan",
-                           together(python("python-campaign", 1500), released,
-                                    lint(ANALYSED_SHARE), asan_short, fuzz_replay)),
-                     BUILD_TSAN, Stage(TSAN_TESTS.name, tsan_tests, seconds=TSAN_SECONDS),
-                     Stage(VALGRIND_TESTS.name, valgrind_short, seconds=VALGRIND_SECONDS),
-                     BUILD_FUZZ, Stage("fuzzers", fuzz_shortly),
-                     Stage("as root", as_root, parallel=False),
-                     Stage("more draws", drawn_tests, seconds=DRAWN_SECONDS),
-                     Stage("schedules and swarm",
-                           together(schedules, swarm(10000, SWARM_SECONDS, 1200)))),
+    # Jobs begin in the order given, so the long ones come first.
+    "check": Plan(30, BUILD_PLAIN,
+                  Stage("tests and rules",
+                        together(python("python-check", 600), end_to_end,
+                                 without(tests("plain", effort=1, **CHECK), SIM_LONG),
+                                 rules))),
+    "campaign": Plan(60, BUILD_BENCHES,
+                     Stage("python, earlier releases, instrumented builds",
+                           together(python("python-campaign", 1500), BUILD_ASAN.jobs, compatibility,
+                                    build_tsan_sample)),
+                     Stage("sanitizers, long tests, lint",
+                           together(as_root, tests("plain", SIM_LONG, 900, effort=1, **CHECK),
+                                    deep_tests, swarm(4, 900),
+                                    lambda context: tsan_tests(context, TSAN_SAMPLE),
+                                    without(ASAN_TESTS.jobs, SIM_LONG), fuzz_replay,
+                                    lint(ANALYSED_SHARE), valgrind_sample, bench_small))),
     "tests": Plan(30, BUILD_PLAIN, Stage("tests", tests("plain"))),
     "asan": Plan(60, BUILD_ASAN, ASAN_TESTS, REPLAY),
     "ubsan": Plan(60, build("ubsan", "tests"),
-                  Stage("tests, UBSan", tests("ubsan", timeout_s=900, **LESS_ASAN))),
+                  Stage("tests, UBSan", tests("ubsan", timeout_s=900, effort=1, **LESS))),
     "tsan": Plan(60, BUILD_TSAN, TSAN_TESTS),
     "valgrind": Plan(60, BUILD_PLAIN, VALGRIND_TESTS),
     "fuzz": Plan(600, BUILD_FUZZ, Stage("fuzzers", fuzz)),

@@ -5,10 +5,9 @@ each in build/logs, shows the tail of what failed, and ends with 'N passed, N fa
 
 import argparse
 import concurrent.futures
-import json
 import os
-import random
 import re
+import select
 import shutil
 import signal
 import subprocess
@@ -40,33 +39,26 @@ class Report:
         self.failed = []
         self.lock = threading.Lock()
         self.groups = []
-        self.times_path = os.path.join(log_dir, "times.json")
-        self.times = {}
-        try:
-            with open(self.times_path, encoding="utf-8") as file:
-                self.times = json.load(file)
-        except (OSError, ValueError):
-            pass
 
     def log_path(self, name):
         return os.path.join(self.log_dir, re.sub(r"[^A-Za-z0-9_.+-]", "-", name) + ".log")
 
-    def add(self, job, problem, seconds):
+    def add(self, job, problem, seconds, cpu_seconds=0.0):
         name = job.name
+        row = f"{name:<54} {seconds:8.1f} s {cpu_seconds:7.1f} s CPU"
         with self.lock:
-            self.times[name] = round(seconds, 2)
             if problem == SKIPPED:
                 self.skipped += 1
-                print(f"skip  {name:<54} {seconds:8.1f} s", flush=True)
+                print(f"skip  {row}", flush=True)
                 self.quote(tail(self.log_path(name)))
                 return
             if problem is None:
                 self.passed += 1
-                print(f"ok    {name:<54} {seconds:8.1f} s", flush=True)
+                print(f"ok    {row}", flush=True)
                 self.quote(figures(self.log_path(name)) if job.shows else [])
                 return
             self.failed.append(name)
-            print(f"FAIL  {name:<54} {seconds:8.1f} s  {problem}", flush=True)
+            print(f"FAIL  {row}  {problem}", flush=True)
             self.quote(tail(self.log_path(name)))
 
     @staticmethod
@@ -78,8 +70,6 @@ class Report:
     def finish(self):
         for name, seconds in self.groups:
             print(f"group {name:<54} {seconds:8.1f} s")
-        with open(self.times_path, "w", encoding="utf-8") as file:
-            json.dump(self.times, file, indent=0, sort_keys=True)
         if self.failed:
             print("failed: " + ", ".join(self.failed))
         if self.skipped:
@@ -117,7 +107,6 @@ def kill_group(process):
         os.killpg(process.pid, signal.SIGKILL)
     except ProcessLookupError:
         pass
-    process.wait()
 
 
 # What runs now, for whoever wants to end it.
@@ -128,10 +117,19 @@ RUNNING_LOCK = threading.Lock()
 def end_all():
     with RUNNING_LOCK:
         for process in RUNNING:
-            try:
-                os.killpg(process.pid, signal.SIGKILL)
-            except ProcessLookupError:
-                pass
+            kill_group(process)
+
+
+def wait_for(process, seconds):
+    """(exit code, CPU seconds) of a process. The code is None if it had to be killed."""
+    descriptor = os.pidfd_open(process.pid)
+    ended = bool(select.select([descriptor], [], [], seconds)[0])
+    os.close(descriptor)
+    # Also after success: a child left behind must not outlive its test.
+    kill_group(process)
+    _, status, usage = os.wait4(process.pid, 0)
+    process.returncode = os.waitstatus_to_exitcode(status)
+    return process.returncode if ended else None, usage.ru_utime + usage.ru_stime
 
 
 def run_job(job, report, scratch, deadline):
@@ -147,7 +145,7 @@ def run_job(job, report, scratch, deadline):
     environment = {key: value for key, value in os.environ.items() if key not in MAKE_VARIABLES}
     environment.update(job.env)
     environment["TMPDIR"] = folder
-    problem = None
+    problem, cpu_seconds = None, 0.0
     with open(report.log_path(job.name), "wb") as log:
         try:
             process = subprocess.Popen(job.argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
@@ -159,41 +157,26 @@ def run_job(job, report, scratch, deadline):
         if process is not None:
             with RUNNING_LOCK:
                 RUNNING.add(process)
-            try:
-                code = process.wait(timeout=seconds_left)
-                if code == SKIPPED_CODE:
-                    problem = SKIPPED
-                elif code != 0:
-                    problem = f"signal {-code}" if code < 0 else f"exit code {code}"
-            except subprocess.TimeoutExpired:
-                problem = f"over its time of {seconds_left:.0f} s"
+            code, cpu_seconds = wait_for(process, seconds_left)
             with RUNNING_LOCK:
                 RUNNING.discard(process)
-            # Also after success: a child left behind must not outlive its test.
-            kill_group(process)
+            if code is None:
+                problem = f"over its time of {seconds_left:.0f} s"
+            elif code == SKIPPED_CODE:
+                problem = SKIPPED
+            elif code != 0:
+                problem = f"signal {-code}" if code < 0 else f"exit code {code}"
     shutil.rmtree(folder, ignore_errors=True)
-    report.add(job, problem, time.monotonic() - begun)
+    report.add(job, problem, time.monotonic() - begun, cpu_seconds)
 
 
 def run_stage(stage, context, report, scratch, deadline):
     jobs = [job for job in stage.jobs(context) if context.wanted(job.name)]
-    # The longest first, as far as it is known, so that none is left running alone at the end.
-    jobs.sort(key=lambda job: -report.times.get(job.name, 0))
-    workers = context.jobs if stage.parallel else 1
     begun = time.monotonic()
-    if stage.seconds is not None:
-        random.Random(os.environ["MESHSYNC_SEED"]).shuffle(jobs)
-
-    def run_in_time(job):
-        in_time = stage.seconds is None or time.monotonic() - begun < stage.seconds
-        if in_time:
-            run_job(job, report, scratch, deadline)
-        return in_time
-
-    with concurrent.futures.ThreadPoolExecutor(max_workers=max(1, workers)) as pool:
-        ran = sum(pool.map(run_in_time, jobs))
-    name = stage.name if ran == len(jobs) else f"{stage.name}, {ran} of {len(jobs)} drawn"
-    report.groups.append((name, time.monotonic() - begun))
+    # Many tests mostly wait for timers and disks, so each processor gets two jobs.
+    with concurrent.futures.ThreadPoolExecutor(max_workers=2 * max(1, context.jobs)) as pool:
+        list(pool.map(lambda job: run_job(job, report, scratch, deadline), jobs))
+    report.groups.append((stage.name, time.monotonic() - begun))
 
 
 def main():
@@ -212,8 +195,8 @@ def main():
     context = plan.Context(make=args.make, jobs=args.jobs, variables=args.variables,
                            only=args.only)
     chosen = plan.PLANS[args.plan]
-    seed = os.environ.setdefault("MESHSYNC_SEED", str(int(time.time())))
-    print(f"what is drawn begins with MESHSYNC_SEED={seed}, which repeats it", flush=True)
+    seed = os.environ.setdefault("MESHSYNC_SEED", str(plan.SEED))
+    print(f"randomized tests begin with MESHSYNC_SEED={seed}", flush=True)
     deadline = time.monotonic() + chosen.minutes_max * 60
     # Short, because the path of a Unix socket below it has to fit into 107 bytes.
     scratch = tempfile.mkdtemp(prefix="msy-")

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tries to the end all that a campaign takes a part of, when there are two hours or more. Then goes
-on trying what draws: simulated meshes, histories without a mesh, kills of the real binary and
-fuzzers, each round with seeds that were never used, until the hours are over or somebody interrupts
-it. Reports each round; ends with a summary, and with 1 when anything failed."""
+"""Runs the randomized tests with new seeds, in rounds: simulated meshes, the laws, fault injection,
+kills of the real binary, the Python model and the fuzzers. With two hours or more it first runs in
+full everything that a campaign only samples. It stops when the hours are over or on a signal, and
+exits with 1 if anything failed. A seed that finds a bug becomes a case of the test that found it."""
 
 import argparse
 import os
@@ -20,7 +20,8 @@ import run  # noqa: E402
 
 # Of a whole round, which takes about ten minutes on two cores.
 ROUND_SECONDS = 600
-ROUND = {"swarm": 400, "schedules": 20000, "kills": 150, "fuzz_seconds": 60}
+ROUND = {"swarm": 60, "kills": 100, "seconds": 14, "deep_seconds": 60, "fuzz_seconds": 30}
+ROUND_SEEDS = 1000000  # No round uses more.
 FOREVER = 10 ** 9  # Seconds.
 # What tries all that there is to try takes about an hour and a half, before the rounds begin.
 PROOFS_HOURS_MIN = 2
@@ -38,10 +39,10 @@ class SoakReport(run.Report):
         self.stopping = threading.Event()
         self.kept = []
 
-    def add(self, job, problem, seconds):
+    def add(self, job, problem, seconds, cpu_seconds=0.0):
         if self.stopping.is_set():
             return  # It was ended, not finished.
-        super().add(job, problem, seconds)
+        super().add(job, problem, seconds, cpu_seconds)
         if problem not in (None, run.SKIPPED):
             path = self.log_path(job.name)
             kept = os.path.join(self.log_dir, f"failed-round-{self.round}-"
@@ -59,18 +60,21 @@ def round_stages(seed, share):
     def more(name):
         return max(2, int(ROUND[name] * share))
 
-    def schedules_and_kills(context):
-        return [plan.kills(MESHSYNC_KILLS=more("kills")),
-                *plan.tests("plain", ("laws/test_schedules",), 1800, label="soak",
-                            MESHSYNC_SCHEDULES=more("schedules"))(context)]
+    def randomized(programs, seconds):
+        return plan.tests("plain", programs, 1800, label="soak", **plan.SOAK_ROUND,
+                          MESHSYNC_SECONDS=more(seconds))
+
+    others = tuple(name for name in (*plan.STRIDED, *plan.TRIES) if name not in plan.DEEP)
 
     def fuzzers(context):
         os.environ["FUZZ_SECONDS"] = str(more("fuzz_seconds"))
         return plan.fuzz(context) if shutil.which("clang") else []
 
     os.environ["MESHSYNC_SEED"] = str(seed)
-    yield plan.Stage("swarm", plan.swarm(more("swarm") // 2, 0, 3600))
-    yield plan.Stage("schedules and kills", schedules_and_kills)
+    yield plan.Stage("randomized tests", plan.together(
+        plan.swarm(more("swarm") // 2, 3600), lambda _: [plan.kills(MESHSYNC_KILLS=more("kills"))],
+        randomized(plan.DEEP, "deep_seconds"), randomized(others, "seconds"),
+        plan.python("python-check", 1800, MESHSYNC_RANDOM=1, MESHSYNC_EXAMPLES=100)))
     yield plan.Stage("fuzzers", fuzzers)
 
 
@@ -92,7 +96,7 @@ def soak(report, context, scratch, hours, seed):
         print(f"round {report.round}, seeds from {seed}: {report.passed - passed} passed, "
               f"{len(report.failed) - failed} failed; "
               f"{(time.monotonic() - begin) / 3600:.2f} hours so far", flush=True)
-        seed += ROUND["swarm"] + ROUND["schedules"]
+        seed += ROUND_SEEDS
 
 
 def main():

@@ -22,6 +22,8 @@ bool tries_go_on(uint64_t i, uint64_t *count)
     static uint64_t end_ms;
     if (i == 0) {
         uint64_t seconds = number_of("MESHSYNC_SECONDS", 0);
+        uint64_t limit = number_of("MESHSYNC_TRIES", UINT64_MAX);
+        *count = *count < limit ? *count : limit;
         end_ms = seconds == 0 ? UINT64_MAX : now_ms() + seconds * 1000;
     } else if (i < *count && now_ms() >= end_ms) {
         *count = i;

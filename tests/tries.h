@@ -10,8 +10,8 @@
 uint64_t number_of(const char *variable, uint64_t otherwise);
 
 /**
- * Whether try i of count is to be made. Not when MESHSYNC_SECONDS have passed since the first: then
- * count becomes the number of those that were made.
+ * Whether to make try i of count. The loop ends early after MESHSYNC_TRIES tries, which CI sets, or
+ * after MESHSYNC_SECONDS, which a soak sets. Then count becomes the number of tries that were made.
  */
 bool tries_go_on(uint64_t i, uint64_t *count);
 

@@ -18,7 +18,7 @@ import time
 from support import MESHNODE, Place, converged, digests, main
 
 KILLS = int(os.environ.get("MESHSYNC_KILLS", "50"))
-SEED = int(os.environ.get("MESHSYNC_SEED", str(int(time.time()))))
+SEED = int(os.environ.get("MESHSYNC_SEED", "1"))
 SECONDS_MAX = float(os.environ.get("MESHSYNC_KILL_SECONDS", str(max(90, KILLS))))
 CLIENTS = 4
 # Enough for a dozen commits of each client; most kills come while one is on its way.

@@ -10,8 +10,8 @@
 
 enum { N_MAX = 20000, HURT_MS = 100 };
 /* A failure may end a session, and the next one strike while that begins again, and so on. A run
- * that tries only some places leaves such a case after this time. */
-enum { CASE_SECONDS_MAX = 8 };
+ * that tries only some places leaves such a case after this many failures. */
+enum { CASE_FAILURES_MAX = 300 };
 
 static void world_node(struct api_world *world, uint32_t at)
 {
@@ -220,8 +220,8 @@ uint64_t api_world_try(struct api_world *world, const struct api_source *source,
         world_passes(world, source, &api_cases[i], 0);
         for (uint32_t stays = 0; stays < (source->once ? 1u : 2u); stays++) {
             uint64_t n = 1 + (tries_begin(stride) + i + stays) % stride;
-            const time_t end = time(NULL) + CASE_SECONDS_MAX;
-            while (n < N_MAX && (stride == 1 || time(NULL) < end) &&
+            const uint64_t end = count + CASE_FAILURES_MAX;
+            while (n < N_MAX && (stride == 1 || count < end) &&
                    world_hurt(world, source, &api_cases[i], n, stays != 0)) {
                 world_passes(world, source, &api_cases[i], n);
                 count += 1;

@@ -700,7 +700,7 @@ static int set_up(void **state)
     const char *under = getenv("TMPDIR");
     (void)snprintf(place, sizeof place, "%.300s/meshsync-power-XXXXXX",
                    under == NULL ? "/tmp" : under);
-    seed = number_of("MESHSYNC_SEED", (uint64_t)time(NULL));
+    seed = number_of("MESHSYNC_SEED", 1);
     print_message("MESHSYNC_SEED=%llu\n", (unsigned long long)seed);
     void *shared =
         mmap(NULL, sizeof *tally, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Drawn stories at three nodes that are cut and joined, beside a model made of dicts, and drawn
-values, ranges and bytes. MESHSYNC_EXAMPLES draws so many anew; without it the same few come."""
+values, ranges and bytes. MESHSYNC_EXAMPLES sets their number; MESHSYNC_RANDOM=1 draws new ones."""
 
 import contextlib
 import os
@@ -20,9 +20,9 @@ pytest.importorskip("hypothesis")
 from hypothesis import HealthCheck, given, settings  # noqa: E402
 from hypothesis import strategies as st  # noqa: E402
 
-EXAMPLES = int(os.environ.get("MESHSYNC_EXAMPLES", "0"))
-SETTINGS = settings(max_examples=EXAMPLES or 20, derandomize=not EXAMPLES, deadline=None,
-                    database=None, suppress_health_check=list(HealthCheck))
+EXAMPLES = int(os.environ.get("MESHSYNC_EXAMPLES", "20"))
+SETTINGS = settings(max_examples=EXAMPLES, derandomize=not os.environ.get("MESHSYNC_RANDOM"),
+                    deadline=None, database=None, suppress_health_check=list(HealthCheck))
 PLAIN = st.one_of(st.none(), st.booleans(), st.integers(-2**63, 2**63 - 1), st.text(max_size=40),
                   st.floats(allow_nan=False), st.binary(max_size=40))
 VALUES = st.recursive(PLAIN, lambda below: st.one_of(
