@@ -69,6 +69,7 @@ static json_t *access_json(const struct cli_context *ctx, const meshsync_access 
         json_put(line, "invited_ms",
                  access->invited_ms != 0 ? json_of_u64(access->invited_ms) : json_null()) &&
         json_put(line, "words", json_string(access->words)) &&
+        (access->withdrawn == 0 || json_put(line, "withdrawn_ticket", json_true())) &&
         (access->level <= 1 || json_put(line, "level", json_of_u64(access->level))) &&
         (access->decided_ms == 0 ||
          (json_put(line, "decided_by", json_of_hex(access->author, sizeof access->author)) &&
@@ -107,6 +108,9 @@ static void access_print(struct cli_context *ctx, const meshsync_access *access)
     }
     if (access->name[0] != '\0') {
         io_printf(&ctx->io, "  (%s)", access->name);
+    }
+    if (access->withdrawn != 0) {
+        io_text(&ctx->io, "  [withdrawn ticket: revoke it or grant it a role]");
     }
     io_text(&ctx->io, access_is_self(ctx, access) ? "  this node\n" : "\n");
 }

@@ -5,6 +5,7 @@
 
 #include "commands.h"
 #include "helpers.h"
+#include "open_tickets.h"
 
 enum {
     DECIDE_LEVEL_DEFAULT = 2,      /* Of an administrator, when no other is given. */
@@ -112,56 +113,111 @@ int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
 
 /* ---- access revoke ---- */
 
-struct decide_list {
-    uint8_t (*devices)[MESHSYNC_NODE_ID_BYTES]; /* Owned. */
-    size_t count;
-};
-
-static bool decide_add(struct decide_list *list, const uint8_t device[MESHSYNC_NODE_ID_BYTES])
+static meshsync_status decide_explain(meshsync_space *space, const uint8_t *device,
+                                      meshsync_access *access, meshsync_error *error)
 {
-    void *grown = realloc(list->devices, (list->count + 1) * sizeof *list->devices);
+    const meshsync_access_question question = {
+        .size = sizeof question, .device = device, .action = MESHSYNC_ACTION_READ};
+    *access = (meshsync_access){.size = sizeof *access};
+    return meshsync_access_explain(space, &question, access, error);
+}
+
+static bool decide_add(struct removed_devices *removed, const meshsync_access *access)
+{
+    void *grown = realloc(removed->items, (removed->count + 1) * sizeof *removed->items);
     if (grown == NULL) {
         return false;
     }
-    list->devices = grown;
-    memcpy(list->devices[list->count], device, sizeof list->devices[0]);
-    list->count += 1;
+    removed->items = grown;
+    removed->items[removed->count++] = *access;
     return true;
 }
 
-/* The device, and with --with-invited those that go with it. */
+/* The device, and with --with-invited the members that depend on it. */
 static int decide_who_goes(struct cli_context *ctx, meshsync_space *space,
-                           const uint8_t device[MESHSYNC_NODE_ID_BYTES], struct decide_list *list)
+                           const uint8_t device[MESHSYNC_NODE_ID_BYTES],
+                           struct removed_devices *removed)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_access access = {.size = sizeof access};
-    meshsync_status status = MESHSYNC_E_END;
-    if (!decide_add(list, device)) {
-        return no_memory(ctx);
-    }
-    if (cli_given(&ctx->args, CLI_OPT_WITH_INVITED)) {
-        while ((status = meshsync_access_invited(space, device, &access, &error)) == MESHSYNC_OK) {
-            if (!decide_add(list, access.device)) {
-                return no_memory(ctx);
-            }
+    meshsync_access access;
+    meshsync_status status = decide_explain(space, device, &access, &error);
+    while (status == MESHSYNC_OK) {
+        if (!decide_add(removed, &access)) {
+            return no_memory(ctx);
         }
+        if (removed->count == 1) {
+            memset(access.device, 0, sizeof access.device);
+        }
+        status = cli_given(&ctx->args, CLI_OPT_WITH_INVITED)
+                     ? meshsync_access_invited(space, device, &access, &error)
+                     : MESHSYNC_E_END;
     }
     return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-static int decide_print_gone(struct cli_context *ctx, const char *space, bool removed,
-                             const struct decide_list *list)
+/* A dry run must not announce a revocation that would be refused. */
+static int decide_check_dry(struct cli_context *ctx, meshsync_space *space, const char *name,
+                            const struct removed_devices *removed)
 {
-    for (size_t i = 0; i < list->count; i++) {
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    char text[17];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_access self = {.size = sizeof self};
+    meshsync_access *first = &removed->items[0];
+    /* This call refuses a space of version 1. */
+    meshsync_status status = meshsync_access_invited(space, first->device, &self, &error);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
+        status = meshsync_node_id(ctx->node, id);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_explain(space, id, &self, &error);
+    }
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (first->reason == MESHSYNC_ACCESS_STRANGER ||
+        (first->rights == 0 && !cli_given(&ctx->args, CLI_OPT_WITH_INVITED))) {
+        meshsync_hex_format(first->device, 8, text);
+        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND, "%s is no member of \"%s\"", text, name);
+    }
+    for (size_t i = 0; i < removed->count; i++) {
+        const meshsync_access *other = &removed->items[i];
+        if (self.level == 0 || other->reason == MESHSYNC_ACCESS_RECOVERY ||
+            (other->level != 0 && other->level <= self.level)) {
+            meshsync_hex_format(other->device, 8, text);
+            cli_warn(
+                ctx,
+                "this would be refused here: only an administrator who outranks %s can revoke it",
+                text);
+            break;
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
+static int decide_print_gone(struct cli_context *ctx, const char *space, bool done,
+                             const struct removed_devices *removed)
+{
+    for (size_t i = 0; i < removed->count; i++) {
+        const meshsync_access *access = &removed->items[i];
+        const bool invited = access->decided_ms == 0 || removed_has(removed, access->inviter);
+        const uint8_t *by = invited ? access->inviter : access->author;
         if (!ctx->json) {
-            print_hex(ctx, list->devices[i], 8);
-            io_printf(&ctx->io,
-                      removed ? " is removed from '%s'\n" : " would be removed from '%s'\n", space);
+            print_hex(ctx, access->device, 8);
+            io_printf(&ctx->io, done ? " is removed from '%s'" : " would be removed from '%s'",
+                      space);
+            if (i > 0) {
+                io_text(&ctx->io, invited ? ": invited by " : ": admitted by ");
+                print_hex(ctx, by, 8);
+            }
+            io_text(&ctx->io, "\n");
             continue;
         }
         json_t *line = json_object();
-        if (!json_put(line, "id", json_of_hex(list->devices[i], sizeof list->devices[i])) ||
-            !json_put(line, "removed", json_boolean(removed))) {
+        if (!json_put(line, "id", json_of_hex(access->device, sizeof access->device)) ||
+            !json_put(line, "removed", json_boolean(done)) ||
+            (i > 0 && !json_put(line, invited ? "invited_by" : "admitted_by",
+                                json_of_hex(by, MESHSYNC_NODE_ID_BYTES)))) {
             json_decref(line);
             return no_memory(ctx);
         }
@@ -177,7 +233,7 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
-    struct decide_list list = {.count = 0};
+    struct removed_devices removed = {.count = 0};
     const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
     const meshsync_revoke what = cli_given(&ctx->args, CLI_OPT_WITH_INVITED)
                                      ? MESHSYNC_REVOKE_INVITED
@@ -185,16 +241,22 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     int code = decide_find(ctx, argv, &space, device);
     if (code == CLI_EXIT_DONE) {
-        code = decide_who_goes(ctx, space, device, &list);
+        code = decide_who_goes(ctx, space, device, &removed);
+    }
+    if (code == CLI_EXIT_DONE && dry && removed.count > 0) {
+        code = decide_check_dry(ctx, space, argv[0], &removed);
     }
     if (code == CLI_EXIT_DONE && !dry) {
         meshsync_status status = meshsync_access_revoke(space, device, what, &error);
         code = status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
     }
     if (code == CLI_EXIT_DONE) {
-        code = decide_print_gone(ctx, argv[0], !dry, &list);
+        code = decide_print_gone(ctx, argv[0], !dry, &removed);
     }
-    free(list.devices);
+    if (code == CLI_EXIT_DONE) {
+        code = open_tickets_report(ctx, space, argv[0], &removed);
+    }
+    free(removed.items);
     return code;
 }
 
@@ -225,6 +287,24 @@ static int decide_print_new(struct cli_context *ctx, const char *space, const ui
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
+/* Reports a replacement and the tickets that stay open. old: NULL for none. */
+static int decide_report_new(struct cli_context *ctx, meshsync_space *space, const char *name,
+                             const uint8_t *device, const uint8_t *old)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_access access;
+    const struct removed_devices removed = {.items = &access, .count = old != NULL ? 1 : 0};
+    int code = decide_print_new(ctx, name, device, old);
+    if (code != CLI_EXIT_DONE ||
+        (old == NULL && !cli_given(&ctx->args, CLI_OPT_WITHDRAW_TICKETS))) {
+        return code;
+    }
+    meshsync_status status =
+        old != NULL ? decide_explain(space, old, &access, &error) : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? open_tickets_report(ctx, space, name, &removed)
+                                 : cli_error(ctx, status, &error);
+}
+
 int cmd_access_replace(struct cli_context *ctx, int argc, char **argv)
 {
     uint8_t old_device[MESHSYNC_NODE_ID_BYTES];
@@ -240,7 +320,7 @@ int cmd_access_replace(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     meshsync_status status = meshsync_access_replace(space, old_device, new_device, &error);
-    return status == MESHSYNC_OK ? decide_print_new(ctx, argv[0], new_device, old_device)
+    return status == MESHSYNC_OK ? decide_report_new(ctx, space, argv[0], new_device, old_device)
                                  : cli_error(ctx, status, &error);
 }
 
@@ -263,7 +343,7 @@ int cmd_access_recover(struct cli_context *ctx, int argc, char **argv)
         if (status == MESHSYNC_OK) {
             status = meshsync_node_id(ctx->node, own);
         }
-        code = status == MESHSYNC_OK ? decide_print_new(ctx, argv[0], own, instead)
+        code = status == MESHSYNC_OK ? decide_report_new(ctx, space, argv[0], own, instead)
                                      : cli_error(ctx, status, &error);
     }
     if (key != NULL) {

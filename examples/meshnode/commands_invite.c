@@ -4,10 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <time.h>
 
 #include "commands.h"
+#include "durations.h"
 #include "helpers.h"
+#include "open_tickets.h"
 
 /* Prints {"NAME":text}, or the bare text. */
 static int invite_print_text(struct cli_context *ctx, const char *name, const char *text)
@@ -33,10 +34,10 @@ static int invite_read_wish(struct cli_context *ctx, meshsync_invite *wish)
     const char *uses = cli_text(&ctx->args, CLI_OPT_USES);
     *wish = (meshsync_invite){.size = sizeof *wish, .own = cli_given(&ctx->args, CLI_OPT_MINE)};
     if (expires != NULL) {
-        if (!parse_seconds(expires, &wish->expires_ms) || wish->expires_ms == 0) {
-            return cli_usage(ctx, "--expires takes seconds from now, not '%s'", expires);
+        int code = read_deadline(ctx, "--expires", expires, &wish->expires_ms);
+        if (code != CLI_EXIT_DONE) {
+            return code;
         }
-        wish->expires_ms += (uint64_t)time(NULL) * 1000;
     }
     if (role != NULL) {
         wish->rights = role_by_name(role);
@@ -91,7 +92,7 @@ static void invite_print(struct cli_context *ctx, const meshsync_invite *invite)
     io_text(&ctx->io, invite->own != 0 ? ", for devices of its maker\n" : "\n");
 }
 
-static json_t *invite_json(const meshsync_invite *invite)
+json_t *invite_json(const meshsync_invite *invite)
 {
     json_t *line = json_object();
     bool good =

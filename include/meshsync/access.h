@@ -69,6 +69,11 @@ typedef struct meshsync_access {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];  /**< That the device gave itself, zero-terminated; "":
                                                   none. */
     uint8_t reserved[7];                     /**< 0. */
+    uint8_t ticket[MESHSYNC_NODE_ID_BYTES];  /**< Id of the invitation with which it joined; zeros:
+                                                  none, or the space has version 1. Since 0.3. */
+    uint64_t withdrawn;                      /**< 1: it is a member only through an unlimited ticket
+                                                  that was withdrawn before its maker had seen the
+                                                  guest. Revoke it or grant it a role. Since 0.3. */
 } meshsync_access;
 
 /**
@@ -232,13 +237,19 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_grant(meshsync_s
 typedef enum meshsync_revoke {
     MESHSYNC_REVOKE_DEVICE = 0, /**< The device alone. Those that it let in stay, with their
                                      rights. */
-    MESHSYNC_REVOKE_INVITED = 1 /**< Also those that joined by its tickets, and by theirs. */
+    MESHSYNC_REVOKE_INVITED = 1 /**< Also the members that joined with its tickets or are members
+                                     only through its admissions and grants, and theirs in turn. */
 } meshsync_revoke;
 
 /**
  * Remove a device. What it wrote until then stays, as far as this node has it. What it writes
  * afterwards counts nowhere. It gets no new data from nodes that know the decision, and keeps what
  * it has.
+ *
+ * The tickets that the device made close, but its owner can join again with any other open ticket.
+ * Afterwards, list those with meshsync_invite_next() (`open` is 1) and close them with
+ * meshsync_invite_withdraw(). meshsync_access.ticket is the one that the device certainly knows.
+ * The same applies after meshsync_access_replace() and meshsync_access_recover().
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The device is no member.
@@ -254,7 +265,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_revoke(meshsync_
 /**
  * Get the devices that MESHSYNC_REVOKE_INVITED would remove together with a device, one after the
  * other by their ids. Begin with an @p access whose device is all zeros. Returns MESHSYNC_E_END
- * after the last one.
+ * after the last one. In each result `inviter` made the ticket, and `author` admitted the device.
  *
  * @threads Any. Blocks on reading the store.
  * @since 0.2
@@ -340,7 +351,8 @@ typedef struct meshsync_invite {
 
 /**
  * Create a ticket as meshsync_space_invite() does, and choose its end, how many devices it lets in,
- * and their rights. Nobody becomes an administrator by a ticket.
+ * and their rights. Nobody becomes an administrator by a ticket. A device that has joined but not
+ * yet synced can create tickets; if it turns out to lack the right, they admit nobody.
  *
  * @param[in]  wish  Its members expires_ms, uses, rights (0: MESHSYNC_ROLE_MEMBER) and own count.
  *                   With own the ticket is for another device of this user: unless the other
@@ -373,7 +385,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_next(meshsync_sp
                                                                      meshsync_error *error);
 
 /**
- * End an invitation now. The devices that it let in stay. Only the device that made it can do that.
+ * Withdraw an invitation. Only the device that made it can do that. The guests that this node has
+ * seen stay. A guest of an unlimited ticket that turns up later raises an alarm and is marked in
+ * meshsync_access.withdrawn; if this device is an administrator, its node revokes the guest.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  There is no such invitation.

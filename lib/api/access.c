@@ -97,11 +97,29 @@ static void access_say(struct msy_store_txn *txn, const meshsync_space *space,
     if (collection != NULL && action != MESHSYNC_ACTION_TAG && action != MESHSYNC_ACTION_INVITE) {
         (void)snprintf(where, sizeof where, "in \"%s\" of", collection);
     }
-    (void)snprintf(access->words, sizeof access->words, "%s %s %s %s \"%s\": %s", device, may, verb,
-                   where, space->name, why);
+    (void)snprintf(access->words, sizeof access->words, "%s %s %s %s \"%s\": %s%s", device, may,
+                   verb, where, space->name, why,
+                   access->withdrawn != 0 ? "; it depends on a withdrawn ticket" : "");
 }
 
 /* ---- Facts ---- */
+
+static meshsync_status access_read_ticket(meshsync_node *node, struct msy_store_txn *txn,
+                                          uint32_t space, meshsync_access *access)
+{
+    struct msy_judge *judge = NULL;
+    struct msy_guests_ticket ticket;
+    meshsync_status status = msy_spaces_borrow_judge(node, txn, space, &judge);
+    if (status == MESHSYNC_OK && judge != NULL) {
+        if (msy_guests_ticket(judge, access->device, &ticket)) {
+            memcpy(access->ticket, ticket.key, sizeof access->ticket);
+        }
+        status = msy_guests_find(judge, txn, space, MSY_GUESTS_LATE, NULL);
+        access->withdrawn = msy_guests_has(judge, MSY_GUESTS_LATE, access->device) ? 1 : 0;
+    }
+    msy_spaces_return_judge(node);
+    return status;
+}
 
 /* Fills in all but `allowed` and `words`. */
 static meshsync_status access_read(meshsync_node *node, struct msy_store_txn *txn, uint32_t space,
@@ -140,7 +158,7 @@ static meshsync_status access_read(meshsync_node *node, struct msy_store_txn *tx
             access->joined_ms = coming.joined_ms;
         }
     }
-    return status;
+    return status == MESHSYNC_OK ? access_read_ticket(node, txn, space, access) : status;
 }
 
 /* ---- Calls ---- */

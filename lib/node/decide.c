@@ -6,13 +6,10 @@
 #include <time.h>
 
 #include "base/array.h"
-#include "base/path.h"
 #include "node/foreign.h"
 #include "secure/recovery.h"
-#include "wire/value.h"
 
 enum {
-    DECIDE_RECORD_BYTES_MAX = 1 << 22, /* One that names as many changes as it may. */
     DECIDE_LEVEL_FOUNDER = 1,
     DECIDE_TRIES_MAX = 100,
     DECIDE_WORDS_BYTES = MSY_DEVICE_WORDS_BYTES
@@ -35,7 +32,6 @@ struct decide {
     struct decide_device *devices; /* In ascending order. */
     uint32_t devices_count, devices_cap;
     struct msy_ruling ruling;
-    struct msy_buf items, array, payload;
     struct msy_work *work;
     uint8_t author[32]; /* This node, or the recovery key. */
     uint32_t level;     /* Of the author. */
@@ -164,45 +160,6 @@ static struct decide_device *decide_find(struct decide *decide, const uint8_t id
                                                 sizeof *decide->devices, decide_order);
 }
 
-/* Did a member come in by a ticket of another device, or through members that did? */
-static meshsync_status decide_came_by(const struct decide *decide, const uint8_t device[32],
-                                      const uint8_t inviter[32], bool *came)
-{
-    meshsync_space *space = decide->space;
-    uint8_t at[32];
-    uint8_t passed[32];
-    memcpy(at, device, sizeof at);
-    *came = false;
-    /* Devices that lie can invite each other in a circle. Brent's method finds that. */
-    for (uint64_t steps = 1; steps == 1 || memcmp(at, passed, sizeof at) != 0; steps++) {
-        struct msy_access access;
-        struct msy_ruling_coming coming;
-        if (memcmp(at, inviter, sizeof at) == 0) {
-            *came = steps > 1;
-            return MESHSYNC_OK;
-        }
-        meshsync_status status =
-            msy_spaces_may(space->node, decide->txn, space->number, at, &access);
-        if (status != MESHSYNC_OK || !access.member) {
-            return status;
-        }
-        status = msy_ruling_coming(decide->txn, space->number, at, &coming);
-        if (status == MESHSYNC_OK && coming.invited_ms == 0 && access.why == MSY_ACCESS_LET_IN) {
-            /* It had no ticket, but somebody's word. */
-            status = msy_access_author(decide->txn, space->number, access.decision_lsn,
-                                       coming.inviter, &coming.invited_ms);
-        }
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
-        if ((steps & (steps - 1)) == 0) {
-            memcpy(passed, at, sizeof passed);
-        }
-        memcpy(at, coming.inviter, sizeof at);
-    }
-    return MESHSYNC_OK;
-}
-
 /* ---- Making the change ---- */
 
 static void decide_fini(struct decide *decide)
@@ -211,9 +168,6 @@ static void decide_fini(struct decide *decide)
     if (decide->work != NULL) {
         decide->work->release(decide->work);
     }
-    msy_buf_fini(&decide->payload);
-    msy_buf_fini(&decide->array);
-    msy_buf_fini(&decide->items);
     msy_ruling_fini(&decide->ruling);
     msy_free(alloc, decide->devices, decide->devices_cap * sizeof *decide->devices);
     msy_judge_free(decide->judge);
@@ -232,9 +186,6 @@ static meshsync_status decide_open(struct decide *decide, meshsync_space *space,
     decide->space = space;
     decide->error = error;
     msy_ruling_init(&decide->ruling, &node->alloc);
-    msy_buf_init(&decide->items, &node->alloc, DECIDE_RECORD_BYTES_MAX);
-    msy_buf_init(&decide->array, &node->alloc, DECIDE_RECORD_BYTES_MAX);
-    msy_buf_init(&decide->payload, &node->alloc, DECIDE_RECORD_BYTES_MAX);
     meshsync_status status = msy_node_begin_read(node, &decide->txn, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -266,53 +217,20 @@ static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
                                             meshsync_strerror(status));
 }
 
-static meshsync_status decide_record(struct decide *decide, const struct decide_wish *wish)
-{
-    struct msy_ruling *ruling = &decide->ruling;
-    struct msy_decision decision = {.out = wish->out,
-                                    .actions = wish->actions,
-                                    .level = wish->level,
-                                    .own = ruling->own,
-                                    .has_invite = ruling->has_invite};
-    memcpy(decision.invite, ruling->invite, sizeof decision.invite);
-    msy_buf_reset(&decide->array);
-    msy_buf_reset(&decide->payload);
-    meshsync_status status = msy_decision_tips(ruling->from, wish->always ? 0 : ruling->from_count,
-                                               &decide->items, &decision.from);
-    if (status == MESHSYNC_OK) {
-        status = msy_decision_write(&decision, &decide->array);
-    }
-    if (status == MESHSYNC_OK) {
-        const meshsync_value value = {.bytes = msy_buf_bytes(&decide->array),
-                                      .type = MESHSYNC_VALUE_MSGPACK};
-        status = msy_value_encode(&value, &decide->payload, NULL);
-    }
-    return status;
-}
-
 /* Adds a decision to the change. */
 static meshsync_status decide_put(struct decide *decide, const uint8_t device[32],
                                   const struct decide_wish *wish)
 {
-    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
-    size_t len = 0;
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name("access")); /* Both have room. */
-    (void)msy_path_append(path, &len, sizeof path, msy_bytes(device, 32));
+    const struct msy_decision decision = {
+        .out = wish->out, .actions = wish->actions, .level = wish->level};
     meshsync_status status =
         msy_ruling_read(&decide->ruling, decide->txn, decide->space->number, device);
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !wish->always) {
         status = msy_ruling_from(&decide->ruling, decide->txn, decide->space->number, decide->judge,
                                  device);
     }
     if (status == MESHSYNC_OK) {
-        status = decide_record(decide, wish);
-    }
-    const struct msy_intent intent = {.type = MSY_INTENT_PUT,
-                                      .condition = MESHSYNC_IF_ANY,
-                                      .path = {path, len},
-                                      .payload = msy_buf_bytes(&decide->payload)};
-    if (status == MESHSYNC_OK) {
-        status = msy_request_add(&decide->work->request, &intent);
+        status = msy_ruling_put(&decide->ruling, device, decision, &decide->work->request);
     }
     struct decide_device *found = decide_find(decide, device);
     if (found != NULL) {
@@ -407,8 +325,13 @@ static meshsync_status decide_revoke(struct decide *decide, const uint8_t device
         return msy_fail(decide->error, MESHSYNC_E_NOT_FOUND, "%s is no member of \"%s\"",
                         decide_name(decide, device, name), decide->space->name);
     }
-    for (uint32_t i = 0; with_invited && i < decide->devices_count && status == MESHSYNC_OK; i++) {
-        status = decide_came_by(decide, decide->devices[i].id, device, &decide->devices[i].goes);
+    if (with_invited) {
+        status = msy_guests_find(decide->judge, decide->txn, decide->space->number,
+                                 MSY_GUESTS_DEPENDENT, device);
+    }
+    for (uint32_t i = 0; with_invited && i < decide->devices_count; i++) {
+        decide->devices[i].goes =
+            msy_guests_has(decide->judge, MSY_GUESTS_DEPENDENT, decide->devices[i].id);
     }
     found->goes = true;
     for (uint32_t i = 0; i < decide->devices_count && status == MESHSYNC_OK; i++) {
@@ -557,14 +480,21 @@ meshsync_status msy_decide_invited(meshsync_space *space, const uint8_t device[3
                                    uint8_t invited[32], meshsync_error *error)
 {
     struct decide decide;
-    bool came = false;
+    struct msy_judge *judge = NULL;
+    const uint8_t *next = NULL;
     meshsync_status status = decide_open(&decide, space, error);
-    while (status == MESHSYNC_OK && !came) {
-        status = msy_access_next(decide.txn, space->number, invited);
-        if (status == MESHSYNC_OK) {
-            status = decide_came_by(&decide, invited, device, &came);
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_borrow_judge(space->node, decide.txn, space->number, &judge);
+        if (status == MESHSYNC_OK && judge != NULL) {
+            status =
+                msy_guests_find(judge, decide.txn, space->number, MSY_GUESTS_DEPENDENT, device);
+            next = msy_guests_next(judge, MSY_GUESTS_DEPENDENT, invited);
         }
+        if (status == MESHSYNC_OK && next != NULL) {
+            memcpy(invited, next, 32);
+        }
+        msy_spaces_return_judge(space->node);
     }
     decide_fini(&decide);
-    return status;
+    return status == MESHSYNC_OK && next == NULL ? MESHSYNC_E_END : status;
 }

@@ -13,7 +13,7 @@
  * without it gets a decision of its own. */
 meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
                                  uint32_t level, meshsync_error *error);
-/* with_invited: those that it let in go, too, and those that they let in. */
+/* with_invited: also revokes the members that depend on it (MSY_GUESTS_DEPENDENT). */
 meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32],
                                   bool with_invited, meshsync_error *error);
 /* Gives the rights of one device to another, and puts the first one out. */

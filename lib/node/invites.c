@@ -17,6 +17,11 @@ struct invites_facts {
     struct msy_fold_answer now;          /* What this device may do; only in version 2. */
 };
 
+static uint64_t invites_now_ms(const meshsync_node *node)
+{
+    return msy_clock_unix_of(node->simulation != NULL ? &node->simulation->clock : NULL);
+}
+
 static meshsync_status invites_look(meshsync_space *space, struct msy_store_txn *txn,
                                     struct invites_facts *facts)
 {
@@ -141,7 +146,6 @@ meshsync_status msy_invites_make(meshsync_space *space, const struct msy_invite_
                                  char *text, meshsync_error *error)
 {
     meshsync_node *node = space->node;
-    const struct msy_clock *clock = node->simulation != NULL ? &node->simulation->clock : NULL;
     struct msy_invite_wish wish = *wished;
     struct invites_facts facts;
     struct msy_ticket ticket;
@@ -149,7 +153,7 @@ meshsync_status msy_invites_make(meshsync_space *space, const struct msy_invite_
     if (wish.own) {
         wish.uses = wish.uses == 0 ? 1 : wish.uses;
         wish.expires_ms =
-            wish.expires_ms == 0 ? msy_clock_unix_of(clock) + INVITES_OWN_MS : wish.expires_ms;
+            wish.expires_ms == 0 ? invites_now_ms(node) + INVITES_OWN_MS : wish.expires_ms;
     }
     meshsync_status status = invites_read(space, &facts, error);
     if (status == MESHSYNC_OK) {
@@ -170,32 +174,63 @@ meshsync_status msy_invites_make(meshsync_space *space, const struct msy_invite_
 
 /* ---- Looking at them ---- */
 
-static meshsync_status invites_show(meshsync_node *node, struct msy_store_txn *txn, uint32_t space,
-                                    meshsync_invite *invite)
+/* Counts the devices that an invitation admitted. *last_ms: the latest timestamp of their member
+ * records; 0 for a limited ticket, whose guests do not depend on its end. */
+static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn *txn,
+                                    meshsync_invite *invite, uint64_t *last_ms)
 {
-    const struct msy_clock *clock = node->simulation != NULL ? &node->simulation->clock : NULL;
+    meshsync_node *node = space->node;
+    struct msy_judge *judge = NULL;
+    struct msy_judge *made = NULL;
+    meshsync_status status = msy_spaces_borrow_judge(node, txn, space->number, &judge);
+    if (status == MESHSYNC_OK && judge == NULL) { /* Version 1 has no cached judge. */
+        status = msy_judge_new(&node->alloc, txn, space->number, NULL, NULL, &made);
+        judge = made;
+    }
+    *last_ms = 0;
+    if (status == MESHSYNC_OK) {
+        invite->used = invite->uses == 0 ? msy_guests_count(judge, invite->id, last_ms)
+                                         : msy_judge_used(judge, invite->id);
+    }
+    msy_spaces_return_judge(node);
+    msy_judge_free(made);
+    return status;
+}
+
+/* Fills in an invitation by its id. *last_ms: as for invites_used(). E_NOT_FOUND. */
+static meshsync_status invites_show(meshsync_space *space, struct msy_store_txn *txn,
+                                    meshsync_invite *invite, uint64_t *last_ms)
+{
+    meshsync_node *node = space->node;
+    struct msy_space_row_descriptor row;
     struct msy_ruling_invite found;
     struct msy_access maker;
-    struct msy_ruling_use use;
-    meshsync_status status = msy_ruling_invite(txn, space, invite->id, &found);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_ruling_used(&node->alloc, txn, space, invite->id, &found, &use);
+    meshsync_status status = msy_ruling_invite(txn, space->number, invite->id, &found);
+    invite->uses = found.uses;
     if (status == MESHSYNC_OK) {
-        status = msy_spaces_may(node, txn, space, found.author, &maker);
+        status = invites_used(space, txn, invite, last_ms);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_may(node, txn, space->number, found.author, &maker);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_access_row(txn, space->number, &row);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (row.joining && maker.why != MSY_ACCESS_REMOVED &&
+        memcmp(found.author, node->id, sizeof found.author) == 0) {
+        maker.actions = MSY_ACTIONS_ALL; /* Not known yet, so the ticket may well admit. */
+    }
+    msy_wipe(&row, sizeof row);
     invite->made_ms = found.made_ms;
     invite->expires_ms = found.expires_ms;
-    invite->uses = found.uses;
-    invite->used = use.devices;
     invite->rights = found.actions & maker.actions;
     invite->own = found.own ? 1 : 0;
-    invite->open = (found.expires_ms == 0 || msy_clock_unix_of(clock) <= found.expires_ms) &&
-                   (found.uses == 0 || use.devices < found.uses) && maker.actions != 0 &&
+    invite->open = !found.withdrawn &&
+                   (found.expires_ms == 0 || invites_now_ms(node) <= found.expires_ms) &&
+                   (found.uses == 0 || invite->used < found.uses) && maker.actions != 0 &&
                    (found.own || (maker.actions & MSY_ACTION_INVITE) != 0);
     memcpy(invite->inviter, found.author, sizeof invite->inviter);
     return MESHSYNC_OK;
@@ -205,6 +240,7 @@ meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
                                  meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
+    uint64_t last_ms = 0;
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -212,7 +248,7 @@ meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
     do { /* What others wrote there may be no invitation. */
         status = msy_ruling_next(txn, space->number, "invite", invite->id);
         if (status == MESHSYNC_OK) {
-            status = invites_show(space->node, txn, space->number, invite);
+            status = invites_show(space, txn, invite, &last_ms);
         }
     } while (status == MESHSYNC_E_NOT_FOUND);
     msy_node_end_read(txn);
@@ -229,7 +265,6 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
                                      meshsync_error *error)
 {
     meshsync_node *node = space->node;
-    const struct msy_clock *clock = node->simulation != NULL ? &node->simulation->clock : NULL;
     struct msy_store_txn *txn = NULL;
     struct invites_facts facts;
     struct msy_ruling_invite found;
@@ -248,10 +283,13 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
                         "\"%s\" is a space of version 1: tickets cannot be withdrawn there",
                         space->name);
     }
-    struct msy_ruling_use use = {.last_ms = 0};
+    meshsync_invite invite = {.uses = 0};
+    uint64_t last_ms = 0;
+    memcpy(invite.id, id, sizeof invite.id);
     status = msy_ruling_invite(txn, space->number, id, &found);
     if (status == MESHSYNC_OK) {
-        status = msy_ruling_used(&node->alloc, txn, space->number, id, &found, &use);
+        invite.uses = found.uses;
+        status = invites_used(space, txn, &invite, &last_ms);
     }
     msy_node_end_read(txn);
     meshsync_hex_format(id, 8, text);
@@ -264,8 +302,8 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
                         "%s made this ticket, and only that device can withdraw it", text);
     }
     /* It is valid to the end of the millisecond that it names. A guest's clock may be ahead. */
-    const uint64_t ago_ms = msy_clock_unix_of(clock) - 1;
-    const struct msy_invite_wish wish = {.expires_ms = use.last_ms > ago_ms ? use.last_ms : ago_ms,
+    const uint64_t ago_ms = invites_now_ms(node) - 1;
+    const struct msy_invite_wish wish = {.expires_ms = last_ms > ago_ms ? last_ms : ago_ms,
                                          .uses = found.uses,
                                          .actions = found.actions,
                                          .own = found.own};

@@ -56,6 +56,20 @@ meshsync_status msy_spaces_judge(meshsync_node *node, struct msy_store_txn *txn,
     return status;
 }
 
+meshsync_status msy_spaces_borrow_judge(meshsync_node *node, struct msy_store_txn *txn,
+                                        uint32_t number, struct msy_judge **judge)
+{
+    struct msy_spaces *spaces = &node->spaces;
+    (void)pthread_mutex_lock(&spaces->judging);
+    spaces->judges.alloc = &node->alloc;
+    return msy_judges_get(&spaces->judges, txn, number, judge);
+}
+
+void msy_spaces_return_judge(meshsync_node *node)
+{
+    (void)pthread_mutex_unlock(&node->spaces.judging);
+}
+
 static meshsync_space *spaces_find(const struct msy_spaces *spaces, uint32_t number)
 {
     for (uint32_t i = 0; i < spaces->count; i++) {

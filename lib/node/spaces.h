@@ -55,6 +55,11 @@ meshsync_status msy_spaces_may(meshsync_node *node, struct msy_store_txn *txn, u
 /* The same for msy_judge_new(). */
 meshsync_status msy_spaces_judge(meshsync_node *node, struct msy_store_txn *txn, uint32_t number,
                                  struct msy_judge **judge);
+/* Borrows the cached judge; *judge is NULL in a space of version 1. Call msy_spaces_return_judge()
+ * afterwards, also after a failure, and no other function that judges in between. */
+meshsync_status msy_spaces_borrow_judge(meshsync_node *node, struct msy_store_txn *txn,
+                                        uint32_t number, struct msy_judge **judge);
+void msy_spaces_return_judge(meshsync_node *node);
 /* A peer has nothing more for this node: a space that was joined has its first data now. */
 void msy_spaces_synced(meshsync_node *node, uint32_t number);
 /* Finds a space by its index among those not erased. E_END. */

@@ -13,6 +13,7 @@ enum {
     DOOR_TURN_MS = 500,           /* and so long each of the others in its turn. */
     DOOR_TURNS = 16,              /* A turn follows from both ids. */
     DOOR_RECORD_BYTES_MAX = 1024, /* A decision that names no changes. */
+    DOOR_REVOKED_MAX = 1024,      /* Late guests in one change; the next batch revokes the rest. */
     DOOR_LINKS_MAX = 16           /* Devices that one user added, each by the one before. */
 };
 
@@ -189,6 +190,62 @@ static meshsync_status door_look(struct msy_replica *replica, struct msy_space_s
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+/* ---- Guests on withdrawn tickets ---- */
+
+/* Adds the revocation of a late guest to a request, and raises an alarm. */
+static meshsync_status door_revoke(struct msy_replica *replica, struct msy_space_state *space,
+                                   const uint8_t device[32], struct msy_request *request)
+{
+    const struct msy_decision out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
+    struct msy_ruling ruling;
+    msy_ruling_init(&ruling, replica->alloc);
+    meshsync_status status = msy_ruling_read(&ruling, replica->txn, space->number, device);
+    /* Nothing counts of a guest that arrived in this batch. One that was a member here before keeps
+     * its changes, because this node may have confirmed them for compaction. */
+    if (status == MESHSYNC_OK && (space->judge == NULL || space->judge_unsure ||
+                                  msy_judge_now(space->judge, device).member)) {
+        status = msy_ruling_from(&ruling, replica->txn, space->number, msy_judging_latest(space),
+                                 device);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_ruling_put(&ruling, device, out, request);
+    }
+    msy_ruling_fini(&ruling);
+    return status == MESHSYNC_OK
+               ? msy_standing_alarm_guest(replica, space, device,
+                                          "through a withdrawn ticket and was revoked: grant it a "
+                                          "role if it should be a member")
+               : status;
+}
+
+/* An administrator's node revokes the late guests of the tickets that it withdrew. */
+static meshsync_status door_revoke_late(struct msy_replica *replica, struct msy_space_state *space)
+{
+    const uint8_t *self = msy_identity_public(replica->identity);
+    const uint8_t *device = NULL;
+    struct msy_access own;
+    struct msy_request request;
+    struct msy_tip tip;
+    meshsync_status status = msy_standing_now(replica, space, self, &own);
+    if (status != MESHSYNC_OK || !own.member || own.level >= MSY_FOLD_LEVELS) {
+        return status;
+    }
+    struct msy_judge *judge = msy_judging_latest(space);
+    msy_request_init(&request, replica->alloc);
+    status = msy_guests_find(judge, replica->txn, space->number, MSY_GUESTS_LATE_OWN, self);
+    while (status == MESHSYNC_OK && request.intents_count < DOOR_REVOKED_MAX &&
+           (device = msy_guests_next(judge, MSY_GUESTS_LATE_OWN, device)) != NULL) {
+        status = door_revoke(replica, space, device, &request);
+    }
+    if (status == MESHSYNC_OK && request.intents_count > 0) {
+        status = msy_commit_own(replica, space, &request, &tip);
+    }
+    msy_request_fini(&request);
+    return status;
+}
+
+/* ---- The end of a batch ---- */
+
 static bool door_open(const struct msy_space_state *space)
 {
     return space != NULL && space->row.version == 2 && !space->erased && !space->row.left &&
@@ -225,7 +282,8 @@ meshsync_status msy_door_pass(struct msy_replica *replica)
         struct msy_space_state *space = &replica->spaces[i];
         if (door_open(space) && space->door_controls != space->controls) {
             space->door_controls = space->controls;
-            status = door_look(replica, space);
+            status = door_revoke_late(replica, space);
+            status = status == MESHSYNC_OK ? door_look(replica, space) : status;
         }
     }
     if (status == MESHSYNC_OK && replica->guests_count > 0) {

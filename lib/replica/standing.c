@@ -21,8 +21,9 @@ struct standing_look {
     uint32_t devices_count, devices_cap;
     struct msy_exclusion *marks; /* Owned. */
     uint32_t marks_count, marks_cap;
-    bool unsure; /* A change could not be read. */
-    bool lost;   /* One that is forgotten here should not count. */
+    bool joining; /* This device has not been admitted yet. */
+    bool unsure;  /* A change could not be read. */
+    bool lost;    /* One that is forgotten here should not count. */
 };
 
 /* ---- What a change needs ---- */
@@ -42,12 +43,12 @@ static uint32_t standing_needs(const struct msy_change *change)
     return needs;
 }
 
-/* Who was not let in yet sees what it writes itself. */
+/* A joining device sees its own writes, and those of the devices that it invited. */
 static bool standing_joins(const struct standing_look *look, const uint8_t device[32])
 {
-    return look->space->row.joining &&
-           memcmp(device, msy_identity_public(look->replica->identity), 32) == 0 &&
-           !msy_judge_now(look->after, device).member;
+    return look->joining && !msy_judge_now(look->after, device).member &&
+           (memcmp(device, msy_identity_public(look->replica->identity), 32) == 0 ||
+            msy_guests_has(look->after, MSY_GUESTS_EXPECTED, device));
 }
 
 /* Marks the change at an LSN if the log notes something else of it. */
@@ -297,6 +298,54 @@ static meshsync_status standing_tell_overuse(struct standing_look *look)
     return MESHSYNC_OK;
 }
 
+meshsync_status msy_standing_alarm_guest(struct msy_replica *replica, struct msy_space_state *space,
+                                         const uint8_t device[32], const char *how)
+{
+    const struct standing_look look = {.replica = replica, .space = space};
+    meshsync_error *error = standing_alarm(&look);
+    if (error == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    (void)msy_fail(error, MESHSYNC_E_REFUSED, "%016llx joined \"%s\" %s",
+                   (unsigned long long)msy_get_be64(device), space->row.name, how);
+    return MESHSYNC_OK;
+}
+
+/* A guest dates its own member record, so an unlimited ticket that has ended may still admit it. */
+static meshsync_status standing_tell_late(struct standing_look *look)
+{
+    struct msy_replica *replica = look->replica;
+    const uint32_t space = look->space->number;
+    const uint8_t *device = NULL;
+    meshsync_status status =
+        msy_guests_find(look->after, replica->txn, space, MSY_GUESTS_LATE, NULL);
+    if (status == MESHSYNC_OK && msy_guests_next(look->after, MSY_GUESTS_LATE, NULL) != NULL) {
+        status = msy_guests_find(look->before, replica->txn, space, MSY_GUESTS_LATE, NULL);
+    }
+    while (status == MESHSYNC_OK &&
+           (device = msy_guests_next(look->after, MSY_GUESTS_LATE, device)) != NULL) {
+        if (!msy_guests_has(look->before, MSY_GUESTS_LATE, device)) {
+            status = msy_standing_alarm_guest(
+                replica, look->space, device,
+                "through a withdrawn ticket: an administrator should revoke it or grant it a role");
+        }
+    }
+    for (uint32_t i = 0; i < look->devices_count && status == MESHSYNC_OK; i++) {
+        struct msy_guests_ticket ticket;
+        struct msy_access access;
+        device = look->devices[i];
+        msy_judge_why(look->after, device, &access);
+        if (access.why == MSY_ACCESS_INVITED && !msy_judge_now(look->before, device).member &&
+            msy_guests_ticket(look->after, device, &ticket) && ticket.expires_ms != 0 &&
+            ticket.expires_ms < replica->now_ms) {
+            status = msy_standing_alarm_guest(replica, look->space, device,
+                                              "with a ticket that expired before this node heard "
+                                              "of it: revoke it if you do not expect it");
+        }
+    }
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Reported elsewhere. */
+}
+
 /* A decision takes out a change that seemed final, or was compacted before an upgrade was known.
  * What the change had replaced may be gone. A node that is still owed names holds its alarm back:
  * a decision yet to come may cancel this one. */
@@ -396,6 +445,33 @@ static meshsync_status standing_renew(struct msy_replica *replica, struct msy_sp
     return status;
 }
 
+/* Finds the changes whose authorization differs from what the log notes. */
+static meshsync_status standing_look_all(struct standing_look *look, bool renewed)
+{
+    struct msy_replica *replica = look->replica;
+    const uint8_t *self = msy_identity_public(replica->identity);
+    struct msy_judge *before = look->before;
+    const bool member = msy_judge_now(look->after, self).member;
+    const bool was_member = before != NULL && msy_judge_now(before, self).member;
+    meshsync_status status = MESHSYNC_OK;
+    look->joining = look->space->row.joining && !member;
+    if (look->joining) {
+        status = msy_guests_find(look->after, replica->txn, look->space->number,
+                                 MSY_GUESTS_EXPECTED, self);
+    }
+    if (status == MESHSYNC_OK && renewed) {
+        /* What standing_joins() accepted follows from no judge: check it all on admission. */
+        look->before = member && !was_member ? NULL : before;
+        status = standing_look_back(look);
+        look->before = before;
+    }
+    if (status == MESHSYNC_OK) {
+        status = standing_look_new(look);
+    }
+    /* To a newcomer all guests are new, and most of their tickets have ended. */
+    return status == MESHSYNC_OK && renewed && was_member ? standing_tell_late(look) : status;
+}
+
 static meshsync_status standing_settle(struct msy_replica *replica, struct msy_space_state *space)
 {
     struct standing_look look = {.replica = replica, .space = space};
@@ -412,11 +488,8 @@ static meshsync_status standing_settle(struct msy_replica *replica, struct msy_s
     const bool renewed = space->judge_next != NULL;
     look.before = space->judge_unsure ? NULL : space->judge;
     look.after = renewed ? space->judge_next : space->judge;
-    if (status == MESHSYNC_OK && renewed) {
-        status = standing_look_back(&look);
-    }
     if (status == MESHSYNC_OK) {
-        status = standing_look_new(&look);
+        status = standing_look_all(&look, renewed);
     }
     if (status == MESHSYNC_OK) {
         status = standing_exclude(&look);

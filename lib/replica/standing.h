@@ -15,6 +15,9 @@ meshsync_status msy_standing_begin(struct msy_replica *replica);
 /* What a device may do now, with all that the batch has brought. */
 meshsync_status msy_standing_now(struct msy_replica *replica, struct msy_space_state *space,
                                  const uint8_t device[32], struct msy_access *access);
+/* Raises the alarm "DEVICE joined SPACE " + how. */
+meshsync_status msy_standing_alarm_guest(struct msy_replica *replica, struct msy_space_state *space,
+                                         const uint8_t device[32], const char *how);
 /* Behind a batch, before its leaves are written for the last time. */
 meshsync_status msy_standing_end(struct msy_replica *replica);
 void msy_standing_fini(struct msy_replica *replica, struct msy_space_state *space);

@@ -54,6 +54,11 @@ static uint32_t fold_author(const struct msy_fold *fold, const struct msy_fold_r
     return fold->input.chains[record->at.chain].device;
 }
 
+static bool fold_ignores(const struct msy_fold *fold, uint32_t record)
+{
+    return fold->input.ignored != NULL && fold->input.ignored[record];
+}
+
 /* ---- Decisions ---- */
 
 /* Does a history that ends at `tip` hold the change? */
@@ -149,7 +154,7 @@ static void fold_forces(struct msy_fold *fold)
             const struct msy_fold_record *record = &fold->input.records[i];
             struct fold_record *state = &fold->records[i];
             if (record->type != MSY_FOLD_DECISION || state->force != FOLD_NO_FORCE ||
-                record->level <= level ||
+                record->level <= level || fold_ignores(fold, i) ||
                 fold_look(fold, fold_author(fold, record), &record->at, level).level != level) {
                 continue;
             }
@@ -384,6 +389,9 @@ static void fold_link(struct msy_fold *fold)
         const struct msy_fold_record *record = &fold->input.records[i];
         struct fold_device *author = &fold->devices[fold_author(fold, record)];
         fold->records[i] = (struct fold_record){.force = FOLD_NO_FORCE, .next_by = author->by};
+        if (fold_ignores(fold, i)) {
+            continue;
+        }
         author->by = (int32_t)i;
         if (record->type != MSY_FOLD_DECISION) {
             fold->records[i].next_under = fold->under[record->subject];

@@ -84,7 +84,8 @@ struct msy_fold_input {
     uint32_t devices_count;
     uint32_t keys_count; /* Of invitations. */
     uint32_t founder;
-    int32_t recovery; /* The recovery key as a device, or MSY_FOLD_NONE. */
+    int32_t recovery;    /* The recovery key as a device, or MSY_FOLD_NONE. */
+    const bool *ignored; /* NULL, or for each record: evaluate the rules without it. */
 };
 
 struct msy_fold; /* Opaque; used by one thread. */

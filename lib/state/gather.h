@@ -22,6 +22,9 @@ struct msy_gather_record {
     enum msy_fold_type type;
     bool out;
     bool own;
+    bool
+        compared; /* state/guests.c has compared this member record with its ticket's withdrawal, */
+    bool late;    /* and it is not among the withdrawal's causes. */
     uint32_t actions;
     uint32_t level;
     uint8_t author[32];

@@ -4,52 +4,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "state/gather.h"
-
-/* A chain that some decision's `from` names, or that leads there. */
-struct judge_chain {
-    struct msy_actor id;
-    uint32_t next; /* In its slot: index + 1; 0: the last. */
-};
-
-enum { JUDGE_SLOTS = 1024 };
-
-struct judge_device {
-    struct msy_fold_answer now;
-    uint32_t about_first; /* Decisions about it, in judge->about. */
-    uint32_t about_count;
-    bool steady; /* None of them leaves changes as they were. */
-};
-
-struct judge_ticket {
-    uint64_t uses;    /* The most that a record of the invitation says. */
-    uint32_t used;    /* Devices with a decision that names the invitation. */
-    uint32_t counted; /* The last of them: index + 1. */
-};
-
-struct msy_judge {
-    struct msy_alloc *alloc;
-    struct msy_gather gather;
-    uint8_t (*devices)[32]; /* Ascending; owned, as all below. */
-    uint32_t devices_count, devices_cap;
-    struct judge_device *answers; /* Of each device. */
-    uint8_t (*keys)[32];          /* Of invitations; ascending. */
-    uint32_t keys_count, keys_cap;
-    struct judge_ticket *tickets; /* Of each key. */
-    uint32_t *about;
-    uint32_t about_count;
-    struct msy_fold_chain *chains;
-    uint32_t chains_count, chains_cap;
-    struct judge_chain *named; /* As many as were named; behind them one for each device. */
-    uint32_t named_count, named_cap;
-    uint32_t slots[JUDGE_SLOTS]; /* Of named, by id: index + 1. */
-    struct msy_fold_record *records;
-    struct msy_fold_place *from;
-    uint32_t *kills;
-    uint32_t recovery; /* Index of a device; UINT32_MAX: none. */
-    bool upgraded, lenient;
-    struct msy_fold *fold;
-};
+#include "state/judge_data.h"
 
 /* ---- Keys ---- */
 
@@ -91,8 +46,8 @@ static bool judge_find_key(const uint8_t (*keys)[32], uint32_t count, const uint
     return msy_array_find(keys, count, sizeof *keys, key, judge_order, at);
 }
 
-static const struct judge_device *judge_find(const struct msy_judge *judge,
-                                             const uint8_t device[32], uint32_t *index)
+const struct judge_device *msy_judge_find(const struct msy_judge *judge, const uint8_t device[32],
+                                          uint32_t *index)
 {
     return judge_find_key((const uint8_t(*)[32])judge->devices, judge->devices_count, device, index)
                ? &judge->answers[*index]
@@ -388,13 +343,43 @@ static void judge_sort_about(struct msy_judge *judge)
     }
 }
 
-/* NULL: no record speaks of the invitation. */
-static struct judge_ticket *judge_ticket(const struct msy_judge *judge, const uint8_t key[32])
+struct judge_ticket *msy_judge_ticket(const struct msy_judge *judge, const uint8_t key[32])
 {
     uint32_t at = 0;
     return judge_find_key((const uint8_t(*)[32])judge->keys, judge->keys_count, key, &at)
                ? &judge->tickets[at]
                : NULL;
+}
+
+static uint64_t judge_lsn(const struct msy_judge *judge, uint32_t number)
+{
+    return number != 0 ? judge->gather.records[number - 1].lsn : 0;
+}
+
+/* Finds each device's latest member record, and the records that create and withdraw tickets. */
+static void judge_index_tickets(struct msy_judge *judge)
+{
+    const struct msy_gather_record *records = judge->gather.records;
+    for (uint32_t i = 0; i < judge->gather.records_count; i++) {
+        if (records[i].type == MSY_FOLD_MEMBER) {
+            uint32_t *joined = &judge->answers[msy_judge_author(judge, i)].joined;
+            *joined = records[i].lsn > judge_lsn(judge, *joined) ? i + 1 : *joined;
+        } else if (records[i].type == MSY_FOLD_INVITATION) {
+            uint32_t *made = &judge->tickets[judge->records[i].subject].made;
+            *made = *made == 0 || records[i].lsn < judge_lsn(judge, *made) ? i + 1 : *made;
+        }
+    }
+    for (uint32_t i = 0; i < judge->gather.records_count; i++) {
+        if (records[i].type != MSY_FOLD_INVITATION) {
+            continue;
+        }
+        struct judge_ticket *ticket = &judge->tickets[judge->records[i].subject];
+        if (i + 1 != ticket->made && records[i].time_ms != 0 &&
+            msy_judge_author(judge, i) == msy_judge_author(judge, ticket->made - 1) &&
+            (ticket->withdrawn == 0 || records[i].lsn < judge_lsn(judge, ticket->withdrawn))) {
+            ticket->withdrawn = i + 1;
+        }
+    }
 }
 
 static void judge_count_tickets(struct msy_judge *judge)
@@ -409,7 +394,7 @@ static void judge_count_tickets(struct msy_judge *judge)
     for (uint32_t i = 0; i < judge->devices_count; i++) {
         const uint32_t *about = &judge->about[judge->answers[i].about_first];
         for (uint32_t k = 0; k < judge->answers[i].about_count; k++) {
-            struct judge_ticket *ticket = judge_ticket(judge, records[about[k]].invite);
+            struct judge_ticket *ticket = msy_judge_ticket(judge, records[about[k]].invite);
             if (ticket != NULL && ticket->counted != i + 1) {
                 ticket->counted = i + 1;
                 ticket->used += 1;
@@ -436,12 +421,12 @@ static meshsync_status judge_make(struct msy_judge *judge, struct msy_store_txn 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    (void)judge_find(judge, founder, &input.founder);
+    (void)msy_judge_find(judge, founder, &input.founder);
     judge->recovery = UINT32_MAX;
     judge->upgraded = terms->version == 1;
     judge->lenient = judge->upgraded || terms->terms.lenient;
     if (terms->terms.has_recovery) {
-        (void)judge_find(judge, terms->terms.recovery, &judge->recovery);
+        (void)msy_judge_find(judge, terms->terms.recovery, &judge->recovery);
         input.recovery = (int32_t)judge->recovery;
     }
     input.chains = judge->chains;
@@ -452,6 +437,8 @@ static meshsync_status judge_make(struct msy_judge *judge, struct msy_store_txn 
     input.keys_count = judge->keys_count;
     judge_sort_about(judge);
     judge_count_tickets(judge);
+    judge_index_tickets(judge);
+    judge->input = input;
     status = msy_fold_new(judge->alloc, &input, &judge->fold);
     for (uint32_t i = 0; i < judge->devices_count && status == MESHSYNC_OK; i++) {
         judge->answers[i].now = msy_fold_may(judge->fold, i, NULL);
@@ -523,7 +510,7 @@ void msy_judge_free(struct msy_judge *judge)
 struct msy_fold_answer msy_judge_now(const struct msy_judge *judge, const uint8_t device[32])
 {
     uint32_t index = 0;
-    const struct judge_device *found = judge_find(judge, device, &index);
+    const struct judge_device *found = msy_judge_find(judge, device, &index);
     return found != NULL ? found->now : (struct msy_fold_answer){.level = MSY_FOLD_LEVEL_OTHERS};
 }
 
@@ -540,7 +527,7 @@ bool msy_judge_lenient(const struct msy_judge *judge)
 bool msy_judge_steady(const struct msy_judge *judge, const uint8_t device[32])
 {
     uint32_t index = 0;
-    const struct judge_device *found = judge_find(judge, device, &index);
+    const struct judge_device *found = msy_judge_find(judge, device, &index);
     return found == NULL || found->steady;
 }
 
@@ -549,7 +536,7 @@ struct msy_fold_answer msy_judge_at(struct msy_judge *judge, const uint8_t devic
 {
     uint32_t index = 0;
     struct msy_fold_place place = {.seq = seq};
-    const struct judge_device *found = judge_find(judge, device, &index);
+    const struct judge_device *found = msy_judge_find(judge, device, &index);
     if (found == NULL || found->steady || !judge_chain(judge, chain, &place.chain)) {
         return msy_judge_now(judge, device); /* No decision's `from` leads there. */
     }
@@ -562,7 +549,7 @@ uint64_t msy_judge_cut(const struct msy_judge *judge, const uint8_t device[32],
     uint32_t index = 0;
     uint32_t number = 0;
     uint64_t cut = 0;
-    const struct judge_device *found = judge_find(judge, device, &index);
+    const struct judge_device *found = msy_judge_find(judge, device, &index);
     if (found == NULL || found->steady || !judge_chain(judge, chain, &number)) {
         return 0;
     }
@@ -611,8 +598,8 @@ bool msy_judge_same(const struct msy_judge *a, const struct msy_judge *b, const 
     const struct msy_gather_record *next_b = NULL;
     struct msy_fold_answer joined_a = {.member = false};
     struct msy_fold_answer joined_b = {.member = false};
-    const struct judge_device *found_a = judge_find(a, device, &index_a);
-    const struct judge_device *found_b = judge_find(b, device, &index_b);
+    const struct judge_device *found_a = msy_judge_find(a, device, &index_a);
+    const struct judge_device *found_b = msy_judge_find(b, device, &index_b);
     if (found_a != NULL) {
         joined_a = msy_fold_joined(a->fold, index_a);
     }
@@ -641,7 +628,7 @@ const uint8_t *msy_judge_device(const struct msy_judge *judge, uint32_t index)
 
 uint64_t msy_judge_used(const struct msy_judge *judge, const uint8_t invite[32])
 {
-    const struct judge_ticket *ticket = judge_ticket(judge, invite);
+    const struct judge_ticket *ticket = msy_judge_ticket(judge, invite);
     return ticket != NULL ? ticket->used : 0;
 }
 
@@ -649,13 +636,13 @@ bool msy_judge_overuse(const struct msy_judge *judge, const uint8_t device[32],
                        struct msy_judge_overuse *over)
 {
     uint32_t index = 0;
-    const struct judge_device *found = judge_find(judge, device, &index);
+    const struct judge_device *found = msy_judge_find(judge, device, &index);
     if (found == NULL || found->about_count == 0 || !found->steady) {
         return false;
     }
     const struct msy_gather_record *decision =
         &judge->gather.records[judge->about[found->about_first]];
-    const struct judge_ticket *ticket = judge_ticket(judge, decision->invite);
+    const struct judge_ticket *ticket = msy_judge_ticket(judge, decision->invite);
     if (ticket == NULL || ticket->uses == 0 || ticket->used <= ticket->uses) {
         return false;
     }
@@ -668,7 +655,7 @@ bool msy_judge_opens(const struct msy_judge *judge, const uint8_t device[32],
                      const uint8_t invite[32], uint64_t at_ms)
 {
     uint32_t index = 0;
-    const struct judge_device *found = judge_find(judge, device, &index);
+    const struct judge_device *found = msy_judge_find(judge, device, &index);
     if (found != NULL && !found->now.member &&
         msy_fold_why(judge->fold, index).decided != MSY_FOLD_NONE) {
         return false; /* An administrator put it out. */
@@ -688,7 +675,7 @@ bool msy_judge_opens(const struct msy_judge *judge, const uint8_t device[32],
 void msy_judge_why(struct msy_judge *judge, const uint8_t device[32], struct msy_access *access)
 {
     uint32_t index = 0;
-    const struct judge_device *found = judge_find(judge, device, &index);
+    const struct judge_device *found = msy_judge_find(judge, device, &index);
     *access = (struct msy_access){.why = MSY_ACCESS_STRANGER, .level = MSY_FOLD_LEVEL_OTHERS};
     if (found == NULL) {
         return;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Who may do what in a space of version 2, at each change and now: the fold (state/fold.h) over
- * the control records that the log has at one moment. A judge does not change once it is made, and
- * holds no transaction.
+ * the control records that the log has at one moment. Its answers never change, and it holds no
+ * transaction.
  */
 #ifndef MSY_STATE_JUDGE_H
 #define MSY_STATE_JUDGE_H

@@ -42,9 +42,8 @@ static struct msy_judges_space *judges_space(struct msy_judges *judges, uint32_t
     return &judges->spaces[judges->count - 1];
 }
 
-/* *judge is NULL for a space of version 1. */
-static meshsync_status judges_get(struct msy_judges *judges, struct msy_store_txn *txn,
-                                  uint32_t number, struct msy_judge **judge)
+meshsync_status msy_judges_get(struct msy_judges *judges, struct msy_store_txn *txn,
+                               uint32_t number, struct msy_judge **judge)
 {
     uint8_t key[5];
     meshsync_bytes value;
@@ -77,7 +76,7 @@ meshsync_status msy_judges_copy(struct msy_judges *judges, struct msy_store_txn 
                                 uint32_t space, struct msy_judge **judge)
 {
     struct msy_judge *kept = NULL;
-    meshsync_status status = judges_get(judges, txn, space, &kept);
+    meshsync_status status = msy_judges_get(judges, txn, space, &kept);
     return status == MESHSYNC_OK
                ? msy_judge_new(judges->alloc, txn, space, judges->verified, kept, judge)
                : status;
@@ -88,7 +87,7 @@ meshsync_status msy_judges_may(struct msy_judges *judges, struct msy_store_txn *
 {
     struct msy_judge *judge = NULL;
     *access = (struct msy_access){.why = MSY_ACCESS_STRANGER};
-    meshsync_status status = judges_get(judges, txn, space, &judge);
+    meshsync_status status = msy_judges_get(judges, txn, space, &judge);
     return status == MESHSYNC_OK
                ? msy_access_may_by(txn, space, device, judges->verified, judge, access)
                : status;
@@ -98,7 +97,7 @@ meshsync_status msy_judges_may_join(struct msy_judges *judges, struct msy_store_
                                     uint32_t space, const struct msy_join_claim *claim, bool *may)
 {
     struct msy_judge *judge = NULL;
-    meshsync_status status = judges_get(judges, txn, space, &judge);
+    meshsync_status status = msy_judges_get(judges, txn, space, &judge);
     if (status == MESHSYNC_OK) {
         status = msy_access_may_join(txn, space, claim, judges->verified, may);
     }

@@ -20,6 +20,9 @@ void msy_judges_init(struct msy_judges *judges, struct msy_alloc *alloc,
                      struct msy_verified *verified);
 /* Also of zeros. */
 void msy_judges_fini(struct msy_judges *judges);
+/* Borrows the judge of a space until the next call. *judge is NULL for a space of version 1. */
+meshsync_status msy_judges_get(struct msy_judges *judges, struct msy_store_txn *txn,
+                               uint32_t number, struct msy_judge **judge);
 /* A judge of a space of version 2, which the caller frees. */
 meshsync_status msy_judges_copy(struct msy_judges *judges, struct msy_store_txn *txn,
                                 uint32_t space, struct msy_judge **judge);

@@ -10,6 +10,9 @@
 #include "state/control.h"
 #include "state/leaf.h"
 #include "wire/msgpack_check.h"
+#include "wire/value.h"
+
+enum { RULING_RECORD_BYTES_MAX = 1 << 22 }; /* A decision that names as many changes as it may. */
 
 void msy_ruling_init(struct msy_ruling *ruling, struct msy_alloc *alloc)
 {
@@ -321,6 +324,7 @@ static meshsync_status ruling_see_invite(void *user, const struct msy_back_chang
                                         .uses = invite.uses,
                                         .actions = invite.actions,
                                         .own = invite.own,
+                                        .withdrawn = later_ms != 0,
                                         .lsn = change->lsn};
     memcpy(found->author, author, sizeof found->author);
     if (later_ms != 0 && (found->expires_ms == 0 || later_ms < found->expires_ms)) {
@@ -344,18 +348,11 @@ meshsync_status msy_ruling_invite(struct msy_store_txn *txn, uint32_t space, con
 
 /* Any member can write over these records, or delete them. So all count that were ever written. */
 
-struct ruling_decisions {
-    struct msy_ruling *ruling;
-    const uint8_t *key; /* NULL, or of an invitation: */
-    bool names_key;     /* one of them names it. */
-};
-
 /* The oldest comes last, and says by which invitation. */
 static meshsync_status ruling_see_decision(void *user, const struct msy_back_change *change,
                                            const struct msy_back_op *op, meshsync_bytes payload)
 {
-    struct ruling_decisions *look = (struct ruling_decisions *)user;
-    struct msy_ruling *ruling = look->ruling;
+    struct msy_ruling *ruling = (struct msy_ruling *)user;
     struct msy_decision decision;
     meshsync_bytes array;
     (void)change;
@@ -368,21 +365,17 @@ static meshsync_status ruling_see_decision(void *user, const struct msy_back_cha
         ruling->has_invite = true;
         ruling->own = decision.own;
         memcpy(ruling->invite, decision.invite, sizeof ruling->invite);
-        look->names_key =
-            look->names_key ||
-            (look->key != NULL && memcmp(decision.invite, look->key, sizeof decision.invite) == 0);
     }
     return MESHSYNC_OK;
 }
 
-static meshsync_status ruling_decisions(struct ruling_decisions *look, struct msy_store_txn *txn,
+static meshsync_status ruling_decisions(struct msy_ruling *ruling, struct msy_store_txn *txn,
                                         uint32_t space, const uint8_t device[32])
 {
     struct ruling_path path;
-    msy_ruling_fini(look->ruling);
-    look->names_key = false;
+    msy_ruling_fini(ruling);
     meshsync_status status =
-        ruling_each(txn, space, ruling_path(&path, "access", device), ruling_see_decision, look);
+        ruling_each(txn, space, ruling_path(&path, "access", device), ruling_see_decision, ruling);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
@@ -443,9 +436,8 @@ static meshsync_status ruling_member(struct ruling_member *member)
 meshsync_status msy_ruling_read(struct msy_ruling *ruling, struct msy_store_txn *txn,
                                 uint32_t space, const uint8_t device[32])
 {
-    struct ruling_decisions look = {.ruling = ruling};
     struct ruling_member member = {.txn = txn, .space = space, .device = device};
-    meshsync_status status = ruling_decisions(&look, txn, space, device);
+    meshsync_status status = ruling_decisions(ruling, txn, space, device);
     member.wanted = ruling->has_invite ? ruling->invite : NULL;
     if (status == MESHSYNC_OK) {
         status = ruling_member(&member);
@@ -531,34 +523,38 @@ meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const
     return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
 }
 
-meshsync_status msy_ruling_used(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
-                                const uint8_t key[32], const struct msy_ruling_invite *invite,
-                                struct msy_ruling_use *use)
+/* ---- Writing a decision ---- */
+
+meshsync_status msy_ruling_put(struct msy_ruling *ruling, const uint8_t device[32],
+                               struct msy_decision decision, struct msy_request *request)
 {
-    const char *word = invite->uses == 0 ? "member" : "access";
-    uint8_t device[32] = {0};
-    struct msy_ruling ruling;
-    meshsync_status status = msy_ruling_next(txn, space, word, device);
-    *use = (struct msy_ruling_use){.devices = 0};
-    msy_ruling_init(&ruling, alloc);
-    while (status == MESHSYNC_OK) {
-        bool by = false;
-        if (invite->uses == 0) {
-            struct ruling_member member = {
-                .txn = txn, .space = space, .device = device, .wanted = key};
-            status = ruling_member(&member);
-            by = member.found && memcmp(member.invite, key, sizeof member.invite) == 0;
-            use->last_ms = by && member.at_ms > use->last_ms ? member.at_ms : use->last_ms;
-        } else {
-            struct ruling_decisions look = {.ruling = &ruling, .key = key};
-            status = ruling_decisions(&look, txn, space, device);
-            by = look.names_key;
-        }
-        use->devices += by ? 1 : 0;
-        if (status == MESHSYNC_OK) {
-            status = msy_ruling_next(txn, space, word, device);
-        }
+    struct ruling_path path;
+    struct msy_buf items;
+    struct msy_buf array;
+    decision.own = ruling->own;
+    decision.has_invite = ruling->has_invite;
+    memcpy(decision.invite, ruling->invite, sizeof decision.invite);
+    msy_buf_init(&items, ruling->alloc, RULING_RECORD_BYTES_MAX);
+    msy_buf_init(&array, ruling->alloc, RULING_RECORD_BYTES_MAX);
+    meshsync_status status =
+        msy_decision_tips(ruling->from, ruling->from_count, &items, &decision.from);
+    if (status == MESHSYNC_OK) {
+        status = msy_decision_write(&decision, &array);
     }
-    msy_ruling_fini(&ruling);
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    if (status == MESHSYNC_OK) {
+        const meshsync_value value = {.bytes = msy_buf_bytes(&array),
+                                      .type = MESHSYNC_VALUE_MSGPACK};
+        msy_buf_reset(&items);
+        status = msy_value_encode(&value, &items, NULL);
+    }
+    if (status == MESHSYNC_OK) {
+        const struct msy_intent intent = {.type = MSY_INTENT_PUT,
+                                          .condition = MESHSYNC_IF_ANY,
+                                          .path = ruling_path(&path, "access", device),
+                                          .payload = msy_buf_bytes(&items)};
+        status = msy_request_add(request, &intent);
+    }
+    msy_buf_fini(&array);
+    msy_buf_fini(&items);
+    return status;
 }

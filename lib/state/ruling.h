@@ -8,7 +8,9 @@
 
 #include "log/log.h"
 #include "state/decision.h"
+#include "state/guests.h"
 #include "state/judge.h"
+#include "state/request.h"
 #include "wire/change.h"
 
 struct msy_ruling {
@@ -33,6 +35,10 @@ meshsync_status msy_ruling_read(struct msy_ruling *ruling, struct msy_store_txn 
  * record: anybody can write one. judge NULL: all that are here. */
 meshsync_status msy_ruling_from(struct msy_ruling *ruling, struct msy_store_txn *txn,
                                 uint32_t space, struct msy_judge *judge, const uint8_t device[32]);
+/* Adds a decision about the device that was read to a request. The ruling supplies its invitation
+ * and `from`. Without msy_ruling_from() the decision applies to all changes of the device. */
+meshsync_status msy_ruling_put(struct msy_ruling *ruling, const uint8_t device[32],
+                               struct msy_decision decision, struct msy_request *request);
 
 /* Adds to the next op of a change being built that it replaces all decisions about a device that
  * are here, also those that were replaced before: so it does not matter which of them others
@@ -60,7 +66,8 @@ struct msy_ruling_invite {
     uint64_t uses;       /* 0: any number. */
     uint32_t actions;    /* Sum of enum msy_action. */
     bool own;            /* It is for devices of the author's own. */
-    uint64_t lsn;        /* Of the first record. */
+    bool withdrawn;
+    uint64_t lsn; /* Of the first record. */
 };
 /* E_NOT_FOUND: it is not here. */
 meshsync_status msy_ruling_invite(struct msy_store_txn *txn, uint32_t space, const uint8_t key[32],
@@ -76,15 +83,6 @@ meshsync_status msy_ruling_coming(struct msy_store_txn *txn, uint32_t space,
 /* The LSN of the first member record of a device; 0: there is none. */
 meshsync_status msy_ruling_first_seen(struct msy_store_txn *txn, uint32_t space,
                                       const uint8_t device[32], uint64_t *lsn);
-struct msy_ruling_use {
-    uint64_t devices;
-    uint64_t last_ms; /* Of one for any number: the latest stamp of their member records. */
-};
-/* Which devices an invitation let in: of one for any number those that joined by it, of others
- * those that a member let in for it. */
-meshsync_status msy_ruling_used(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
-                                const uint8_t key[32], const struct msy_ruling_invite *invite,
-                                struct msy_ruling_use *use);
 /* Replaces a key by the next one that has records behind a word, such as "invite" or "access".
  * Begin with zeros. E_END. */
 meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const char *word,

@@ -25,16 +25,17 @@ static PyObject *access_time(uint64_t unix_ms)
 }
 
 /* (device, rights, reason, joined ms, inviter, invited ms, allowed, words, author, decided ms,
- * level, name) */
+ * level, name, ticket, withdrawn) */
 static PyObject *access_tuple(const meshsync_access *access)
 {
     return Py_BuildValue(
-        "(NKiNNNNsNNKs)", core_hex(access->device, sizeof access->device),
+        "(NKiNNNNsNNKsNN)", core_hex(access->device, sizeof access->device),
         (unsigned long long)access->rights, (int)access->reason, access_time(access->joined_ms),
         core_hex(access->inviter, sizeof access->inviter), access_time(access->invited_ms),
         PyBool_FromLong(access->allowed), access->words,
         core_hex(access->author, sizeof access->author), access_time(access->decided_ms),
-        (unsigned long long)access->level, access->name);
+        (unsigned long long)access->level, access->name,
+        core_hex(access->ticket, sizeof access->ticket), PyBool_FromLong(access->withdrawn != 0));
 }
 
 /* (device, author, decided ms, place, rights, level) */
@@ -121,7 +122,7 @@ static PyObject *access_list(PyObject *module, PyObject *args)
                : NULL;
 }
 
-/* access_invited(space, device): who joined by its tickets, and by theirs. */
+/* access_invited(space, device): the members that depend on it. */
 static PyObject *access_invited(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;

@@ -3,13 +3,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from . import _core
 from ._errors import Invalid, NotFound
+from ._log import logger
 from ._values import from_us
+
+if TYPE_CHECKING:
+    from ._node import Node
 
 _ACTIONS = {"read": 1, "write": 2, "delete": 4, "tag": 8, "invite": 16}
 _REASONS = ("stranger", "uninvited", "late", "unproven", "invited", "founder", "recovery",
@@ -44,6 +49,13 @@ class Access:
     decided: datetime | None = None
     level: int | None = None  # Of an administrator.
     name: str = ""  # That the device gave itself.
+    ticket: str | None = None  # Id of the invitation with which it joined; None in version 1.
+    withdrawn_ticket: bool = False  # It is a member only through a ticket that was withdrawn.
+
+    @property
+    def admitted_by(self) -> str | None:
+        """The member or administrator whose signed decision makes the device a member."""
+        return self.decided_by if self.rights else None
 
     def __bool__(self) -> bool:
         return self.allowed
@@ -90,6 +102,15 @@ class Invitation:
                 + (f", until {self.expires:%Y-%m-%d %H:%M} UTC" if self.expires else ""))
 
 
+class Revoked(list[Access]):
+    """The devices that a call removed, and the tickets with which their owners could join again."""
+
+    def __init__(self, devices: Iterable[Access] = ()) -> None:
+        super().__init__(devices)
+        self.open_tickets: list[Invitation] = []
+        self.withdrawn: list[Invitation] = []  # By `withdraw_tickets=True`.
+
+
 def _rights(bits: int) -> frozenset[str]:
     return frozenset(name for name, bit in _ACTIONS.items() if bits & bit)
 
@@ -104,11 +125,12 @@ def _time(unix_ms: int | None) -> datetime | None:
 
 def _access(found: tuple[Any, ...]) -> Access:
     (device, rights, reason, joined_ms, inviter, invited_ms, allowed, words, author, decided_ms,
-     level, name) = found
+     level, name, ticket_id, withdrawn) = found
     return Access(device, _rights(rights),
                   _REASONS[reason] if reason < len(_REASONS) else "unknown", _time(joined_ms),
                   inviter if invited_ms else None, _time(invited_ms), allowed, words,
-                  author if decided_ms else None, _time(decided_ms), level or None, name)
+                  author if decided_ms else None, _time(decided_ms), level or None, name,
+                  ticket_id if ticket_id.strip("0") else None, withdrawn)
 
 
 def devices(space: _core.Space) -> list[Access]:
@@ -164,6 +186,8 @@ class Members(_core.Space):
     """What administrators of a space decide. In a space of version 1 all members may do
     everything, and decisions raise Refused until upgrade()."""
 
+    node: Node
+
     def upgrade(self, *, anyway: bool = False) -> None:
         """Makes the founder, who calls this, the administrator of a space that has none. Data,
         members and their rights stay. There is no way back, no recovery key, and no more
@@ -191,28 +215,58 @@ class Members(_core.Space):
                            level if role == "admin" else 0)
 
     def revoke(self, device: str | Access, *, with_invited: bool = False,
-               dry_run: bool = False) -> list[Access]:
-        """Removes a device, and with `with_invited=True` also those that joined by its tickets, and
-        by theirs. What it writes from now on counts nowhere. Returns who goes; `dry_run=True` only
-        tells."""
+               withdraw_tickets: bool = False, dry_run: bool = False) -> Revoked:
+        """Removes a device: nothing that it writes from now on counts. `with_invited=True` also
+        removes the members that it invited or admitted, and theirs. Returns the removed devices.
+        The result's `open_tickets`, which are also logged as a warning, would let their owners join
+        again; `withdraw_tickets=True` withdraws those that this device made. `dry_run=True` changes
+        nothing."""
         device = device_of(self, device)
         invited = _core.access_invited(self, device) if with_invited else []
         if not dry_run:
             _core.access_revoke(self, device, with_invited)
-        # Who would go is in still, and who went is not.
-        listed = {one.device: one for one in devices(self) if one.allowed == dry_run}
-        if dry_run and device not in listed:
-            raise NotFound(f"{device[:_SHORT_CHARS]} is no member of the space")
-        return [listed[one] for one in (device, *(found[0] for found in invited)) if one in listed]
+        going = [explain(self, one, "read", None, None)
+                 for one in (device, *(found[0] for found in invited))]
+        if dry_run and not going[0]:
+            if not with_invited or going[0].reason == "stranger":
+                raise NotFound(f"{device[:_SHORT_CHARS]} is no member of the space")
+            del going[0]
+        return self._check_tickets(going, withdraw_tickets, dry_run)
 
-    def replace(self, old: str | Access, new: str | Access) -> None:
-        """Gives a new device the rights of an old one, and removes the old one."""
-        _core.access_replace(self, device_of(self, old), device_of(self, new))
+    def replace(self, old: str | Access, new: str | Access, *,
+                withdraw_tickets: bool = False) -> Revoked:
+        """Gives a new device the rights of an old one, and removes the old one. Open tickets are
+        handled as in `revoke()`."""
+        old = device_of(self, old)
+        _core.access_replace(self, old, device_of(self, new))
+        return self._check_tickets([explain(self, old, "read", None, None)], withdraw_tickets)
 
-    def recover(self, key: str, instead: str | Access | None = None) -> None:
+    def recover(self, key: str, instead: str | Access | None = None, *,
+                withdraw_tickets: bool = False) -> Revoked:
         """Makes this node an administrator of level 1 by the recovery key, and removes another
-        device, such as a founder that is lost."""
-        _core.access_recover(self, str(key), None if instead is None else device_of(self, instead))
+        device, such as a founder that is lost. Open tickets are handled as in `revoke()`."""
+        old = None if instead is None else device_of(self, instead)
+        _core.access_recover(self, str(key), old)
+        going = [] if old is None else [explain(self, old, "read", None, None)]
+        return self._check_tickets(going, withdraw_tickets)
+
+    def _check_tickets(self, going: list[Access], withdraw: bool, dry_run: bool = False) -> Revoked:
+        result = Revoked(going)
+        gone = {one.device for one in going}
+        for invitation in self.invitations():
+            if not invitation.open or invitation.inviter in gone:
+                continue  # A revocation closes the tickets that the device made.
+            if withdraw and invitation.inviter == self.node.id:
+                if not dry_run:
+                    self.withdraw(invitation)
+                result.withdrawn.append(invitation)
+            else:
+                result.open_tickets.append(invitation)
+        if going and result.open_tickets and not dry_run:
+            logger.warning("the owner of a removed device could join again with an open ticket: "
+                           "%s; call withdraw() on the device that made it",
+                           ", ".join(one.id[:_SHORT_CHARS] for one in result.open_tickets))
+        return result
 
     def decisions(self) -> list[Decision]:
         """The log: who decided what about whom, the oldest first. Also what was replaced since, or
@@ -230,7 +284,8 @@ class Members(_core.Space):
 
     def withdraw(self, invitation: str | Invitation) -> None:
         """Ends an invitation that this node made: one of `invitations()`, or the beginning of its
-        id. The devices that it let in stay."""
+        id. Its guests that this node has seen stay. Others are marked `withdrawn_ticket` in
+        access(), and an administrator's node revokes them."""
         text = invitation.id if isinstance(invitation, Invitation) else invitation
         if len(text) < _ID_CHARS:
             text = _whole(text, [one.id for one in self.invitations()], "invitation",
