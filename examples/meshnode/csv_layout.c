@@ -54,6 +54,7 @@ struct layout_trial {
     uint64_t excluded_line;     /* Of an excluded record with the names, or 0. */
     struct layout_record table; /* Start of the largest run of records of one width. */
     uint64_t table_rows, table_end_line;
+    uint64_t table_size; /* Separators in it. */
 };
 
 int csv_column(const struct text *names, size_t count, const char *name)
@@ -211,7 +212,7 @@ static struct layout_trial layout_try(const struct byte_reader *in, const struct
     struct layout_record record;
     struct layout_record run = {.count = 0};
     struct layout_scan scan;
-    uint64_t rows = 0; /* Of the run. */
+    uint64_t rows = 0; /* Of the run, without comments. */
     layout_scan_init(&scan, in, wanted, separator);
     while (!trial.settled && layout_next(&scan, &record)) {
         if (record.excluded) {
@@ -220,16 +221,17 @@ static struct layout_trial layout_try(const struct byte_reader *in, const struct
         }
         /* Of several comments, only the last can be a header. */
         if (record.count != run.count ||
-            (run.comment && rows == 1 && (record.comment || run.spaced != record.spaced))) {
+            (rows == 0 && (record.comment || run.spaced != record.spaced))) {
             run = record;
             rows = 0;
         }
-        rows++;
-        if (trial.table_rows == 0 ||
-            rows * (run.count - 1) > trial.table_rows * (trial.table.count - 1) ||
-            (trial.table.count == 1 && rows > trial.table_rows)) {
+        rows += record.comment ? 0 : 1;
+        const uint64_t size = rows * (run.count - 1);
+        if (trial.table.line == 0 || size > trial.table_size ||
+            (size == trial.table_size && rows > trial.table_rows)) {
             trial.table = run;
             trial.table_rows = rows;
+            trial.table_size = size;
             trial.table_end_line = record.line;
         }
         layout_consider(&trial, &record);
@@ -300,11 +302,6 @@ static char layout_named(const struct byte_reader *ahead)
     return after == '\n' || after == '\r' || (quoted && after == '"') ? text[at + 4] : '\0';
 }
 
-static uint64_t layout_table_size(const struct layout_trial *trial)
-{
-    return trial->table_rows > 0 ? trial->table_rows * (trial->table.count - 1) : 0;
-}
-
 /* Tries each separator. best: has the best header; widest: shows the largest table. */
 static void layout_try_all(const struct byte_reader *in, const struct csv_wanted *wanted,
                            struct layout_trial *best, struct layout_trial *widest)
@@ -316,14 +313,14 @@ static void layout_try_all(const struct byte_reader *in, const struct csv_wanted
     *widest = *best;
     for (size_t i = 1; separators[i] != '\0'; i++) {
         const struct layout_trial trial = layout_try(in, wanted, separators[i]);
-        const bool same_line = trial.header.line == best->header.line;
         const bool earlier = trial.header.line < best->header.line;
-        /* A settled header on an earlier line is never given up for a row that looks like one. */
-        const bool stands = best->settled && best->rank != RANK_NONE && !earlier && !same_line;
+        /* A settled header of several columns is not given up for a row that looks like one. */
+        const bool stands =
+            best->settled && best->header.filled > 1 && trial.header.line > best->header.line;
         if (!stands && (trial.rank > best->rank || (trial.rank == best->rank && earlier))) {
             *best = trial;
         }
-        if (layout_table_size(&trial) > layout_table_size(widest)) {
+        if (trial.table_size > widest->table_size) {
             *widest = trial;
         }
     }

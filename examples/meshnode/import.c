@@ -191,6 +191,7 @@ static int import_jsonl(struct import *import)
         import->line = reader.number;
         code = import_fail(import, MESHSYNC_E_INVALID, wrong);
     }
+    import->marked = reader.source.marked;
     line_reader_fini(&reader);
     return code;
 }
@@ -216,6 +217,7 @@ static int import_json(struct import *import)
         import->line = items.line;
         code = import_fail(import, MESHSYNC_E_INVALID, wrong);
     }
+    import->marked = bytes.source.marked;
     item_reader_fini(&items);
     byte_reader_fini(&bytes);
     return code;
@@ -340,6 +342,12 @@ static void import_warn(const struct import *import)
         cli_warn(ctx, "--replace has no effect on a %s: every row is added",
                  collection_type_name(type));
     }
+    if ((type == MESHSYNC_COUNTER || type == MESHSYNC_SET) && cli_given(&ctx->args, CLI_OPT_TTL)) {
+        cli_warn(ctx, "--ttl has no effect: counters and sets do not expire");
+    }
+    if (import->marked && import->encoding != NULL) {
+        cli_warn(ctx, "--encoding has no effect: the first bytes of the file show its encoding");
+    }
     if (import->commented_rows > 0) {
         cli_warn(
             ctx,
@@ -397,6 +405,10 @@ int cmd_import(struct cli_context *ctx, int argc, char **argv)
     }
     if (code != CLI_EXIT_DONE) {
         return code;
+    }
+    if ((info.type == MESHSYNC_COUNTER || info.type == MESHSYNC_SET) && import.target.ttl_ms != 0 &&
+        import.target.ttl_ms != MESHSYNC_TTL_NONE) {
+        return cli_usage(ctx, "counters and sets do not expire: omit --ttl; no row was committed");
     }
     seen_init(&import.seen, import.space, argv[1]);
     import.target.collection = argv[1];

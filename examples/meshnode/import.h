@@ -23,6 +23,7 @@ struct import {
     uint64_t replaced;       /* Rows that took the place of others, with --replace. */
     uint64_t titles;         /* Records above the names of the columns, or with these again. */
     uint64_t commented_rows; /* Rows that look like comments, below a header with comments. */
+    bool marked;             /* The input shows its own encoding. */
     bool untyped;            /* A table without a type column: every field is text. */
     bool progress_open;      /* The terminal shows a progress line without its newline. */
     bool sums;               /* The last row looks like sums of the others. */

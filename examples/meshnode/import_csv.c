@@ -466,6 +466,7 @@ int import_csv(struct import *import)
     const char *wrong = table_begin(&table, &bytes);
     code = wrong == NULL ? table_records(&table) : import_fail(import, MESHSYNC_E_INVALID, wrong);
     import->key = NULL; /* It may be of the table. */
+    import->marked = bytes.source.marked;
     table_fini(&table);
     byte_reader_fini(&bytes);
     return code;

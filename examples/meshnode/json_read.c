@@ -155,6 +155,12 @@ static json_t *read_word(struct json_in *in)
     if (*in->at == '}' || *in->at == ']' || *in->at == ',') {
         return read_wrong(in, "a value is missing, or there is a comma too many,");
     }
+    if (*in->at == '/' || *in->at == '#' || *in->at == '`') {
+        return read_wrong(in, "JSON has no comments or code fences: remove the one");
+    }
+    if (in->end - in->at >= 3 && (memcmp(in->at, "NaN", 3) == 0 || memcmp(in->at, "Inf", 3) == 0)) {
+        return read_wrong(in, "JSON has no NaN or Infinity: write null or a string");
+    }
     return read_wrong(in, "this is neither a number, \"text\", true, false, null, [ nor {");
 }
 

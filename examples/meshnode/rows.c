@@ -182,7 +182,15 @@ static bool row_exported(struct row_target *target, struct field_path *path, con
                          struct row_error *error)
 {
     json_t *value = json_object_get(row, "value");
+    const json_t *due = json_object_get(row, "due_ms");
     int64_t delta = 0;
+    if ((target->type == MESHSYNC_COUNTER || target->type == MESHSYNC_SET) && due != NULL &&
+        !json_is_null(due)) {
+        return row_wrong(error, "due_ms", "cannot apply: counters and sets do not expire");
+    }
+    if (target->type == MESHSYNC_SET && path->count > 1) {
+        return row_wrong(error, "field", "cannot apply: a set has no fields");
+    }
     switch ((meshsync_collection_type)target->type) {
     case MESHSYNC_REGISTER: return row_value(target, path, row, error);
     case MESHSYNC_COUNTER:

@@ -210,6 +210,20 @@ static const char *value_implied(const json_t *json, struct owned_value *out)
     return "is no JSON";
 }
 
+/* An integer, also with a fraction of zeros: programs that have only floats write 12.0. */
+static bool value_whole(const char *text, int64_t *integer)
+{
+    char digits[24];
+    const char *point = strchr(text, '.');
+    if (point == NULL || point[1] != '0' || point[1 + strspn(point + 1, "0")] != '\0' ||
+        (size_t)(point - text) >= sizeof digits) {
+        return parse_i64(text, integer);
+    }
+    memcpy(digits, text, (size_t)(point - text));
+    digits[point - text] = '\0';
+    return parse_i64(digits, integer);
+}
+
 static const char *value_of_number(const json_t *json, int32_t type, struct owned_value *out)
 {
     const char *text = json_number_text(json);
@@ -217,7 +231,10 @@ static const char *value_of_number(const json_t *json, int32_t type, struct owne
     out->value.type = type;
     if (type == MESHSYNC_VALUE_INT) {
         out->value.integer = json_integer_value(json);
-        bool good = json_is_integer(json) || (text != NULL && parse_i64(text, &out->value.integer));
+        /* Not in a string, where "1.000" may be a thousand. */
+        bool good = json_is_integer(json) ||
+                    (text != NULL &&
+                     (json_is_text(json) ? parse_i64 : value_whole)(text, &out->value.integer));
         return good ? NULL : "is no integer of 64 bits";
     }
     out->value.real = json_number_value(json);

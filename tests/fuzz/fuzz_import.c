@@ -2,8 +2,9 @@
 /*
  * Files that meshnode imports, and lines of a transaction: no bytes make the readers of CSV, JSON
  * and JSON lines, or the code that makes writes of their rows, go wrong; what a reader of CSV took
- * is the same after being written and read again, and so is JSON. The first byte says which, the
- * second how many bytes come at a time.
+ * is the same after being written and read again, and so is JSON. A header that was found has
+ * the wanted columns; a text for a spreadsheet comes back and starts no formula; escaped text has no
+ * control character. The first byte says which, the second how many bytes come at a time.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +12,7 @@
 #include "fuzz/kit.h"
 #include "fuzz/place.h"
 #include "meshnode/cells.h"
+#include "meshnode/escape.h"
 #include "meshnode/inputs.h"
 #include "meshnode/rows.h"
 
@@ -137,6 +139,88 @@ static void csv(struct memory_io *memory)
     msy_buf_fini(&twice);
 }
 
+/* The record on the line that the search reports is a header. */
+static void header(struct memory_io *memory, bool commented)
+{
+    static const char *const comments[] = {"#", "//", NULL};
+    const struct csv_wanted wanted = {.names = {"key"}, .comments = commented ? comments : NULL};
+    struct byte_reader bytes;
+    struct csv_reader reader;
+    struct io io;
+    const char *wrong = NULL;
+    kit_must(io_init(&io, &memory_ops, memory) && byte_reader_init(&bytes, &io, NULL));
+    const struct csv_layout layout = csv_layout_find(&bytes, &wanted);
+    kit_must(bytes.bytes == 0);
+    kit_must(layout.header != CSV_HEADER_AMBIGUOUS || layout.other_line < layout.line);
+    while (bytes.line < layout.line) {
+        kit_must(byte_peek(&bytes) != BYTES_END);
+        byte_skip_line(&bytes);
+    }
+    csv_reader_init(&reader, &bytes, layout.separator);
+    reader.comments = wanted.comments;
+    if (layout.header == CSV_HEADER_FOUND && csv_reader_next(&reader, &wrong) > 0) {
+        kit_must(reader.line == layout.line && layout.above < layout.line);
+        kit_must(csv_column(reader.fields, reader.fields_count, "key") >= 0);
+    }
+    csv_reader_fini(&reader);
+    byte_reader_fini(&bytes);
+    io_fini(&io);
+}
+
+static void sheet(meshsync_bytes text, char separator)
+{
+    static struct msy_alloc alloc;
+    struct msy_buf file;
+    struct sheet_row sheet_row = {.separator = separator, .first = true};
+    struct io io;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&file, &alloc, AGAIN_BYTES_MAX);
+    struct memory_io to = {.out = &file};
+    kit_must(io_init(&io, &memory_ops, &to));
+    const bool wrote = sheet_write_field(&io, &sheet_row, (const char *)text.data, text.len);
+    io_flush(&io);
+    if (wrote && !io.broken) {
+        struct byte_reader bytes = {.chunk = file.data, .len = file.len, .ended = true};
+        struct csv_reader reader;
+        const char *wrong = NULL;
+        for (size_t i = 0; i + 1 < file.len; i++) {
+            kit_must(memchr(",;\t\r\n", file.data[i], 5) == NULL ||
+                     !sheet_runs((const char *)file.data + i + 1, file.len - i - 1));
+        }
+        csv_reader_init(&reader, &bytes, separator);
+        kit_must(csv_reader_next(&reader, &wrong) == 1 && reader.fields_count == 1);
+        sheet_read_field(&reader.fields[0]);
+        kit_must(reader.fields[0].len == text.len &&
+                 memcmp(reader.fields[0].data, text.data, text.len) == 0);
+        csv_reader_fini(&reader);
+    }
+    io_fini(&io);
+    msy_buf_fini(&file);
+}
+
+/* Text that is written rather than read. */
+static void output(struct memory_io *memory)
+{
+    meshsync_bytes text = kit_take(&memory->input, (size_t)(memory->input.end - memory->input.at));
+    char library[64];
+    if (text.len == 0) {
+        return;
+    }
+    char *line = strndup((const char *)text.data, text.len);
+    char *safe = line != NULL ? escape_line(line) : NULL;
+    kit_must(safe != NULL);
+    const size_t span = escape_span(safe, strlen(safe));
+    kit_must(utf8_valid(safe, span) && (safe[span] == 0 || strcmp(safe + span, "\n") == 0));
+    msy_text_escape(line, library, sizeof library); /* The library has the same rules. */
+    kit_must(escape_span(library, strlen(library)) == strlen(library));
+    free(safe);
+    free(line);
+    text.len = utf8_prefix(text.data, text.len);
+    if (text.len > 0) {
+        sheet(text, ",;\t "[memory->part % 4]);
+    }
+}
+
 /* ---- JSON ---- */
 
 static void row(json_t *item, uint32_t number)
@@ -208,7 +292,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t which = kit_u8(&memory.input);
     memory.part = 1u + kit_u8(&memory.input);
     switch (which % 4) {
-    case 0: csv(&memory); break;
+    case 0:
+        csv(&(struct memory_io){.input = memory.input, .part = memory.part});
+        header(&(struct memory_io){.input = memory.input, .part = memory.part}, which % 8 == 4);
+        output(&memory);
+        break;
     case 1: items(&memory, false); break;
     case 2: items(&memory, true); break;
     case 3: lines(&memory, which); break;

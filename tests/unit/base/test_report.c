@@ -111,6 +111,27 @@ static void the_log_is_silent_unless_asked(void **state)
     assert_int_equal(heard.count, 2);
 }
 
+static void messages_have_no_control_characters(void **state)
+{
+    (void)state;
+    /* Newline, ESC, DEL, CSI, CSI as a raw byte, a right-to-left override and its end, U+2028. */
+    static const char text[] =
+        "\n\x1b\x7f\xc2\x9b\x9b\xe2\x80\xae\xe2\x80\xac\xe2\x80\xa8 \xc3\xbc";
+    static const char safe[] = "\\u000A\\u001B\\u007F\\u009B\\x9B\\u202E\\u202C\\u2028 \xc3\xbc";
+    struct heard heard = {0};
+    const struct msy_log log = {heard_write, &heard, MSY_LOG_INFO};
+    meshsync_error error;
+    char small[8];
+    msy_log_write(&log, MSY_LOG_INFO, "store", "%s", text);
+    assert_string_equal(heard.message, safe);
+    (void)msy_fail(&error, MESHSYNC_E_IO, "%s", text);
+    assert_string_equal(error.message, safe);
+    (void)msy_fail(&error, MESHSYNC_E_IO, "%s", safe);
+    assert_string_equal(error.message, safe);
+    msy_text_escape(text, small, sizeof small);
+    assert_string_equal(small, "\\u000A");
+}
+
 static void a_noted_assertion_is_counted(void **state)
 {
     (void)state;
@@ -128,6 +149,7 @@ int main(void)
         cmocka_unit_test(a_long_message_is_cut_between_characters),
         cmocka_unit_test(every_status_has_a_name_and_words),
         cmocka_unit_test(the_log_is_silent_unless_asked),
+        cmocka_unit_test(messages_have_no_control_characters),
         cmocka_unit_test(a_noted_assertion_is_counted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
