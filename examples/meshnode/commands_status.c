@@ -11,13 +11,13 @@
 static const char *const peer_states[] = {
     [MESHSYNC_PEER_IDLE] = "idle",         [MESHSYNC_PEER_DIALING] = "dialing",
     [MESHSYNC_PEER_GREETING] = "greeting", [MESHSYNC_PEER_SYNCING] = "syncing",
-    [MESHSYNC_PEER_LIVE] = "live",
+    [MESHSYNC_PEER_LIVE] = "live",         [MESHSYNC_PEER_REFUSED] = "refused",
 };
 
 static const char *peer_state_name(int32_t state)
 {
-    return state >= MESHSYNC_PEER_IDLE && state <= MESHSYNC_PEER_LIVE ? peer_states[state]
-                                                                      : "unknown";
+    return state >= MESHSYNC_PEER_IDLE && state <= MESHSYNC_PEER_REFUSED ? peer_states[state]
+                                                                         : "unknown";
 }
 
 struct stat_row {
@@ -66,7 +66,47 @@ static json_t *peer_error(const meshsync_peer_info *info)
     return error;
 }
 
-static json_t *peer_json(const meshsync_peer_info *info)
+/* Null for MESHSYNC_REFUSAL_NONE. */
+static json_t *refusal_json(const meshsync_refusal *refusal)
+{
+    if (refusal->reason == MESHSYNC_REFUSAL_NONE) {
+        return json_null();
+    }
+    const bool here = refusal->direction == MESHSYNC_REFUSED_HERE;
+    json_t *object = json_object();
+    if (!json_put(object, "space", json_string(refusal->space)) ||
+        !json_put(object, "direction", json_string(here ? "here" : "by-peer")) ||
+        !json_put(object, "reason", json_string(meshsync_refusal_name(refusal->reason))) ||
+        !json_put(object, "message", json_of_bytes(meshsync_bytes_of(refusal->message)))) {
+        json_decref(object);
+        return NULL;
+    }
+    return object;
+}
+
+/* False after the last refusal. */
+static bool peer_refusal(struct cli_context *ctx, const meshsync_peer_info *info, uint32_t index,
+                         meshsync_refusal *refusal)
+{
+    refusal->size = sizeof *refusal;
+    return index < info->refusals &&
+           meshsync_peer_refusal_at(ctx->node, info->id, index, refusal) == MESHSYNC_OK;
+}
+
+static json_t *peer_refusals(struct cli_context *ctx, const meshsync_peer_info *info)
+{
+    meshsync_refusal refusal;
+    json_t *array = json_array();
+    for (uint32_t i = 0; peer_refusal(ctx, info, i, &refusal); i++) {
+        if (json_array_append_new(array, refusal_json(&refusal)) != 0) {
+            json_decref(array);
+            return NULL;
+        }
+    }
+    return array;
+}
+
+static json_t *peer_json(struct cli_context *ctx, const meshsync_peer_info *info)
 {
     json_t *line = json_object();
     bool good =
@@ -84,7 +124,8 @@ static json_t *peer_json(const meshsync_peer_info *info)
         json_put(line, "bytes_in", json_of_u64(info->bytes_in)) &&
         json_put(line, "bytes_out", json_of_u64(info->bytes_out)) &&
         json_put(line, "last_heard_ms", json_of_u64(info->last_heard_ms)) &&
-        json_put(line, "error", peer_error(info));
+        json_put(line, "error", peer_error(info)) &&
+        json_put(line, "refusals", peer_refusals(ctx, info));
     if (!good) {
         json_decref(line);
         return NULL;
@@ -111,12 +152,18 @@ static void peer_print(struct cli_context *ctx, const meshsync_peer_info *info)
         io_printf(&ctx->io, "  lag %" PRIu64, info->lag_changes);
     }
     io_printf(&ctx->io, "  behind %" PRIu64, info->behind_changes);
-    if (info->last_error != MESHSYNC_OK) {
+    if (info->state == MESHSYNC_PEER_REFUSED && info->refusals == 0) {
+        io_printf(&ctx->io, "  %s", info->last_error_text);
+    } else if (info->state != MESHSYNC_PEER_REFUSED && info->last_error != MESHSYNC_OK) {
         io_printf(&ctx->io, "  last error: %s",
                   info->last_error_text[0] != '\0' ? info->last_error_text
                                                    : meshsync_strerror(info->last_error));
     }
     io_text(&ctx->io, "\n");
+    meshsync_refusal refusal;
+    for (uint32_t i = 0; peer_refusal(ctx, info, i, &refusal); i++) {
+        io_printf(&ctx->io, "  %s\n", refusal.message);
+    }
 }
 
 /* Each peer as a line, or appended to array when it is not NULL. */
@@ -134,9 +181,9 @@ static int peers_each(struct cli_context *ctx, json_t *array)
         }
         bool good = true;
         if (array != NULL) {
-            good = json_array_append_new(array, peer_json(&info)) == 0;
+            good = json_array_append_new(array, peer_json(ctx, &info)) == 0;
         } else if (ctx->json) {
-            good = json_line(ctx, peer_json(&info));
+            good = json_line(ctx, peer_json(ctx, &info));
         } else {
             peer_print(ctx, &info);
         }
@@ -166,6 +213,10 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
         if (status == MESHSYNC_OK) {
             status = meshsync_space_get_info(space, &info, &error);
         }
+        meshsync_refusal refusal = {.size = sizeof refusal};
+        if (status == MESHSYNC_OK) {
+            status = meshsync_space_refusal(space, &refusal, &error);
+        }
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
@@ -174,6 +225,7 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
             !json_put(item, "changes", json_of_u64(info.changes)) ||
             !json_put(item, "entries", json_of_u64(info.entries)) ||
             !json_put(item, "joined", json_boolean(info.joined != 0)) ||
+            !json_put(item, "refusal", refusal_json(&refusal)) ||
             !json_put(item, "clashes", json_of_u64(info.clashes)) ||
             !json_put(item, "readable_ms",
                       info.readable_ms != 0 ? json_of_u64(info.readable_ms) : json_null()) ||
@@ -186,6 +238,9 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
             print_bytes(ctx, meshsync_bytes_of(info.name));
             io_printf(&ctx->io, ": %" PRIu64 " changes, %" PRIu64 " entries%s\n", info.changes,
                       info.entries, info.joined ? "" : ", not admitted yet");
+            if (refusal.reason != MESHSYNC_REFUSAL_NONE) {
+                io_printf(&ctx->io, "  %s\n", refusal.message);
+            }
             if (info.clashes > 0) {
                 io_printf(&ctx->io,
                           "  %" PRIu64 " collections with clashes of type or view: 'meshnode "

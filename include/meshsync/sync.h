@@ -123,7 +123,11 @@ typedef enum meshsync_peer_state {
     MESHSYNC_PEER_DIALING = 1,  /**< Connecting. */
     MESHSYNC_PEER_GREETING = 2, /**< Handshake. */
     MESHSYNC_PEER_SYNCING = 3,  /**< In session, fetching. */
-    MESHSYNC_PEER_LIVE = 4      /**< In session, nothing left to fetch. */
+    MESHSYNC_PEER_LIVE = 4,     /**< In session, nothing left to fetch, and at least one space is
+                                     synced in both directions. */
+    MESHSYNC_PEER_REFUSED = 5   /**< In session, but no space is synced in both directions: see
+                                     meshsync_peer_refusal_at(). Programs built against a release
+                                     before 0.3 get MESHSYNC_PEER_SYNCING instead. */
 } meshsync_peer_state;
 
 /** What this node knows of a peer. Set size first. */
@@ -141,7 +145,8 @@ typedef struct meshsync_peer_info {
     uint64_t spaces;                          /**< Number of common spaces. */
     int32_t state;                            /**< enum meshsync_peer_state. */
     int32_t outbound;                         /**< 1: this node dialled the peer. */
-    meshsync_status last_error;               /**< Why the last attempt or session ended. */
+    meshsync_status last_error;               /**< Why the last attempt or session ended, or
+                                                   MESHSYNC_E_REFUSED for a refused peer. */
     int32_t has_id;                           /**< 1: id is known. */
     uint8_t id[MESHSYNC_NODE_ID_BYTES];       /**< Its node id. */
     char address[MESHSYNC_ADDRESS_BYTES_MAX]; /**< The peer's address, zero-terminated. */
@@ -152,6 +157,7 @@ typedef struct meshsync_peer_info {
     uint64_t out_bytes_per_s; /**< The same for the direction to the peer. */
     uint64_t space_version;   /**< Highest version of spaces that both nodes can share; 0: there is
                                    no session. */
+    uint64_t refusals;        /**< Number of refusals in this session. Since 0.3. */
 } meshsync_peer_info;
 
 /**
@@ -164,6 +170,79 @@ typedef struct meshsync_peer_info {
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_peer_at(meshsync_node *node,
                                                                  uint32_t index,
                                                                  meshsync_peer_info *info);
+
+/** Why a device is not sent the data of a space. Later releases may add reasons. */
+typedef enum meshsync_refusal_reason {
+    MESHSYNC_REFUSAL_NONE = 0,           /**< The device is admitted. */
+    MESHSYNC_REFUSAL_NOT_SYNCED = 1,     /**< It has joined, but not yet synced with a member. */
+    MESHSYNC_REFUSAL_UNSPECIFIED = 2,    /**< The peer gave no reason, as releases before 0.3. */
+    MESHSYNC_REFUSAL_STILL_JOINING = 3,  /**< The refusing node does not know the members yet. */
+    MESHSYNC_REFUSAL_UNKNOWN_DEVICE = 4, /**< The refusing node has no record of its admission. */
+    MESHSYNC_REFUSAL_OUTDATED = 5,       /**< Its release does not support the space version. */
+    MESHSYNC_REFUSAL_TICKET_UNKNOWN = 6, /**< The refusing node has no record of its ticket. */
+    MESHSYNC_REFUSAL_PENDING = 7,        /**< Its limited-use ticket needs a member's decision. */
+    MESHSYNC_REFUSAL_TICKET_USED_UP = 8, /**< Its ticket has admitted all the devices it may. */
+    MESHSYNC_REFUSAL_TICKET_EXPIRED = 9, /**< Its ticket has expired. */
+    MESHSYNC_REFUSAL_TICKET_WITHDRAWN = 10, /**< Its ticket was withdrawn. */
+    MESHSYNC_REFUSAL_INVITER = 11,          /**< The maker of its ticket may not invite. */
+    MESHSYNC_REFUSAL_REMOVED = 12           /**< An administrator removed it. */
+} meshsync_refusal_reason;
+
+/** Whose judgement a refusal is. */
+typedef enum meshsync_refusal_direction {
+    MESHSYNC_REFUSED_HERE = 1,   /**< This node's, by its own records. */
+    MESHSYNC_REFUSED_BY_PEER = 2 /**< A peer's. This node cannot verify the reason. */
+} meshsync_refusal_direction;
+
+/** A refusal of a peer by this node, or of this node. Set size first. */
+typedef struct meshsync_refusal {
+    size_t size;                                    /**< sizeof, set by the caller. */
+    int32_t reason;                                 /**< enum meshsync_refusal_reason. */
+    int32_t direction;                              /**< enum meshsync_refusal_direction. */
+    uint8_t peer[MESHSYNC_NODE_ID_BYTES];           /**< The peer involved; zeros if none is. */
+    char space[MESHSYNC_NAME_BYTES_MAX + 1];        /**< Local name of the space. */
+    uint8_t reserved[7];                            /**< 0. */
+    char message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< The cause and the remedy. */
+} meshsync_refusal;
+
+/**
+ * Get a refusal in the session with a peer by its index, from 0. Each common space has up to two,
+ * one for each direction. Both nodes reconsider them whenever their records change.
+ *
+ * @param[in] peer  Its node id, as in meshsync_peer_info.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_END  The index is after the last refusal, or there is no such session.
+ * @threads Any. Reads the store.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_peer_refusal_at(meshsync_node *node, const uint8_t peer[MESHSYNC_NODE_ID_BYTES],
+                         uint32_t index, meshsync_refusal *refusal);
+
+/**
+ * Get the reason why this device is not admitted to a space, or MESHSYNC_REFUSAL_NONE and an empty
+ * message. The node need not be started: the last reason that a peer gave survives a restart. Waits
+ * that time out give the same message.
+ *
+ * Commits fail with MESHSYNC_E_REFUSED once the device has verified its removal, or has lost the
+ * membership that its ticket gave it. In all other cases they succeed, the first one logs a warning,
+ * and they reach other devices once this one is admitted.
+ *
+ * @threads Any. Reads the store.
+ * @since 0.3
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_refusal(meshsync_space *space,
+                                                                       meshsync_refusal *refusal,
+                                                                       meshsync_error *error);
+
+/**
+ * Get the static name of a reason, such as "ticket-expired".
+ *
+ * @threads Any.
+ * @since 0.3
+ */
+MESHSYNC_API const char *meshsync_refusal_name(int32_t reason);
 
 /** State of a member of the mesh, as this node sees it. */
 typedef enum meshsync_member_state {

@@ -75,6 +75,29 @@ static meshsync_status sync_check_info(meshsync_node **node, const void *info)
     return status == MESHSYNC_OK ? msy_check_given(info, "info", NULL) : status;
 }
 
+static meshsync_status sync_refusal_at(meshsync_node *node, const uint8_t *peer, uint32_t index,
+                                       meshsync_refusal *refusal)
+{
+    meshsync_space *space = NULL;
+    meshsync_error text = {.status = MESHSYNC_OK};
+    uint32_t number = 0;
+    memcpy(refusal->peer, peer, sizeof refusal->peer);
+    meshsync_status status = msy_network_refusal_at(node->network, index, &number, refusal);
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_by_number(node, number, &space, NULL);
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status; /* Erased meanwhile. */
+    }
+    (void)msy_fail(&text, MESHSYNC_E_REFUSED, "%s in \"%s\": %s",
+                   refusal->direction == MESHSYNC_REFUSED_HERE ? "this device refuses the peer"
+                                                               : "the peer refuses this device",
+                   space->name, msy_refusal_text(refusal->reason));
+    memcpy(refusal->space, space->name, sizeof refusal->space);
+    memcpy(refusal->message, text.message, sizeof refusal->message);
+    return MESHSYNC_OK;
+}
+
 meshsync_status meshsync_peer_at(meshsync_node *node, uint32_t index, meshsync_peer_info *info)
 {
     meshsync_peer_info full;
@@ -85,8 +108,63 @@ meshsync_status meshsync_peer_at(meshsync_node *node, uint32_t index, meshsync_p
     memset(&full, 0, sizeof full);
     full.size = sizeof full;
     status = msy_network_peer_at(node->network, index, &full);
+    if (status == MESHSYNC_OK && full.state == MESHSYNC_PEER_REFUSED) {
+        meshsync_refusal first = {.message = "no space in common"};
+        (void)sync_refusal_at(node, full.id, 0, &first); /* Without one the message stays. */
+        full.last_error = MESHSYNC_E_REFUSED;
+        memcpy(full.last_error_text, first.message, sizeof full.last_error_text);
+        if (info->size <= offsetof(meshsync_peer_info, refusals)) {
+            full.state = MESHSYNC_PEER_SYNCING; /* The caller may index a table with the state. */
+        }
+    }
     return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", NULL)
                                  : status;
+}
+
+meshsync_status meshsync_peer_refusal_at(meshsync_node *node,
+                                         const uint8_t peer[MESHSYNC_NODE_ID_BYTES], uint32_t index,
+                                         meshsync_refusal *refusal)
+{
+    meshsync_refusal full = {.size = sizeof full};
+    meshsync_status status = sync_check_info(&node, refusal);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(peer, "peer", NULL);
+    }
+    if (status == MESHSYNC_OK) {
+        status = sync_refusal_at(node, peer, index, &full);
+    }
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(refusal, &full, sizeof full, "refusal", NULL)
+               : status;
+}
+
+meshsync_status meshsync_space_refusal(meshsync_space *space, meshsync_refusal *refusal,
+                                       meshsync_error *error)
+{
+    meshsync_refusal full = {.size = sizeof full};
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(refusal, "refusal", error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_wait_refusal(space->node, space->number, &full);
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(refusal, &full, sizeof full, "refusal", error)
+               : msy_fail(error, status, "the members of \"%s\": %s", space->name,
+                          meshsync_strerror(status));
+}
+
+const char *meshsync_refusal_name(int32_t reason)
+{
+    static const char names[][17] = {"none",           "not-synced",       "unspecified",
+                                     "still-joining",  "unknown-device",   "outdated",
+                                     "ticket-unknown", "pending",          "ticket-used-up",
+                                     "ticket-expired", "ticket-withdrawn", "inviter",
+                                     "removed"};
+    const bool known = reason >= 0 && reason <= MESHSYNC_REFUSAL_REMOVED;
+    return names[known ? reason : MESHSYNC_REFUSAL_UNSPECIFIED];
 }
 
 meshsync_status meshsync_node_meter(meshsync_node *node, meshsync_metered metered,

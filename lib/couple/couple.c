@@ -23,6 +23,18 @@ static meshsync_status port_may_join(void *user, struct msy_store_txn *txn, uint
     return msy_judges_may_join((struct msy_judges *)user, txn, space, claim, may);
 }
 
+static meshsync_status port_refusal(void *user, struct msy_store_txn *txn, uint32_t space,
+                                    const struct msy_join_claim *claim, int32_t *reason,
+                                    bool *blank)
+{
+    uint64_t genesis = 0;
+    meshsync_status status = msy_access_genesis(txn, space, &genesis);
+    *blank = genesis == 0;
+    return status == MESHSYNC_OK
+               ? msy_refusal_of((struct msy_judges *)user, txn, space, claim, reason)
+               : status;
+}
+
 static meshsync_status port_removal(void *user, struct msy_store_txn *txn, uint32_t space,
                                     const uint8_t device[32], uint64_t *lsn)
 {
@@ -91,6 +103,7 @@ struct msy_mesh_ports msy_couple_ports(struct msy_judges *judges)
 {
     return (struct msy_mesh_ports){.is_member = port_is_member,
                                    .may_join = port_may_join,
+                                   .refusal = port_refusal,
                                    .removal = port_removal,
                                    .may_delete = port_may_delete,
                                    .digest = port_digest,
@@ -144,9 +157,11 @@ bool msy_couple_to_replica(const struct msy_mesh_effect *effect, struct msy_repl
         [MSY_MESH_LOAD_NAMES] = MSY_REPLICA_NAMES,
         [MSY_MESH_LOAD_DEAD] = MSY_REPLICA_DEAD,
         [MSY_MESH_LOAD_SETTLED] = MSY_REPLICA_SETTLED,
+        [MSY_MESH_LOAD_REFUSAL] = MSY_REPLICA_REFUSAL,
     };
     bool submit = effect->type == MSY_MESH_SUBMIT;
-    *event = (struct msy_replica_event){.type = submit ? loads[effect->load] : MSY_REPLICA_REMEMBER,
+    bool loaded = submit || effect->load == MSY_MESH_LOAD_REFUSAL;
+    *event = (struct msy_replica_event){.type = loaded ? loads[effect->load] : MSY_REPLICA_REMEMBER,
                                         .space = effect->space,
                                         .early = submit && effect->early ? 1 : 0,
                                         .bytes = effect->bytes};

@@ -47,8 +47,9 @@ enum msy_space_row {
     MSY_SPACE_ROW_CHANGES = 2, /* be64: number of the space's changes in the log. */
     MSY_SPACE_ROW_FLOOR = 3,   /* struct msy_floor (log/floor.h); none: nothing was forgotten. */
     MSY_SPACE_ROW_DEAD = 4,    /* be64: how many ops are noted as dead. */
-    MSY_SPACE_ROW_ACCESS = 6   /* be64: last LSN when records about who may do what changed; only
+    MSY_SPACE_ROW_ACCESS = 6,  /* be64: last LSN when records about who may do what changed; only
                                   in version 2. */
+    MSY_SPACE_ROW_REFUSAL = 7  /* struct msy_refusal_note (state/refusal.h); usually absent. */
 };
 
 /* Rows of the names table: be32 space, then one of these. */

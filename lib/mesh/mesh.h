@@ -37,6 +37,9 @@ meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const st
                                  bool *lacking);
 /* Peers for display, by index; E_END past the last. */
 meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync_peer_info *info);
+/* Gets the reason, direction and space of a refusal in the session with refusal->peer; E_END. */
+meshsync_status msy_mesh_refusal_at(struct msy_mesh *mesh, uint32_t index, uint32_t *space,
+                                    meshsync_refusal *refusal);
 /* Members of the mesh, as known here, in the order of their ids; E_END past the last. */
 meshsync_status msy_mesh_member_at(struct msy_mesh *mesh, uint32_t index,
                                    meshsync_member_info *info);

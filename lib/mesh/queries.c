@@ -16,7 +16,17 @@ static int32_t show_state(const struct msy_mesh_link *link)
     case MSY_LINK_STATE_COUNT: return MESHSYNC_PEER_IDLE;
     case MSY_LINK_LIVE: break;
     }
-    return msy_sync_is_through(link) ? MESHSYNC_PEER_LIVE : MESHSYNC_PEER_SYNCING;
+    bool undecided = !link->listed;
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        undecided = undecided || !link->channels[i]->has_theirs;
+    }
+    if (!msy_sync_is_through(link)) {
+        return MESHSYNC_PEER_SYNCING;
+    }
+    if (msy_channels_open(link)) {
+        return MESHSYNC_PEER_LIVE;
+    }
+    return undecided ? MESHSYNC_PEER_SYNCING : MESHSYNC_PEER_REFUSED;
 }
 
 static void show_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
@@ -37,6 +47,8 @@ static void show_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
         memcpy(info->id, link->device, sizeof info->id);
     }
     for (uint32_t i = 0; i < link->channels_count; i++) {
+        info->refusals += link->channels[i]->refuses != MESHSYNC_REFUSAL_NONE ? 1 : 0;
+        info->refusals += link->channels[i]->refused != MESHSYNC_REFUSAL_NONE ? 1 : 0;
         if (link->channels[i]->state == MSY_CHANNEL_OPEN) {
             info->spaces += 1;
             info->behind_changes += msy_sync_behind(mesh, link->channels[i]);
@@ -57,6 +69,22 @@ meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync
     }
     index -= mesh->links_count;
     return msy_presence_address_at(mesh, index, info);
+}
+
+meshsync_status msy_mesh_refusal_at(struct msy_mesh *mesh, uint32_t index, uint32_t *space,
+                                    meshsync_refusal *refusal)
+{
+    const struct msy_mesh_link *link = msy_session_with(mesh, refusal->peer, NULL);
+    for (uint32_t i = 0; link != NULL && i < 2 * link->channels_count; i++) {
+        const struct msy_channel *channel = link->channels[i / 2];
+        refusal->reason = i % 2 == 0 ? channel->refuses : channel->refused;
+        if (refusal->reason != MESHSYNC_REFUSAL_NONE && index-- == 0) {
+            refusal->direction = i % 2 == 0 ? MESHSYNC_REFUSED_HERE : MESHSYNC_REFUSED_BY_PEER;
+            *space = channel->space;
+            return MESHSYNC_OK;
+        }
+    }
+    return MESHSYNC_E_END;
 }
 
 meshsync_status msy_mesh_member_at(struct msy_mesh *mesh, uint32_t index,

@@ -10,9 +10,10 @@
 #include <string.h>
 
 #include "mesh/closing.h"
+#include "mesh/refusals.h"
 #include "peer/peer.h"
 #include "presence/presence.h"
-#include "secure/ticket.h"
+#include "secure/claim.h"
 #include "sync/sync.h"
 
 enum {
@@ -57,20 +58,25 @@ static struct msy_mesh_space *space_open(struct msy_mesh *mesh, uint32_t number)
     return NULL;
 }
 
+static void spaces_shut(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                        struct msy_channel *channel)
+{
+    if (channel->has_ours) {
+        const uint64_t number = channel->ours;
+        msy_session_numbers(mesh, link, MSY_MESSAGE_SHUT, &number, 1);
+    }
+    msy_channel_remove(mesh, link, channel);
+}
+
 /* The space is no longer ours to offer. */
 static void space_leave(struct msy_mesh *mesh, const struct msy_mesh_space *space)
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         struct msy_mesh_link *link = mesh->links[i];
         struct msy_channel *channel = msy_channel_find(link, space->number);
-        if (link->state != MSY_LINK_LIVE || channel == NULL) {
-            continue;
+        if (link->state == MSY_LINK_LIVE && channel != NULL) {
+            spaces_shut(mesh, link, channel);
         }
-        if (channel->has_ours) {
-            const uint64_t number = channel->ours;
-            msy_session_numbers(mesh, link, MSY_MESSAGE_SHUT, &number, 1);
-        }
-        msy_channel_remove(mesh, link, channel);
     }
 }
 
@@ -116,15 +122,20 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
             continue;
         }
         msy_roll_look(mesh, txn, space);
-        if (space->joining != row.joining) {
+        const bool ticket =
+            space->joining != row.joining ||
+            memcmp(space->invite_seed, row.invite_seed, sizeof row.invite_seed) != 0;
+        const uint32_t needs =
+            (row.version == 2 ? MSY_FEATURE_SECOND : 0U) | (row.totals ? MSY_FEATURE_TOTALS : 0U);
+        space->ticket += ticket ? 1 : 0;
+        if (ticket || (space->version != 0 && space->needs != needs)) {
             msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms);
         }
         space->seen = true;
         space->joining = row.joining;
         space->newcomer = space->newcomer || row.joining;
         space->version = row.version;
-        space->needs =
-            (row.version == 2 ? MSY_FEATURE_SECOND : 0U) | (row.totals ? MSY_FEATURE_TOTALS : 0U);
+        space->needs = needs;
         memcpy(space->id, row.id, sizeof space->id);
         memcpy(space->discovery, row.discovery, sizeof space->discovery);
         memcpy(space->invite_seed, row.invite_seed, sizeof space->invite_seed);
@@ -231,38 +242,8 @@ void msy_spaces_offer(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 /* --- letting in ------------------------------------------------------------------------------ */
 
-static meshsync_status spaces_lets_in(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                      const struct msy_mesh_link *link,
-                                      const struct msy_channel *channel,
-                                      const struct msy_mesh_space *space, bool *may)
-{
-    const struct msy_mesh_ports *ports = &mesh->ports;
-    /* A peer that proves to a newcomer that it knows the discovery secret may tell it the space. */
-    *may = space->joining;
-    if (*may) {
-        return MESHSYNC_OK;
-    }
-    meshsync_status status = ports->is_member(ports->user, txn, space->number, link->device, may);
-    if (status == MESHSYNC_OK && !*may && channel->has_invite) {
-        const struct msy_join_claim claim = {.device = link->device,
-                                             .invite = channel->invite,
-                                             .proof = channel->proof,
-                                             .at_ms = mesh->unix_ms};
-        status = ports->may_join(ports->user, txn, space->number, &claim, may);
-    }
-    if (status == MESHSYNC_E_STORE_CORRUPT) {
-        /* The members cannot be read. All stays as it is until the record is mended, for which a
-         * session may be needed. Then this is checked again. */
-        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh", "link %u: the members of space %u: %s",
-                      link->number, space->number, meshsync_strerror(status));
-        *may = msy_channel_is(channel, MSY_WAY_OUT);
-        status = MESHSYNC_OK;
-    }
-    return status;
-}
-
 static meshsync_status spaces_put_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                       const struct msy_channel *channel,
+                                       struct msy_channel *channel,
                                        const struct msy_mesh_space *space, struct msy_open open)
 {
     uint8_t id[MSY_BLIND_BYTES];
@@ -270,15 +251,11 @@ static meshsync_status spaces_put_open(struct msy_mesh *mesh, struct msy_mesh_li
     uint8_t proof[MSY_SIGN_BYTES];
     open.channel = channel->ours;
     open.id = id;
+    open.reason = (link->features & MSY_FEATURE_REASONS) != 0 ? channel->refuses : 0;
+    channel->ticket = space->ticket;
     spaces_blind(link, space, !link->accepted, id);
     if (space->joining) {
-        struct msy_ticket ticket;
-        memset(&ticket, 0, sizeof ticket);
-        memcpy(ticket.space, space->id, sizeof ticket.space);
-        memcpy(ticket.invite_seed, space->invite_seed, sizeof ticket.invite_seed);
-        msy_sign_public(invite, space->invite_seed);
-        msy_ticket_prove(&ticket, mesh->device, proof);
-        msy_ticket_wipe(&ticket);
+        msy_claim_make(space->id, space->invite_seed, mesh->device, invite, proof);
         open.invite = invite;
         open.proof = proof;
     }
@@ -291,21 +268,27 @@ static uint64_t spaces_removal(const struct msy_mesh *mesh, struct msy_store_txn
 {
     const struct msy_mesh_ports *ports = &mesh->ports;
     uint64_t lsn = 0;
-    if (space->version != 2 || space->joining || ports->removal == NULL ||
+    if (space->version != 2 || ports->removal == NULL ||
         ports->removal(ports->user, txn, space->number, link->device, &lsn) != MESHSYNC_OK) {
         return 0;
     }
     return lsn;
 }
 
-/* What the peer says is heard when it lets us in. But of a newcomer that is not let in, whose
- * invitation may be over, no record is taken, whatever time it bears; and nothing of a device that
- * was put out, unless it objects. */
+/* We listen to a peer that grants us access, with two exceptions. Nothing is taken from a newcomer
+ * whose ticket may be invalid, whatever timestamp its member record bears; and nothing from a
+ * removed device. Either is heard if it objects, because it then holds records that we lack. A
+ * joining node knows few tickets, so it also listens to the holder of an unknown one. */
 static void spaces_hear(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                        struct msy_channel *channel, bool may, bool out)
+                        struct msy_channel *channel, const struct msy_mesh_space *space,
+                        int32_t reason)
 {
+    const bool may = reason == MESHSYNC_REFUSAL_NONE;
+    const bool out = reason == MESHSYNC_REFUSAL_REMOVED;
+    const bool unknown = reason == MESHSYNC_REFUSAL_TICKET_UNKNOWN;
     channel->objects = channel->objects && !may;
-    bool unheard = (channel->has_invite && !may) || (out && !channel->objects);
+    bool unheard = channel->has_invite ? !may && !(unknown && (channel->objects || space->joining))
+                                       : out && !channel->objects;
     bool hears = channel->grants && !unheard;
     if (channel->unheard && hears) {
         /* It has told, and would not tell again in this session. */
@@ -313,11 +296,9 @@ static void spaces_hear(struct msy_mesh *mesh, struct msy_mesh_link *link,
         return;
     }
     if (unheard && !channel->unheard && !out) {
-        msy_log_write(
-            mesh->log, MSY_LOG_WARN, "mesh",
-            "link %u: a newcomer is not let into space %u: its ticket has expired, or the "
-            "invitation is not known here",
-            link->number, channel->space);
+        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
+                      "link %u: a newcomer is not let into space %u: the list of peers says why",
+                      link->number, channel->space);
     }
     channel->unheard = unheard;
     if (hears && !msy_channel_is(channel, MSY_WAY_IN)) {
@@ -329,40 +310,14 @@ static void spaces_hear(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
 }
 
-/* Says whether the peer is let in, when that is new to it or must be said again, and begins or ends
- * to tell it of the space. */
-static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                    struct msy_mesh_link *link, struct msy_channel *channel,
-                                    const struct msy_mesh_space *space, bool again)
+/* Sends the OPEN, and begins or ends to tell the peer of the space. */
+static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                       struct msy_mesh_link *link, struct msy_channel *channel,
+                                       struct msy_mesh_space *space, bool objects)
 {
-    bool may = false;
-    bool was = msy_channel_is(channel, MSY_WAY_OUT);
-    meshsync_status status = spaces_lets_in(mesh, txn, link, channel, space, &may);
+    const bool may = channel->refuses == MESHSYNC_REFUSAL_NONE;
+    const bool was = msy_channel_is(channel, MSY_WAY_OUT);
     const uint64_t removal = may ? 0 : spaces_removal(mesh, txn, link, space);
-    if (status == MESHSYNC_OK) {
-        spaces_hear(mesh, link, channel, may, removal != 0);
-    }
-    if (may && !spaces_speak(link, space)) {
-        may = false;
-        if (was || !channel->has_ours) {
-            msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
-                          "link %u: the peer gets no data of space %u, which has version 2: update "
-                          "meshsync there",
-                          link->number, space->number);
-        }
-    }
-    if (status != MESHSYNC_OK || link->state != MSY_LINK_LIVE) {
-        return status;
-    }
-    msy_introduce_let_in(channel, may, channel->grants);
-    const bool objects = may && msy_introduce_objects(mesh, txn, channel);
-    if (objects && was) { /* It has not heard what we told, so we begin again. */
-        msy_channel_close_out(mesh, channel);
-        was = false;
-    }
-    if (may == was && channel->has_ours && !again) {
-        return MESHSYNC_OK;
-    }
     if (!channel->has_ours) {
         channel->has_ours = true;
         channel->ours = link->ours_next;
@@ -375,8 +330,8 @@ static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn 
          * an answer to nothing. */
         channel->fence = msy_session_fence(mesh, link);
     }
-    status = spaces_put_open(mesh, link, channel, space,
-                             (struct msy_open){.grant = may, .objects = objects});
+    meshsync_status status = spaces_put_open(mesh, link, channel, space,
+                                             (struct msy_open){.grant = may, .objects = objects});
     if (status == MESHSYNC_OK && removal != 0 && spaces_speak(link, space)) {
         status = msy_introduce_removal(mesh, txn, link, channel, removal);
     }
@@ -394,6 +349,54 @@ static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn 
     return MESHSYNC_OK;
 }
 
+/* Decides whether the peer is served and heard. Announces the result if asked to do so again, or if
+ * anything that our last OPEN said has changed. */
+static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                    struct msy_mesh_link *link, struct msy_channel *channel,
+                                    struct msy_mesh_space *space, bool again)
+{
+    int32_t reason = MESHSYNC_REFUSAL_NONE;
+    meshsync_status status = msy_refusals_judge(mesh, txn, link, channel, space, &reason);
+    if (status == MESHSYNC_OK) {
+        spaces_hear(mesh, link, channel, space, reason);
+    }
+    if (status != MESHSYNC_OK || link->state != MSY_LINK_LIVE) {
+        return status;
+    }
+    if (reason == MESHSYNC_REFUSAL_NONE && !spaces_speak(link, space)) {
+        reason = MESHSYNC_REFUSAL_OUTDATED;
+        if (channel->refuses != reason) {
+            msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
+                          "link %u: the peer gets no data of space %u, which has version 2: update "
+                          "meshsync there",
+                          link->number, space->number);
+        }
+    }
+    const bool may = reason == MESHSYNC_REFUSAL_NONE;
+    msy_introduce_let_in(channel, may, channel->grants);
+    const bool objects = may && msy_introduce_objects(mesh, txn, channel, space);
+    if (objects && msy_channel_is(channel, MSY_WAY_OUT)) {
+        msy_channel_close_out(mesh, channel); /* It has not heard what we told: begin again. */
+    }
+    again = again || objects || !channel->has_ours || channel->refuses != reason ||
+            channel->ticket != space->ticket;
+    channel->refuses = (uint8_t)reason;
+    if (!may) {
+        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + MSY_RECONSIDER_MS);
+    }
+    return again ? spaces_announce(mesh, txn, link, channel, space, objects) : MESHSYNC_OK;
+}
+
+/* A release before 0.3 does not say when it stops joining, so the ticket that it showed may be out
+ * of date. A new channel makes it send a new OPEN. */
+static bool spaces_is_stale(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                            const struct msy_channel *channel)
+{
+    return (link->features & MSY_FEATURE_REASONS) == 0 && channel->has_invite && channel->unheard &&
+           channel->grants && channel->refuses != MESHSYNC_REFUSAL_REMOVED &&
+           mesh->now_ms - channel->opened_ms >= MSY_RECONSIDER_MS;
+}
+
 bool msy_spaces_reopen(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     struct msy_store_txn *txn = NULL;
@@ -405,7 +408,7 @@ bool msy_spaces_reopen(struct msy_mesh *mesh, struct msy_mesh_link *link)
         status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     }
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK && link->state == MSY_LINK_LIVE; i++) {
-        const struct msy_mesh_space *space = mesh->spaces[i];
+        struct msy_mesh_space *space = mesh->spaces[i];
         joins = joins || space->joining;
         if (space->joining || !spaces_speak(link, space) ||
             !msy_since_met(mesh, txn, link, space->number)) {
@@ -430,9 +433,17 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
     for (uint32_t i = 0; i < mesh->links_count && status == MESHSYNC_OK; i++) {
         struct msy_mesh_link *link = mesh->links[i];
         struct msy_channel *channel = msy_channel_find(link, space->number);
-        if (link->state == MSY_LINK_LIVE && channel != NULL) {
-            status = spaces_judge(mesh, txn, link, channel, space, false);
+        if (link->state != MSY_LINK_LIVE || channel == NULL) {
+            continue;
         }
+        status = spaces_judge(mesh, txn, link, channel, space, false);
+        if (link->state == MSY_LINK_LIVE && spaces_is_stale(mesh, link, channel)) {
+            spaces_shut(mesh, link, channel);
+            msy_spaces_offer(mesh, link);
+        }
+    }
+    if (status == MESHSYNC_OK) {
+        msy_refusals_report(mesh, txn, space);
     }
     msy_store_abort(txn);
     msy_mesh_fail(mesh, status);
@@ -491,6 +502,7 @@ meshsync_status msy_spaces_on_list(struct msy_mesh *mesh, struct msy_mesh_link *
     if (!msy_message_get_spaces(content, &ids, &count)) {
         return MESHSYNC_E_PROTOCOL;
     }
+    link->listed = true;
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     for (uint32_t i = 0; i < link->expected_count && status == MESHSYNC_OK && count > 0 &&
                          link->state == MSY_LINK_LIVE;
@@ -551,7 +563,12 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
     }
     link->opened = true;
     channel->grants = open.grant;
-    if (open.objects && !channel->has_invite) { /* It tells everything again. */
+    channel->opened_ms = mesh->now_ms;
+    channel->refused = open.grant ? MESHSYNC_REFUSAL_NONE : MESHSYNC_REFUSAL_UNSPECIFIED;
+    if (open.reason > MESHSYNC_REFUSAL_UNSPECIFIED && open.reason <= MESHSYNC_REFUSAL_REMOVED) {
+        channel->refused = open.reason;
+    }
+    if (open.objects) { /* It tells everything again. */
         channel->objects = true;
         channel->unheard = false;
     }
@@ -559,8 +576,13 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
     if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE) {
         status = spaces_judge(mesh, txn, link, channel, space, false);
     }
-    if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE && !open.grant) {
+    /* A joining node serves nobody until it has caught up, and its ticket may expire meanwhile. */
+    if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE &&
+        (!open.grant || (space->joining && !msy_channel_is(channel, MSY_WAY_OUT)))) {
         status = msy_introduce_send(mesh, txn, link, channel, space);
+    }
+    if (status == MESHSYNC_OK && (!open.grant || msy_refusals_noted(txn, space))) {
+        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + MSY_RECHECK_MS);
     }
     msy_store_abort(txn);
     return status;

@@ -83,6 +83,13 @@ meshsync_status msy_round_run(meshsync_node *node, uint64_t bytes_max, uint64_t 
     if (status == MESHSYNC_OK && round.peers == 0) {
         status = msy_fail(error, MESHSYNC_E_TIMEOUT, "nobody was there to sync with");
     }
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0;
+         status == MESHSYNC_E_TIMEOUT && msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        if (msy_wait_explain(node, space->number, error)) {
+            break;
+        }
+    }
     report->in_bytes = round.in_bytes;
     report->out_bytes = round.out_bytes;
     report->peers = round.peers;

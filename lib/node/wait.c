@@ -78,6 +78,37 @@ static meshsync_status wait_held(meshsync_node *node, uint32_t space, const stru
     return status == MESHSYNC_E_UNREACHABLE ? MESHSYNC_OK : status;
 }
 
+/* ---- Why a wait fails ---- */
+
+meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_refusal *refusal)
+{
+    const struct msy_join_claim self = {.device = node->id,
+                                        .at_ms = msy_clock_unix_of(node->notices.clock)};
+    struct msy_spaces *spaces = &node->spaces;
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(node, &txn, NULL);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    (void)pthread_mutex_lock(&spaces->judging);
+    spaces->judges.alloc = &node->alloc;
+    status = msy_refusal_own(&spaces->judges, txn, space, &self, refusal);
+    (void)pthread_mutex_unlock(&spaces->judging);
+    msy_node_end_read(txn);
+    return status;
+}
+
+bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error)
+{
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    if (error == NULL || msy_wait_refusal(node, space, &refusal) != MESHSYNC_OK ||
+        refusal.reason <= MESHSYNC_REFUSAL_NOT_SYNCED) {
+        return false;
+    }
+    (void)msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", refusal.message);
+    return true;
+}
+
 /* ---- Asynchronous commits ---- */
 
 meshsync_status msy_waits_init(struct msy_waits *waits)
@@ -142,8 +173,11 @@ static void wait_end(meshsync_node *node, struct msy_work *work, meshsync_status
     (void)pthread_mutex_lock(&waits->lock);
     waits->count -= 1;
     (void)pthread_mutex_unlock(&waits->lock);
+    meshsync_error error;
+    const bool explained =
+        status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, work->event.space, &error);
     node->in_callback = true;
-    msy_work_answer(work, status, &work->tip, work->event.space, NULL);
+    msy_work_answer(work, status, &work->tip, work->event.space, explained ? &error : NULL);
     node->in_callback = false;
     work->release(work);
 }
@@ -308,6 +342,9 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
                      ? MESHSYNC_E_TIMEOUT
                      : msy_wait_news(node, here ? MSY_NEWS_PEERS : MSY_NEWS_COMMITS, version,
                                      wait->deadline_ms);
+        if (status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, space->number, error)) {
+            return status;
+        }
         if (status == MESHSYNC_E_TIMEOUT) {
             return here && wait->agreed ? wait_not_agreed(space, wait, error)
                                         : wait_over(wait, here, error);
@@ -406,6 +443,9 @@ meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, mes
         }
     }
     msy_news_leave(&node->news);
+    if (status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, space->number, error)) {
+        return status;
+    }
     return status == MESHSYNC_OK ? status
                                  : msy_fail(error, status,
                                             status == MESHSYNC_E_TIMEOUT

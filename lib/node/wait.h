@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
+#include <meshsync/sync.h>
 #include <meshsync/write.h>
 
 #include "clock/vector.h"
@@ -49,6 +50,10 @@ meshsync_status msy_wait_later(meshsync_space *space, const struct msy_wait *wai
                                meshsync_commit_fn callback, void *user, meshsync_error *error);
 /* Waits until a joined space has its first data. E_TIMEOUT, E_UNREACHABLE, E_CANCELLED. */
 meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, meshsync_error *error);
+/* As msy_refusal_own(). */
+meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_refusal *refusal);
+/* If this device knows why it is not admitted, sets error to E_TIMEOUT with that message. */
+bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error);
 /* The heads of a space. */
 meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
                                meshsync_error *error);

@@ -175,6 +175,8 @@
 #define MSY_TWIN_MS 500u
 /* A refused peer is looked at again after news of its space, ms. */
 #define MSY_RECHECK_MS 50u
+/* Without news a refusal is reconsidered after this time, ms: it may depend on a clock. */
+#define MSY_RECONSIDER_MS 10000u
 /* Where two meet again, what only a longer session needs is said after this time, ms. */
 #define MSY_REST_MS 250u
 /* A peer with no other session gets what it lacks without asking, up to so many bytes: about what a

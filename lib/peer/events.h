@@ -39,6 +39,10 @@ struct msy_mesh_ports {
                                  const uint8_t device[32], bool *has);
     meshsync_status (*may_join)(void *user, struct msy_store_txn *txn, uint32_t space,
                                 const struct msy_join_claim *claim, bool *may);
+    /* Why a device is refused: enum meshsync_refusal_reason. *blank: the store does not even have
+     * the space's first change. May be NULL: then the device or its ticket is unknown. */
+    meshsync_status (*refusal)(void *user, struct msy_store_txn *txn, uint32_t space,
+                               const struct msy_join_claim *claim, int32_t *reason, bool *blank);
     /* The LSN of the change by which an administrator put a device out; 0: none did. May be NULL:
      * then none ever does. */
     meshsync_status (*removal)(void *user, struct msy_store_txn *txn, uint32_t space,
@@ -171,7 +175,8 @@ enum msy_mesh_load {
     MSY_MESH_LOAD_CHANGES = 0, /* Take in these changes, */
     MSY_MESH_LOAD_NAMES = 1,   /* or these names of forgotten ones. */
     MSY_MESH_LOAD_DEAD = 2,    /* Remove these values, which a forgotten change had killed. */
-    MSY_MESH_LOAD_SETTLED = 3  /* Owe nothing more for these names. */
+    MSY_MESH_LOAD_SETTLED = 3, /* Owe nothing more for these names. */
+    MSY_MESH_LOAD_REFUSAL = 4  /* Of a REMEMBER: note why peers refuse this device. */
 };
 
 /* bytes and text belong to the effects list until it is reset. */

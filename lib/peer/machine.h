@@ -50,6 +50,10 @@ struct msy_channel {
     bool has_invite; /* It is joining, and showed an invitation. */
     bool unheard;    /* That does not let it in: nothing is taken from it. */
     bool objects;    /* It knows of its removal, and of something that we lack which undoes it. */
+    uint8_t refuses; /* Why we refuse the peer: enum meshsync_refusal_reason; 0: we do not. */
+    uint8_t refused; /* Why it refuses us, by its last OPEN. */
+    uint32_t ticket; /* The space's `ticket` when we sent our last OPEN. */
+    uint64_t opened_ms; /* When its last OPEN came. */
     uint8_t invite[32];
     uint8_t proof[64];
     /* For everybody to see. */
@@ -96,6 +100,7 @@ struct msy_mesh_link {
     bool hello;   /* Its HELLO has come. */
     bool bye;     /* Its BYE has come: it needs none. */
     bool opened;  /* It has shown that it knows one of our spaces. */
+    bool listed;  /* Its list of spaces has come. */
     bool alone;   /* It has no other session. */
     uint64_t greet_by_ms;
     uint64_t live_ms;  /* Since when. */
@@ -165,7 +170,8 @@ struct msy_mesh_link {
 struct msy_mesh_space {
     uint32_t number;
     uint32_t version;
-    uint32_t needs; /* Peers that lack one of these features are told nothing of it. */
+    uint32_t needs;  /* Peers that lack one of these features are told nothing of it. */
+    uint32_t ticket; /* Changes whenever the invitation that we show does. */
     bool joining;
     bool newcomer; /* It was joining, and has not caught up since. */
     bool seen;     /* While the list is read. */

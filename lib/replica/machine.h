@@ -68,6 +68,7 @@ struct msy_space_state {
     uint32_t number;
     struct msy_space_row_descriptor row;
     bool erased;
+    bool warned; /* A write has logged that this device is not admitted. */
     /* Our chain: the epoch of this opening, once it has begun. */
     bool has_epoch;
     bool has_own; /* own is set: our last change in the space, of this or an earlier epoch. */
@@ -263,6 +264,7 @@ struct msy_replica {
     bool spaces_changed;
     uint32_t space_changed; /* The only one; 0: several. */
     struct msy_sweep sweep;
+    bool noted;  /* A refusal note was written in this batch. */
     bool swept;  /* Something of it was done in this batch, or something expired. */
     bool forgot; /* Something was forgotten in this batch, or learned of what others forgot. */
     bool mended; /* A record of the log, or of the state, was written anew in this batch. */
@@ -291,6 +293,7 @@ struct msy_commit {
     uint64_t lsn;                            /* Of the change being built. */
     bool explicit_txn;
     struct msy_access rights; /* Of this device. */
+    bool unadmitted;          /* It may write, but peers may not accept that. */
     bool flushed;             /* The state table shows all that came before this change. */
     bool exact;               /* An intent of it names just what it takes away. */
     struct msy_names_left names_left;

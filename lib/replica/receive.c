@@ -15,6 +15,7 @@
 #include "replica/held.h"
 #include "replica/judging.h"
 #include "replica/mend.h"
+#include "replica/refusal.h"
 #include "replica/trim.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
@@ -289,8 +290,8 @@ meshsync_status msy_receive_own_epoch(struct msy_replica *replica, struct msy_sp
     return MESHSYNC_OK;
 }
 
-static meshsync_status receive_apply(struct msy_replica *replica, struct msy_space_state *space,
-                                     const struct receive_item *item, bool *good)
+/* Hashes the ops of the parsed change. *good: they are those that its header names. */
+static meshsync_status receive_hash_ops(struct msy_replica *replica, bool *good)
 {
     const struct msy_change *change = &replica->change;
     uint8_t root[MSY_CHANGE_HASH_BYTES];
@@ -300,10 +301,18 @@ static meshsync_status receive_apply(struct msy_replica *replica, struct msy_spa
     if (status == MESHSYNC_OK) {
         status = msy_change_op_hashes(&replica->hasher, change, replica->hashes.data, root);
     }
+    *good = status == MESHSYNC_OK && memcmp(root, change->header.root, sizeof root) == 0;
+    return status;
+}
+
+static meshsync_status receive_apply(struct msy_replica *replica, struct msy_space_state *space,
+                                     const struct receive_item *item, bool *good)
+{
+    const struct msy_change *change = &replica->change;
+    meshsync_status status = receive_hash_ops(replica, good);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    *good = memcmp(root, change->header.root, sizeof root) == 0;
     if (*good && change->form != MSY_FORM_FULL) {
         status = msy_trim_allowed(replica, space, good);
         *good = *good && status == MESHSYNC_OK;
@@ -354,7 +363,8 @@ static meshsync_status receive_look_ahead(struct msy_replica *replica,
 /* A removal of this device may never come so far that it is applied: members tell it nothing else,
  * also not what the decision builds on. So it is told while that waits. */
 static meshsync_status receive_tell_removal(struct msy_replica *replica,
-                                            const struct msy_space_state *space)
+                                            struct msy_space_state *space,
+                                            const struct receive_item *item)
 {
     const struct msy_change *change = &replica->change;
     uint8_t path[64 + 32];
@@ -372,9 +382,16 @@ static meshsync_status receive_tell_removal(struct msy_replica *replica,
                       msy_control_array(op->payload, &array) &&
                       msy_decision_read(array, &decision) && decision.out);
     }
-    struct msy_replica_effect *effect = out ? msy_replica_effect(replica, MSY_REPLICA_ALARM) : NULL;
-    if (!out || effect == NULL) {
-        return out ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
+    meshsync_status status = out ? receive_hash_ops(replica, &out) : MESHSYNC_OK;
+    if (out) {
+        status = msy_refusal_shown(replica, space, item->bytes);
+    }
+    if (status != MESHSYNC_OK || !out || !item->proven) {
+        return status;
+    }
+    struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_ALARM);
+    if (effect == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     effect->space = space->number;
     replica->stats.alarms += 1;
@@ -393,14 +410,11 @@ static meshsync_status receive_gate_cause(struct msy_replica *replica,
     bool own_chain = msy_actor_equal(&missing->actor, &replica->change.header.actor);
     uint64_t until_ms = msy_held_until(replica, space->number, missing);
     meshsync_status status = receive_check(replica, space, item);
+    if (status == MESHSYNC_OK) {
+        status = receive_tell_removal(replica, space, item);
+    }
     if (status != MESHSYNC_OK) {
         return status;
-    }
-    if (item->proven) {
-        status = receive_tell_removal(replica, space);
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
     }
     if (until_ms != 0) {
         return receive_hold(replica, space, item, missing, until_ms);

@@ -56,7 +56,9 @@ enum msy_replica_event_type {
     MSY_REPLICA_NAMES = 10,   /* bytes from a peer: names of changes that it forgot; RECEIVED. */
     MSY_REPLICA_DEAD = 11, /* bytes: values that do not live any more, as a peer told; RECEIVED. */
     MSY_REPLICA_SETTLED = 12, /* bytes: names whose victims a peer has told; RECEIVED. */
-    MSY_REPLICA_ERASURE = 13  /* Go on with the erasures of space; DONE. A TICK does, too. */
+    MSY_REPLICA_ERASURE = 13, /* Go on with the erasures of space; DONE. A TICK does, too. */
+    MSY_REPLICA_REFUSAL = 14  /* bytes: u8 reason, then the peer that refuses this device in space
+                                 for it. Reason 0: a member admits it. Not answered. */
 };
 
 /* Says when a step has done enough. */

@@ -1,85 +1,93 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "replica/rights.h"
 
-#include <stdio.h>
-
 #include "base/error.h"
 #include "replica/judging.h"
+#include "replica/refusal.h"
 #include "replica/standing.h"
 #include "state/state.h"
 
-enum { RIGHTS_WORDS_BYTES = 160, RIGHTS_DAY_MS = 86400000 };
+/* A verified removal counts even while its causes are missing. A peer's report never does. */
+static meshsync_status rights_see_note(struct msy_commit *at)
+{
+    struct msy_refusal_note note;
+    meshsync_refusal now = {.size = sizeof now};
+    meshsync_status status = msy_refusal_read(at->replica->txn, at->space->number, &note);
+    at->unadmitted = at->space->row.joining || note.reason != MESHSYNC_REFUSAL_NONE;
+    if (status != MESHSYNC_OK || note.seq == 0) {
+        return status;
+    }
+    status = msy_refusal_now(at->replica, at->space, &now);
+    if (now.reason == MESHSYNC_REFUSAL_REMOVED) {
+        at->rights = (struct msy_access){.why = MSY_ACCESS_REMOVED, .level = MSY_FOLD_LEVEL_OTHERS};
+        return status;
+    }
+    note.reason = MESHSYNC_REFUSAL_NONE; /* Obsolete: spare later commits the check. */
+    return status == MESHSYNC_OK ? msy_refusal_write(at->replica->txn, at->space->number, &note)
+                                 : status;
+}
 
 meshsync_status msy_rights_begin(struct msy_commit *at)
 {
     const uint8_t *device = msy_identity_public(at->replica->identity);
     const struct msy_access unjudged = {.member = true, .actions = MSY_ACTIONS_ALL, .level = 0};
+    const bool joining = at->space->row.joining;
+    meshsync_status status = MESHSYNC_OK;
     at->rights = unjudged;
-    if (at->space->row.version != 2 || at->space->row.joining) {
-        return MESHSYNC_OK; /* Who was not let in yet may write: it counts when he is. */
+    if (at->space->row.version == 2 && (!joining || at->space->changes > 0)) {
+        status = msy_standing_now(at->replica, at->space, device, &at->rights);
     }
-    meshsync_status status = msy_standing_now(at->replica, at->space, device, &at->rights);
-    if (status == MESHSYNC_E_STORE_CORRUPT) { /* Nobody can say; it is judged once that is known. */
+    /* A joining device may write, and so may one whose records are damaged: its changes are
+     * evaluated later. */
+    if (status == MESHSYNC_E_STORE_CORRUPT ||
+        (status == MESHSYNC_OK && joining && at->rights.why != MSY_ACCESS_REMOVED)) {
         at->rights = unjudged;
         status = MESHSYNC_OK;
     }
-    return status;
+    return status == MESHSYNC_OK ? rights_see_note(at) : status;
 }
 
-/* ---- Words ---- */
-
-/* A day of the Gregorian calendar, as 2026-05-03 (after Howard Hinnant, days_to_civil). */
-static void rights_day(uint64_t unix_ms, char *words, size_t size)
-{
-    const uint64_t days = unix_ms / RIGHTS_DAY_MS + 719468;
-    const uint64_t era = days / 146097;
-    const uint64_t of_era = days % 146097;
-    const uint64_t year = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
-    const uint64_t of_year = of_era - (365 * year + year / 4 - year / 100);
-    const uint64_t month = (5 * of_year + 2) / 153; /* From March. */
-    const uint64_t shown = month < 10 ? month + 3 : month - 9;
-    (void)snprintf(words, size, "%04u-%02u-%02u",
-                   (unsigned)(year + era * 400 + (shown <= 2 ? 1 : 0)), (unsigned)shown,
-                   (unsigned)(of_year - (153 * month + 2) / 5 + 1));
-}
+/* ---- Messages ---- */
 
 /* " by NAME on DAY" of the change at an LSN; nothing if that is not to be known. */
-static void rights_by(const struct msy_commit *at, uint64_t lsn, char words[RIGHTS_WORDS_BYTES])
+static void rights_by(const struct msy_commit *at, uint64_t lsn, char words[MSY_REFUSAL_BY_BYTES])
 {
     struct msy_store_txn *txn = at->replica->txn;
-    const uint32_t space = at->space->number;
-    char name[MSY_DEVICE_WORDS_BYTES];
-    char day[40];
     uint8_t device[32];
     uint64_t at_ms = 0;
     words[0] = 0;
-    if (lsn == 0 || msy_access_author(txn, space, lsn, device, &at_ms) != MESHSYNC_OK) {
-        return;
+    if (lsn != 0 && msy_access_author(txn, at->space->number, lsn, device, &at_ms) == MESHSYNC_OK) {
+        msy_refusal_by(txn, at->space->number, device, at_ms, words);
     }
-    rights_day(at_ms, day, sizeof day);
-    (void)snprintf(words, RIGHTS_WORDS_BYTES, " by %s on %s",
-                   msy_device_words(txn, space, device, name), day);
 }
 
 static meshsync_status rights_out(const struct msy_commit *at, meshsync_error *error)
 {
-    char by[RIGHTS_WORDS_BYTES];
-    rights_by(at, at->rights.decision_lsn, by);
-    if (at->rights.why == MSY_ACCESS_REMOVED) {
-        return msy_fail(error, MESHSYNC_E_REFUSED,
-                        "this device was removed from \"%s\"%s; what is here stays readable",
-                        at->space->row.name, by);
+    meshsync_refusal now = {.size = sizeof now};
+    meshsync_status status = msy_refusal_now(at->replica, at->space, &now);
+    return status != MESHSYNC_OK
+               ? status
+               : msy_fail(error, MESHSYNC_E_REFUSED, "%s",
+                          now.message[0] != 0 ? now.message : "this device is not a member");
+}
+
+/* Warns once for each reason, so that a busy writer does not flood the log. */
+static meshsync_status rights_warn(const struct msy_commit *at)
+{
+    meshsync_refusal now = {.size = sizeof now};
+    meshsync_status status = msy_refusal_now(at->replica, at->space, &now);
+    at->space->warned = true;
+    if (now.reason != MESHSYNC_REFUSAL_NONE) {
+        msy_log_write(at->replica->log, MSY_LOG_WARN, "replica", "written locally only: %s",
+                      now.message);
     }
-    return msy_fail(error, MESHSYNC_E_REFUSED,
-                    "this device is not in \"%s\" any more: whoever invited it may not invite now; "
-                    "an administrator can let it in again",
-                    at->space->row.name);
+    return status;
 }
 
 static meshsync_status rights_refuse(const struct msy_commit *at, const struct msy_intent *intent,
                                      const char *verb, meshsync_error *error)
 {
-    char by[RIGHTS_WORDS_BYTES];
+    char by[MSY_REFUSAL_BY_BYTES];
     if (!at->rights.member) {
         return rights_out(at, error);
     }
@@ -151,7 +159,7 @@ meshsync_status msy_rights_check(const struct msy_commit *at, const struct msy_i
     const uint32_t actions = at->rights.member ? at->rights.actions : 0;
     const bool control = intent->collection.len == 0;
     if (!control && actions == MSY_ACTIONS_ALL) {
-        return MESHSYNC_OK;
+        return at->unadmitted && !at->space->warned ? rights_warn(at) : MESHSYNC_OK;
     }
     if (control &&
         (msy_control_is(intent->path, "member") || msy_control_is(intent->path, "ahead"))) {

@@ -19,6 +19,7 @@
 #include "replica/names.h"
 #include "replica/peers.h"
 #include "replica/receive.h"
+#include "replica/refusal.h"
 #include "replica/repair.h"
 #include "replica/spaces.h"
 #include "replica/standing.h"
@@ -300,6 +301,8 @@ static meshsync_status replica_event(struct msy_replica *replica,
     case MSY_REPLICA_LEAVE: return msy_spaces_leave(replica, &events[0]);
     case MSY_REPLICA_TICK: return replica_tick(replica);
     case MSY_REPLICA_REMEMBER: msy_replica_remember(replica, &events[0]); return MESHSYNC_OK;
+    case MSY_REPLICA_REFUSAL:
+        return open ? msy_refusal_reported(replica, space, events[0].bytes) : MESHSYNC_OK;
     case MSY_REPLICA_SWEEP: return replica_sweep(replica, &events[0]);
     case MSY_REPLICA_ERASURE:
         return open ? msy_erasure_event(replica, space, &events[0])
@@ -499,7 +502,8 @@ static meshsync_status replica_run(struct msy_replica *replica,
     }
     /* A refused commit may have numbered a collection: memory and store must agree on that. */
     *wrote = replica->lsn_last != lsn_before || replica->spaces_changed || replica->numbers_dirty ||
-             replica->mended || replica->swept || replica->forgot || msy_peers_due(replica);
+             replica->mended || replica->swept || replica->forgot || replica->noted ||
+             msy_peers_due(replica);
     if (*wrote) {
         status = replica_flush(replica);
         if (status != MESHSYNC_OK) {
@@ -525,6 +529,7 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
     replica->spaces_changed = false;
     replica->upgraded = false;
     replica->mended = false;
+    replica->noted = false;
     replica->swept = false;
     replica->forgot = false;
     effects->count = 0;

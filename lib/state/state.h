@@ -33,6 +33,7 @@
 #include "state/order.h"
 #include "state/past.h"
 #include "state/policy.h"
+#include "state/refusal.h"
 #include "state/request.h"
 #include "state/ruling.h"
 #include "state/schemas.h"

@@ -40,8 +40,9 @@ static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
     round->more = round->more || link->pace->terms.cut;
     for (uint32_t i = 0; i < link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i];
-        round->more =
-            round->more || (msy_channel_is(channel, MSY_WAY_IN) && !msy_want_is_through(channel));
+        const bool one_way = channel->state == MSY_CHANNEL_LISTENS; /* Our changes are left. */
+        round->more = round->more || one_way ||
+                      (msy_channel_is(channel, MSY_WAY_IN) && !msy_want_is_through(channel));
     }
     link->pace->terms.out_bytes = 0;
     if (link->state == MSY_LINK_LIVE) {
@@ -98,7 +99,7 @@ static struct msy_mesh_link *round_next(struct msy_mesh *mesh, uint64_t *soon_ms
         bool common = false;
         for (uint32_t k = 0; k < link->channels_count; k++) {
             const struct msy_channel *channel = link->channels[k];
-            common = common || (channel->state == MSY_CHANNEL_OPEN && channel->told);
+            common = common || (msy_channel_is(channel, MSY_WAY_IN) && channel->told);
         }
         uint64_t at_ms = link->pace->terms.asked_ms + 2 * MSY_PACE_METERED_AGAIN_MS;
         if (common && (link->pace->terms.asked_ms == 0 || at_ms <= mesh->now_ms)) {

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "peer/peer.h"
+#include "secure/claim.h"
 #include "sync/serve.h"
 #include "sync/serve_stream.h"
 
@@ -117,19 +118,26 @@ meshsync_status msy_introduce_removal(struct msy_mesh *mesh, struct msy_store_tx
 }
 
 bool msy_introduce_objects(const struct msy_mesh *mesh, struct msy_store_txn *txn,
-                           struct msy_channel *channel)
+                           struct msy_channel *channel, const struct msy_mesh_space *space)
 {
+    const struct msy_mesh_ports *ports = &mesh->ports;
     struct msy_serve_channel *serve = channel->serve;
     const struct msy_tip *tip = &serve->removal;
+    meshsync_status status = MESHSYNC_E_NOT_FOUND;
     uint64_t lsn = 0;
     bool in = false;
-    if (tip->seq == 0 || serve->objected || channel->grants) {
+    if (serve->objected || channel->grants) {
         return false;
     }
-    meshsync_status status =
-        msy_history_find(txn, channel->space, &tip->actor, tip->seq, tip->hash, &lsn);
-    if (status == MESHSYNC_OK) {
-        status = mesh->ports.is_member(mesh->ports.user, txn, channel->space, mesh->device, &in);
+    if (space->joining && channel->refused == MESHSYNC_REFUSAL_TICKET_UNKNOWN) {
+        uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
+        uint8_t proof[MSY_SIGN_BYTES];
+        const struct msy_join_claim claim = {mesh->device, invite, proof, mesh->unix_ms};
+        msy_claim_make(space->id, space->invite_seed, mesh->device, invite, proof);
+        status = ports->may_join(ports->user, txn, space->number, &claim, &in);
+    } else if (tip->seq != 0 && msy_history_find(txn, space->number, &tip->actor, tip->seq,
+                                                 tip->hash, &lsn) == MESHSYNC_OK) {
+        status = ports->is_member(ports->user, txn, space->number, mesh->device, &in);
     }
     serve->objected = status == MESHSYNC_OK && in;
     return serve->objected;
@@ -196,8 +204,8 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
         return MESHSYNC_E_PROTOCOL;
     }
     if (channel->serve->heard_introduction || channel->unheard ||
-        msy_channel_is(channel, MSY_WAY_OUT)) {
-        return MESHSYNC_OK; /* Once is enough, and an admitted peer needs no introduction. */
+        (msy_channel_is(channel, MSY_WAY_OUT) && !channel->has_invite)) {
+        return MESHSYNC_OK; /* Once is enough, and a known member needs no introduction. */
     }
     channel->serve->heard_introduction = true;
     return introduce_is_news(mesh, space, NULL, news);

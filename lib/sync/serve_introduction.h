@@ -15,9 +15,10 @@ meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *
 meshsync_status msy_introduce_removal(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       struct msy_mesh_link *link, struct msy_channel *channel,
                                       uint64_t lsn);
-/* Do we hold the removal that the peer has shown us, and are in nevertheless? True once. */
+/* Do our records refute the peer's refusal? We may hold the removal that it has shown us and be a
+ * member nevertheless, or hold the record of the ticket that it does not know. True once. */
 bool msy_introduce_objects(const struct msy_mesh *mesh, struct msy_store_txn *txn,
-                           struct msy_channel *channel);
+                           struct msy_channel *channel, const struct msy_mesh_space *space);
 /* For a side that is let in, a removal is over: the next one is shown and heard anew. */
 void msy_introduce_let_in(struct msy_channel *channel, bool they, bool we);
 /* Receives the introduction of a peer. *news: the replica must see it. */

@@ -78,12 +78,15 @@ static void message_put_opt(struct msy_buf *out, const uint8_t *data, size_t len
 
 meshsync_status msy_message_put_open(struct msy_buf *out, const struct msy_open *open)
 {
-    size_t start = msy_message_begin(out, MSY_MESSAGE_OPEN, 5);
+    size_t start = msy_message_begin(out, MSY_MESSAGE_OPEN, open->reason != 0 ? 6 : 5);
     (void)msy_mp_put_uint(out, open->channel);
     message_put_bin(out, open->id, MSY_BLIND_BYTES);
     (void)msy_mp_put_uint(out, open->grant ? (open->objects ? 2 : 1) : 0);
     message_put_opt(out, open->invite, 32);
     message_put_opt(out, open->invite == NULL ? NULL : open->proof, 64);
+    if (open->reason != 0) {
+        (void)msy_mp_put_uint(out, open->reason);
+    }
     return msy_message_finish(out, start);
 }
 
@@ -319,6 +322,12 @@ bool msy_message_get_open(meshsync_bytes content, struct msy_open *open)
     } else if (!message_fixed(&cursor, 32, &open->invite) ||
                !message_fixed(&cursor, 64, &open->proof)) {
         return false;
+    }
+    /* A sixth element of another kind is skipped, like any that a later release adds. */
+    struct msy_cursor extra = cursor;
+    uint64_t reason = 0;
+    if (have > 5 && !open->grant && msy_mp_uint(&extra, &reason) && reason <= UINT8_MAX) {
+        open->reason = (uint8_t)reason;
     }
     return message_close(&cursor, have - 5);
 }

@@ -69,7 +69,8 @@ enum msy_feature {
     MSY_FEATURE_SECOND = 16384, /* Spaces of version 2. */
     MSY_FEATURE_TOTALS = 65536, /* Also those whose digests have the totals of counters. */
     MSY_FEATURE_NAMES = 131072, /* NAMES, ROLL and LIVING: changes may be forgotten. */
-    MSY_FEATURE_TRIMMED = 262144 /* Trimmed changes. */
+    MSY_FEATURE_TRIMMED = 262144, /* Trimmed changes. */
+    MSY_FEATURE_REASONS = 4194304 /* OPEN gives the reason for a refusal, and is kept current. */
 };
 
 /* What an ASK can request. */
@@ -117,6 +118,7 @@ struct msy_open {
     uint64_t channel;
     bool grant;            /* The sender accepts the receiver as a member. */
     bool objects;          /* With that: it holds the removal that it was shown, and is in. */
+    uint8_t reason;        /* Without a grant: enum meshsync_refusal_reason; 0: none is given. */
     const uint8_t *id;     /* MSY_BLIND_BYTES */
     const uint8_t *invite; /* Public key 32, or NULL. */
     const uint8_t *proof;  /* 64, with invite. */

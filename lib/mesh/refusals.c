@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "mesh/refusals.h"
+
+#include <string.h>
+
+#include "secure/ticket.h"
+
+/* May a joining node serve a peer that its records neither confirm nor rule out? Yes if the peer
+ * made the node's ticket, or holds the same one. While the node has nothing but its own changes
+ * (blank), it also serves the holder of a ticket that it made itself, and the holder of any ticket
+ * in a space of version 1, which has no removals. */
+static bool refusals_trusts(const struct msy_mesh_space *space, const struct msy_join_claim *claim,
+                            int32_t reason, bool blank)
+{
+    uint8_t own[MSY_SIGN_PUBLIC_BYTES];
+    if (reason == MESHSYNC_REFUSAL_INVITER) {
+        return blank && claim->invite != NULL;
+    }
+    if (reason != MESHSYNC_REFUSAL_TICKET_UNKNOWN && reason != MESHSYNC_REFUSAL_UNKNOWN_DEVICE) {
+        return false;
+    }
+    msy_sign_public(own, space->invite_seed);
+    return msy_ticket_made_by(space->invite_seed, claim->device) ||
+           (claim->invite != NULL &&
+            ((blank && space->version == 1) ||
+             (memcmp(own, claim->invite, sizeof own) == 0 &&
+              msy_ticket_check(space->id, own, claim->device, claim->proof))));
+}
+
+meshsync_status msy_refusals_judge(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                   const struct msy_mesh_link *link,
+                                   const struct msy_channel *channel,
+                                   const struct msy_mesh_space *space, int32_t *reason)
+{
+    const struct msy_mesh_ports *ports = &mesh->ports;
+    const struct msy_join_claim claim = {.device = link->device,
+                                         .invite = channel->has_invite ? channel->invite : NULL,
+                                         .proof = channel->has_invite ? channel->proof : NULL,
+                                         .at_ms = mesh->unix_ms};
+    bool may = false;
+    bool blank = false;
+    *reason =
+        channel->has_invite ? MESHSYNC_REFUSAL_TICKET_UNKNOWN : MESHSYNC_REFUSAL_UNKNOWN_DEVICE;
+    meshsync_status status = ports->is_member(ports->user, txn, space->number, link->device, &may);
+    if (status == MESHSYNC_OK && !may && channel->has_invite) {
+        status = ports->may_join(ports->user, txn, space->number, &claim, &may);
+    }
+    if (status == MESHSYNC_OK && !may && ports->refusal != NULL) {
+        status = ports->refusal(ports->user, txn, space->number, &claim, reason, &blank);
+    }
+    if (status == MESHSYNC_E_STORE_CORRUPT) {
+        /* The members cannot be read. All stays as it is until the record is repaired, for which a
+         * session may be needed. Then this is checked again. */
+        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh", "link %u: the members of space %u: %s",
+                      link->number, space->number, meshsync_strerror(status));
+        may = msy_channel_is(channel, MSY_WAY_OUT);
+        *reason = MESHSYNC_REFUSAL_UNSPECIFIED;
+        status = MESHSYNC_OK;
+    }
+    if (may || (space->joining && refusals_trusts(space, &claim, *reason, blank))) {
+        *reason = MESHSYNC_REFUSAL_NONE;
+    } else if (space->joining && *reason == MESHSYNC_REFUSAL_UNKNOWN_DEVICE) {
+        *reason = MESHSYNC_REFUSAL_STILL_JOINING;
+    }
+    return status;
+}
+
+bool msy_refusals_noted(struct msy_store_txn *txn, const struct msy_mesh_space *space)
+{
+    uint8_t key[5];
+    meshsync_bytes row;
+    return msy_store_get(txn, MSY_TABLE_SPACES,
+                         msy_key_space(key, space->number, MSY_SPACE_ROW_REFUSAL),
+                         &row) == MESHSYNC_OK;
+}
+
+/* Is the peer's reason about this device, rather than about what the peer itself lacks? */
+static bool refusals_concern(const struct msy_mesh_space *space, const struct msy_channel *channel)
+{
+    if (!space->joining) {
+        return channel->refused >= MESHSYNC_REFUSAL_INVITER;
+    }
+    return channel->refused == MESHSYNC_REFUSAL_UNSPECIFIED ||
+           channel->refused > MESHSYNC_REFUSAL_TICKET_UNKNOWN ||
+           (channel->refused == MESHSYNC_REFUSAL_TICKET_UNKNOWN && !channel->has_invite);
+}
+
+void msy_refusals_report(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                         const struct msy_mesh_space *space)
+{
+    uint8_t report[1 + MSY_DEVICE_BYTES] = {MESHSYNC_REFUSAL_NONE};
+    struct msy_mesh_link *link = NULL;
+    const struct msy_channel *channel = NULL;
+    uint32_t at = 0;
+    bool admitted = false;
+    while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_ANY, &at, &link)) != NULL) {
+        admitted = admitted || (channel->state == MSY_CHANNEL_OPEN && !channel->has_invite);
+        if (refusals_concern(space, channel) && channel->refused > report[0]) {
+            report[0] = channel->refused;
+            memcpy(report + 1, link->device, MSY_DEVICE_BYTES);
+        }
+    }
+    /* The grant of a member outweighs any unverified report. Without either, the note stays. */
+    report[0] = admitted ? MESHSYNC_REFUSAL_NONE : report[0];
+    if (report[0] == MESHSYNC_REFUSAL_NONE && !(admitted && msy_refusals_noted(txn, space))) {
+        return;
+    }
+    uint8_t *bytes = msy_effect_room(mesh, sizeof report);
+    struct msy_mesh_effect *effect = bytes != NULL ? msy_effect_add(mesh, MSY_MESH_REMEMBER) : NULL;
+    if (effect != NULL) {
+        memcpy(bytes, report, sizeof report);
+        effect->load = MSY_MESH_LOAD_REFUSAL;
+        effect->space = space->number;
+        effect->bytes = (meshsync_bytes){bytes, sizeof report};
+    }
+}

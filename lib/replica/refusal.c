@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "replica/refusal.h"
+
+#include "state/state.h"
+
+meshsync_status msy_refusal_now(struct msy_replica *replica, const struct msy_space_state *space,
+                                meshsync_refusal *refusal)
+{
+    const struct msy_join_claim self = {.device = msy_identity_public(replica->identity),
+                                        .at_ms = replica->now_ms};
+    struct msy_judges judges;
+    msy_judges_init(&judges, replica->alloc, replica->verified);
+    meshsync_status status = msy_refusal_own(&judges, replica->txn, space->number, &self, refusal);
+    msy_judges_fini(&judges);
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* No reason is known. */
+}
+
+/* Stores the note if it says something new, and then logs the result. */
+static meshsync_status refusal_store(struct msy_replica *replica, struct msy_space_state *space,
+                                     const struct msy_refusal_note *note)
+{
+    struct msy_refusal_note old;
+    meshsync_refusal now = {.size = sizeof now};
+    meshsync_status status = msy_refusal_read(replica->txn, space->number, &old);
+    if (status == MESHSYNC_OK && old.seq != 0) {
+        status = msy_refusal_now(replica, space, &now);
+    }
+    const bool proven =
+        now.reason == MESHSYNC_REFUSAL_REMOVED && now.direction == MESHSYNC_REFUSED_HERE;
+    const bool same = old.reason == note->reason && old.basis == note->basis && old.seq == 0;
+    if (status != MESHSYNC_OK || proven || (same && note->seq == 0)) {
+        return status;
+    }
+    replica->noted = true;
+    space->warned = false;
+    status = msy_refusal_write(replica->txn, space->number, note);
+    if (status == MESHSYNC_OK && note->reason != MESHSYNC_REFUSAL_NONE) {
+        status = msy_refusal_now(replica, space, &now);
+        if (now.reason != MESHSYNC_REFUSAL_NONE) {
+            msy_log_write(replica->log, MSY_LOG_WARN, "replica", "%s", now.message);
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_refusal_reported(struct msy_replica *replica, struct msy_space_state *space,
+                                     meshsync_bytes report)
+{
+    struct msy_refusal_note note = {.reason = MESHSYNC_REFUSAL_NONE};
+    struct msy_access own;
+    meshsync_status status = MESHSYNC_OK;
+    if (report.len == 1 + sizeof note.device && report.data[0] != MESHSYNC_REFUSAL_NONE) {
+        note.reason = report.data[0];
+        memcpy(note.device, report.data + 1, sizeof note.device);
+        status = msy_access_may(replica->txn, space->number, msy_identity_public(replica->identity),
+                                replica->verified, &own);
+        note.basis = msy_refusal_basis(&space->row, &own);
+        if (!space->row.joining && note.reason < MESHSYNC_REFUSAL_INVITER) {
+            return MESHSYNC_OK; /* The device was admitted while the report was on its way. */
+        }
+    }
+    if (status == MESHSYNC_OK) {
+        status = refusal_store(replica, space, &note);
+    }
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}
+
+/* The change need not name its signer, and the start of its epoch may be missing. So this tries the
+ * key of each administrator above this device. E_END: none of them signed replica->record. */
+static meshsync_status refusal_signer(struct msy_replica *replica, struct msy_judges *judges,
+                                      const struct msy_space_state *space, const uint8_t *signature,
+                                      struct msy_refusal_note *note)
+{
+    struct msy_access own;
+    struct msy_access other;
+    meshsync_status status = msy_judges_may(judges, replica->txn, space->number,
+                                            msy_identity_public(replica->identity), &own);
+    note->basis = msy_refusal_basis(&space->row, &own);
+    while (status == MESHSYNC_OK) {
+        status = msy_access_next(replica->txn, space->number, note->device);
+        if (status == MESHSYNC_OK) {
+            status = msy_judges_may(judges, replica->txn, space->number, note->device, &other);
+        }
+        if (status == MESHSYNC_OK && msy_refusal_outranks(&other, &own) &&
+            msy_verify_once(replica->verified, signature, msy_buf_bytes(&replica->record),
+                            note->device)) {
+            break;
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_refusal_shown(struct msy_replica *replica, struct msy_space_state *space,
+                                  meshsync_bytes change)
+{
+    struct msy_change_header *header = &replica->header;
+    struct msy_refusal_note note = {.reason = MESHSYNC_REFUSAL_REMOVED};
+    struct msy_judges judges;
+    meshsync_bytes header_bytes;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    msy_judges_init(&judges, replica->alloc, replica->verified);
+    msy_buf_reset(&replica->record);
+    meshsync_status status =
+        msy_change_parse_header(change, header, &header_bytes, &signature, &body);
+    if (status == MESHSYNC_OK) {
+        note.actor = header->actor;
+        note.seq = header->seq;
+        note.at_ms = msy_hlc_ms(header->hlc);
+        status = msy_change_signed_bytes(header_bytes, &replica->record);
+    }
+    if (status == MESHSYNC_OK) {
+        status = refusal_signer(replica, &judges, space, signature, &note);
+    }
+    msy_judges_fini(&judges);
+    if (status == MESHSYNC_OK) {
+        status = refusal_store(replica, space, &note);
+    }
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}
