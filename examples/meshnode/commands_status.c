@@ -66,12 +66,8 @@ static json_t *peer_error(const meshsync_peer_info *info)
     return error;
 }
 
-/* Null for MESHSYNC_REFUSAL_NONE. */
 static json_t *refusal_json(const meshsync_refusal *refusal)
 {
-    if (refusal->reason == MESHSYNC_REFUSAL_NONE) {
-        return json_null();
-    }
     const bool here = refusal->direction == MESHSYNC_REFUSED_HERE;
     json_t *object = json_object();
     if (!json_put(object, "space", json_string(refusal->space)) ||
@@ -125,7 +121,7 @@ static json_t *peer_json(struct cli_context *ctx, const meshsync_peer_info *info
         json_put(line, "bytes_out", json_of_u64(info->bytes_out)) &&
         json_put(line, "last_heard_ms", json_of_u64(info->last_heard_ms)) &&
         json_put(line, "error", peer_error(info)) &&
-        json_put(line, "refusals", peer_refusals(ctx, info));
+        (info->refusals == 0 || json_put(line, "refusals", peer_refusals(ctx, info)));
     if (!good) {
         json_decref(line);
         return NULL;
@@ -225,7 +221,8 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
             !json_put(item, "changes", json_of_u64(info.changes)) ||
             !json_put(item, "entries", json_of_u64(info.entries)) ||
             !json_put(item, "joined", json_boolean(info.joined != 0)) ||
-            !json_put(item, "refusal", refusal_json(&refusal)) ||
+            (refusal.reason != MESHSYNC_REFUSAL_NONE &&
+             !json_put(item, "refusal", refusal_json(&refusal))) ||
             !json_put(item, "clashes", json_of_u64(info.clashes)) ||
             !json_put(item, "readable_ms",
                       info.readable_ms != 0 ? json_of_u64(info.readable_ms) : json_null()) ||

@@ -92,8 +92,7 @@ static void test_removed_while_away(void **state)
                                                       : "this device is not in \"sim\" any more"));
         assert_int_equal(club_access_at(D, D).why,
                          more != 0 ? MSY_ACCESS_INVITED : MSY_ACCESS_REMOVED);
-        assert_int_equal(club_try_put(D, "late", "late"),
-                         more != 0 ? MESHSYNC_OK : MESHSYNC_E_REFUSED);
+        assert_int_equal(club_try_put(D, "late", "late"), MESHSYNC_E_REFUSED);
         club_run(MINUTE_MS);
         assert_false(club_has(D, "not for D"));
         club_all_same(BIT_ALL & ~BIT_D);

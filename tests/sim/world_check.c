@@ -269,7 +269,8 @@ static void finish_silence(struct world *world)
 /* What each node is about, for whoever looks for the reason. */
 static void world_tell(struct world *world)
 {
-    static const char *const states[] = {"idle", "dialing", "greeting", "syncing", "live"};
+    static const char *const states[] = {"idle",    "dialing", "greeting",
+                                         "syncing", "live",    "refused"};
     for (uint32_t i = 0; i < world->sim->nodes_count; i++) {
         const struct msy_sim_node *at = msy_sim_node(world->sim, i);
         struct msy_replica_stats stats = {0};

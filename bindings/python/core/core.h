@@ -131,6 +131,8 @@ bool core_in_call(void);
 /* Frees an object whose members were released. */
 void core_free(PyObject *self);
 PyObject *core_hex(const uint8_t *bytes, size_t len);
+/* A dict of space, direction, reason and message. */
+PyObject *core_refusal(const meshsync_refusal *refusal);
 
 /* value.c */
 struct core_buf {

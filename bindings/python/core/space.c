@@ -85,6 +85,30 @@ static PyObject *space_info(struct core_space *self, PyObject *args)
         (unsigned long long)info.space_version);
 }
 
+PyObject *core_refusal(const meshsync_refusal *refusal)
+{
+    return Py_BuildValue(
+        "{s:s,s:s,s:s,s:N}", "space", refusal->space, "direction",
+        refusal->direction == MESHSYNC_REFUSED_HERE ? "here" : "by-peer", "reason",
+        meshsync_refusal_name(refusal->reason), "message",
+        PyUnicode_DecodeUTF8(refusal->message, (Py_ssize_t)strlen(refusal->message), "replace"));
+}
+
+static PyObject *space_refusal(struct core_space *self, PyObject *args)
+{
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    meshsync_error error = {.status = 0};
+    (void)args;
+    if (core_check(self->node) != 0) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_space_refusal(self->handle, &refusal, &error);
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, &error);
+    }
+    return refusal.reason == MESHSYNC_REFUSAL_NONE ? Py_BuildValue("") : core_refusal(&refusal);
+}
+
 static PyObject *space_digest(struct core_space *self, PyObject *args)
 {
     meshsync_digest digest = {.size = sizeof digest};
@@ -329,6 +353,7 @@ static PyObject *space_joining(struct core_space *self, PyObject *args)
 
 static PyMethodDef space_methods[] = {
     {"info", (PyCFunction)space_info, METH_NOARGS, NULL},
+    {"_refusal", (PyCFunction)space_refusal, METH_NOARGS, NULL},
     {"_digest", (PyCFunction)space_digest, METH_NOARGS, NULL},
     {"_version", (PyCFunction)space_version, METH_NOARGS, NULL},
     {"_wait", (PyCFunction)space_wait, METH_VARARGS, NULL},

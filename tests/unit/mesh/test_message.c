@@ -269,7 +269,16 @@ static void opens_come_back(void **state)
     assert_true(msy_message_get_open(bytes, &back));
     assert_null(back.invite);
     assert_false(back.grant);
+    assert_int_equal(back.reason, 0);
     examine(get_open, bytes);
+
+    open.reason = 12;
+    msy_buf_reset(&buf);
+    assert_int_equal(msy_message_put_open(&buf, &open), MESHSYNC_OK);
+    bytes = content(MSY_MESSAGE_OPEN);
+    assert_true(msy_message_get_open(bytes, &back));
+    assert_int_equal(back.reason, 12);
+    assert_false(get_open(msy_bytes(bytes.data, bytes.len - 1)));
 }
 
 static void tips_come_back_in_order(void **state)
