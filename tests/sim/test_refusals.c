@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Shows that a device refuses its own writes only for a removal that it has verified, and only for
+ * as long as that removal holds. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include <meshsync/meshsync.h>
+
+#include "sim/club.h"
+
+enum { SETTLE_MS = 20000, CHANGE_BYTES_MAX = 4096 };
+
+/* A change with its length in front, as a peer delivers it. */
+struct delivery {
+    uint8_t bytes[CHANGE_BYTES_MAX];
+    size_t len;
+};
+
+static meshsync_refusal refusal_at(uint32_t node)
+{
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    assert_int_equal(meshsync_space_refusal(club_space(node), &refusal, NULL), MESHSYNC_OK);
+    return refusal;
+}
+
+static void restart(uint32_t node)
+{
+    assert_int_equal(meshsync_sim_crash(club, node, MESHSYNC_SIM_KILL), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_restart(club, node, NULL), MESHSYNC_OK);
+}
+
+static void tell_d(enum msy_replica_event_type type, const uint8_t *bytes, size_t len)
+{
+    struct msy_replica_event event = {
+        .type = type, .space = club->nodes[D]->space, .bytes = msy_bytes(bytes, len)};
+    struct msy_replica_effects effects;
+    msy_replica_effects_init(&effects, &club->alloc);
+    assert_int_equal(msy_replica_step(club->nodes[D]->replica, &event, 1,
+                                      msy_sim_node_unix_ms(club->nodes[D]), NULL, NULL, &effects),
+                     MESHSYNC_OK);
+    msy_replica_effects_fini(&effects);
+}
+
+/* A is an administrator, and D is offline. */
+static void begin(void)
+{
+    club_begin(2);
+    club_run(SETTLE_MS);
+    club_decide(F, A, ALL, 2);
+    club_run(SETTLE_MS);
+    club_link_groups(BIT_D, BIT_ALL, false);
+}
+
+/* Writes a removal in a new epoch, after a change that D lacks, and returns the removal. */
+static struct delivery remove_device(uint32_t by, uint32_t about)
+{
+    struct delivery delivery;
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    uint64_t lsn = 0;
+    restart(by);
+    club_put(by, "secret");
+    club_decide(by, about, OUT, OTHERS);
+    assert_int_equal(msy_store_begin(club->nodes[by]->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_history_last_lsn(txn, &lsn), MESHSYNC_OK);
+    assert_int_equal(msy_history_record(txn, lsn, &record), MESHSYNC_OK);
+    delivery.len = 4 + record.change.len;
+    assert_true(delivery.len <= sizeof delivery.bytes);
+    msy_put_be32(delivery.bytes, (uint32_t)record.change.len);
+    memcpy(delivery.bytes + 4, record.change.data, record.change.len);
+    msy_store_abort(txn);
+    return delivery;
+}
+
+static void test_a_verified_removal_holds_until_reinstatement(void **state)
+{
+    (void)state;
+    begin();
+    (void)remove_device(A, D);
+    club_run(SETTLE_MS);
+    club_link_groups(BIT_D, BIT_B, true);
+    club_run(2 * MINUTE_MS);
+    assert_true(club_access_at(D, D).member); /* It cannot apply the removal. */
+    assert_int_equal(club_try_put(D, "late", "late"), MESHSYNC_E_REFUSED);
+
+    club_link_groups(BIT_D, BIT_ALL, false);
+    restart(D);
+    assert_int_equal(club_try_put(D, "late", "late"), MESHSYNC_E_REFUSED);
+    assert_int_equal(refusal_at(D).reason, MESHSYNC_REFUSAL_REMOVED);
+    assert_int_equal(refusal_at(D).direction, MESHSYNC_REFUSED_HERE);
+    assert_false(club_has(D, "secret"));
+
+    club_link_groups(BIT_D, BIT_B, true);
+    club_run(2 * MINUTE_MS);
+    club_decide(F, D, ALL, OTHERS);
+    club_run(2 * MINUTE_MS);
+    assert_int_equal(refusal_at(D).reason, MESHSYNC_REFUSAL_NONE);
+    club_put(D, "back");
+    club_run(SETTLE_MS);
+    club_all_show(BIT_ALL, "back", true);
+    club_all_show(BIT_ALL, "secret", true);
+    meshsync_sim_free(club);
+}
+
+static void test_a_removal_by_an_ordinary_member_has_no_effect(void **state)
+{
+    (void)state;
+    begin();
+    const struct delivery removal = remove_device(B, D);
+    tell_d(MSY_REPLICA_CHANGES, removal.bytes, removal.len);
+    assert_int_equal(refusal_at(D).reason, MESHSYNC_REFUSAL_NONE);
+    club_put(D, "still");
+    meshsync_sim_free(club);
+}
+
+/* A peer presents the genuine removal of C with D's key in the place of C's. */
+static void test_an_altered_removal_has_no_effect(void **state)
+{
+    (void)state;
+    begin();
+    struct delivery removal = remove_device(F, C);
+    uint8_t *key = memmem(removal.bytes, removal.len, club_key_of(C), 32);
+    assert_non_null(key);
+    memcpy(key, club_key_of(D), 32);
+    tell_d(MSY_REPLICA_CHANGES, removal.bytes, removal.len);
+    assert_int_equal(refusal_at(D).reason, MESHSYNC_REFUSAL_NONE);
+    club_put(D, "still");
+    meshsync_sim_free(club);
+}
+
+/* A has been removed itself, which D does not know yet. Nobody else ever gets A's removal of D. */
+static void test_a_removal_ends_with_the_rank_of_its_signer(void **state)
+{
+    (void)state;
+    begin();
+    club_link_groups(BIT_A, BIT_ALL, false);
+    club_decide(F, A, OUT, OTHERS);
+    const struct delivery removal = remove_device(A, D);
+    tell_d(MSY_REPLICA_CHANGES, removal.bytes, removal.len);
+    assert_int_equal(club_try_put(D, "early", "early"), MESHSYNC_E_REFUSED);
+    club_link_groups(BIT_D, BIT_F, true);
+    club_run(2 * MINUTE_MS);
+    assert_int_equal(refusal_at(D).reason, MESHSYNC_REFUSAL_NONE);
+    club_put(D, "still");
+    meshsync_sim_free(club);
+}
+
+static void test_a_report_only_warns(void **state)
+{
+    const uint8_t report[33] = {MESHSYNC_REFUSAL_REMOVED, 0xab};
+    (void)state;
+    begin();
+    tell_d(MSY_REPLICA_REFUSAL, report, sizeof report);
+    restart(D);
+    assert_int_equal(refusal_at(D).reason, MESHSYNC_REFUSAL_REMOVED);
+    assert_int_equal(refusal_at(D).direction, MESHSYNC_REFUSED_BY_PEER);
+    assert_non_null(strstr(refusal_at(D).message, "according to peer ab00"));
+    club_put(D, "still");
+    club_link_groups(BIT_D, BIT_B, true);
+    club_run(2 * MINUTE_MS);
+    assert_int_equal(refusal_at(D).reason, MESHSYNC_REFUSAL_NONE);
+    club_all_show(BIT_ALL, "still", true);
+    meshsync_sim_free(club);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_verified_removal_holds_until_reinstatement),
+        cmocka_unit_test(test_a_removal_by_an_ordinary_member_has_no_effect),
+        cmocka_unit_test(test_an_altered_removal_has_no_effect),
+        cmocka_unit_test(test_a_removal_ends_with_the_rank_of_its_signer),
+        cmocka_unit_test(test_a_report_only_warns),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
