@@ -64,6 +64,7 @@ TESTS := \
     tests/sim/test_meetings.c \
     tests/sim/test_members.c \
     tests/sim/test_neighbours.c \
+    tests/sim/test_refusals.c \
     tests/sim/test_removal.c \
     tests/sim/test_overlay.c \
     tests/sim/test_priority.c \
@@ -77,6 +78,7 @@ TESTS := \
     tests/sim/test_undone.c \
     tests/sim/test_upgrade.c \
     tests/unit/api/test_access.c \
+    tests/unit/api/test_admission.c \
     tests/unit/api/test_arrays.c \
     tests/unit/api/test_backup.c \
     tests/unit/api/test_bundle.c \

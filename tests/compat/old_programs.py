@@ -22,6 +22,8 @@ CLI_TESTS = {
 }
 PYTHON_TESTS = ("access", "by_column", "decide", "docs", "history", "mesh", "policy", "tables",
                 "vectors", "versions")
+# It reads at a time before the space existed, which 0.3 refuses.
+PYTHON_CORRECTED = "test_an_earlier_version_reads_as_it_was"
 
 
 def run(argv, cwd=None, **env):
@@ -81,7 +83,8 @@ def python(release):
     env = {"PYTHONPATH": f"{BUILD}/python", "PATH": f"{BUILD}:{os.environ['PATH']}",
            "MESHSYNC_WITHOUT": "torch polars pandas pyarrow"}
     with tempfile.TemporaryDirectory() as folder:
-        return all([run([sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *tests],
+        return all([run([sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *tests,
+                         "-k", f"not {PYTHON_CORRECTED}"],
                         tree, **env),
                     run([sys.executable, f"{tree}/examples/hello.py"], folder, **env)])
 
