@@ -253,6 +253,9 @@ int cmd_access_explain(struct cli_context *ctx, int argc, char **argv)
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
+    if (argc > 3 && (question.action & (MESHSYNC_ACTION_TAG | MESHSYNC_ACTION_INVITE)) != 0) {
+        cli_warn(ctx, "COLLECTION has no effect: the right to %s covers the whole space", argv[2]);
+    }
     const bool allowed = access.allowed != 0;
     if (!ctx->json) {
         print_bytes(ctx, meshsync_bytes_of(access.words));

@@ -185,11 +185,9 @@ static int decide_check_dry(struct cli_context *ctx, meshsync_space *space, cons
         if (self.level == 0 || other->reason == MESHSYNC_ACCESS_RECOVERY ||
             (other->level != 0 && other->level <= self.level)) {
             meshsync_hex_format(other->device, 8, text);
-            cli_warn(
-                ctx,
-                "this would be refused here: only an administrator who outranks %s can revoke it",
-                text);
-            break;
+            return cli_fail(ctx, MESHSYNC_E_REFUSED,
+                            "only an administrator of \"%s\" who outranks %s can revoke it", name,
+                            text);
         }
     }
     return CLI_EXIT_DONE;
@@ -293,14 +291,12 @@ static int decide_report_new(struct cli_context *ctx, meshsync_space *space, con
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_access access;
-    const struct removed_devices removed = {.items = &access, .count = old != NULL ? 1 : 0};
+    const struct removed_devices removed = {.items = &access, .count = 1};
     int code = decide_print_new(ctx, name, device, old);
-    if (code != CLI_EXIT_DONE ||
-        (old == NULL && !cli_given(&ctx->args, CLI_OPT_WITHDRAW_TICKETS))) {
+    if (code != CLI_EXIT_DONE || old == NULL) {
         return code;
     }
-    meshsync_status status =
-        old != NULL ? decide_explain(space, old, &access, &error) : MESHSYNC_OK;
+    meshsync_status status = decide_explain(space, old, &access, &error);
     return status == MESHSYNC_OK ? open_tickets_report(ctx, space, name, &removed)
                                  : cli_error(ctx, status, &error);
 }

@@ -87,6 +87,47 @@ static void admin_dial_ticket(meshsync_node *node, const struct msy_ticket *tick
     }
 }
 
+static bool admin_knows_peer(struct msy_remember *remember, const char *address)
+{
+    char known[MESHSYNC_ADDRESS_BYTES_MAX];
+    for (uint32_t i = 0; msy_remember_peer_at(remember, i, known); i++) {
+        if (strcmp(known, address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Saves the ticket's addresses first: after a crash, a node that has joined must still know its
+ * peers. A refused join leaves none of them behind. */
+static meshsync_status admin_join_ticket(meshsync_node *node, const struct msy_ticket *ticket,
+                                         const char *name, struct msy_answer *answer,
+                                         meshsync_error *error)
+{
+    const struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = ticket};
+    const uint32_t count = node->remember != NULL ? ticket->addresses_count : 0;
+    bool added[MSY_TICKET_ADDRESSES_MAX];
+    for (uint32_t i = 0; i < count; i++) {
+        added[i] = !admin_knows_peer(node->remember, ticket->addresses[i]);
+        msy_remember_peer(node->remember, ticket->addresses[i]);
+    }
+    meshsync_status status =
+        node->remember != NULL ? msy_remember_save(node->remember, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = admin_call(node, &event, name, answer, error);
+    }
+    if (status != MESHSYNC_OK && count > 0) {
+        meshsync_error logged;
+        for (uint32_t i = 0; i < count; i++) {
+            if (added[i]) {
+                msy_remember_forget(node->remember, ticket->addresses[i]);
+            }
+        }
+        (void)msy_remember_save(node->remember, &logged); /* Closing the node retries. */
+    }
+    return status;
+}
+
 meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char *name,
                                meshsync_space **space, meshsync_error *error)
 {
@@ -94,16 +135,7 @@ meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char
     struct msy_ticket ticket;
     meshsync_status status = msy_ticket_decode(text, strlen(text), &ticket, error);
     if (status == MESHSYNC_OK) {
-        /* Save the addresses first: after a crash, a node that has joined must still know its
-         * peers. */
-        for (uint32_t i = 0; i < ticket.addresses_count && node->remember != NULL; i++) {
-            msy_remember_peer(node->remember, ticket.addresses[i]);
-        }
-        status = node->remember != NULL ? msy_remember_save(node->remember, error) : MESHSYNC_OK;
-    }
-    if (status == MESHSYNC_OK) {
-        const struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = &ticket};
-        status = admin_call(node, &event, name, &answer, error);
+        status = admin_join_ticket(node, &ticket, name, &answer, error);
     }
     if (status == MESHSYNC_OK) {
         admin_dial_ticket(node, &ticket);

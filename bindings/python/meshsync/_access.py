@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from . import _core
-from ._errors import Invalid, NotFound
+from ._errors import Invalid, NotFound, Refused
 from ._log import logger
 from ._values import from_us
 
@@ -227,10 +227,9 @@ class Members(_core.Space):
             _core.access_revoke(self, device, with_invited)
         going = [explain(self, one, "read", None, None)
                  for one in (device, *(found[0] for found in invited))]
-        if dry_run and not going[0]:
-            if not with_invited or going[0].reason == "stranger":
-                raise NotFound(f"{device[:_SHORT_CHARS]} is no member of the space")
-            del going[0]
+        if dry_run:
+            self._check_revoke(going, with_invited)
+            going = [one for one in going if one]
         return self._check_tickets(going, withdraw_tickets, dry_run)
 
     def replace(self, old: str | Access, new: str | Access, *,
@@ -249,6 +248,18 @@ class Members(_core.Space):
         _core.access_recover(self, str(key), old)
         going = [] if old is None else [explain(self, old, "read", None, None)]
         return self._check_tickets(going, withdraw_tickets)
+
+    def _check_revoke(self, going: list[Access], with_invited: bool) -> None:
+        """Raises what the revocation would raise."""
+        if self.info()["space_version"] == 1:
+            raise Refused("nobody can be removed from a space of version 1: call upgrade() first")
+        if going[0].reason == "stranger" or not (going[0] or with_invited):
+            raise NotFound(f"{going[0].device[:_SHORT_CHARS]} is no member of the space")
+        own = explain(self, self.node.id, "read", None, None).level
+        for one in going:
+            if own is None or one.reason == "recovery" or (one.level and one.level <= own):
+                raise Refused(f"only an administrator who outranks {one.device[:_SHORT_CHARS]} "
+                              "can revoke it")
 
     def _check_tickets(self, going: list[Access], withdraw: bool, dry_run: bool = False) -> Revoked:
         result = Revoked(going)

@@ -45,6 +45,8 @@ def test_revoke_names_and_withdraws_open_tickets(nodes, caplog):
         home.wait(space.version, timeout=20)
     carls = ids(one for one in home.invitations() if one.inviter == carl.node.id)
 
+    with pytest.raises(ms.Refused, match="outranks"):
+        ben.revoke(home.node.id, dry_run=True)
     plan = home.revoke(ben.node.id, with_invited=True, withdraw_tickets=True, dry_run=True)
     assert [one.device for one in plan] == [ben.node.id, puppet]
     assert plan[1].admitted_by == ben.node.id and plan[1].ticket is None
