@@ -305,18 +305,36 @@ static PyObject *node_stats(struct core_node *self, PyObject *args)
     return all;
 }
 
-static PyObject *peer_dict(const meshsync_peer_info *info)
+static PyObject *peer_refusals(meshsync_node *node, const meshsync_peer_info *info)
 {
-    static const char *const states[] = {"idle", "dialing", "greeting", "syncing", "live"};
-    const bool known = info->state >= 0 && info->state <= MESHSYNC_PEER_LIVE;
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    PyObject *all = PyList_New(0);
+    for (uint32_t i = 0; all != NULL && i < info->refusals &&
+                         meshsync_peer_refusal_at(node, info->id, i, &refusal) == MESHSYNC_OK;
+         i++) {
+        PyObject *one = core_refusal(&refusal);
+        if (one == NULL || PyList_Append(all, one) != 0) {
+            Py_CLEAR(all);
+        }
+        Py_XDECREF(one);
+    }
+    return all;
+}
+
+static PyObject *peer_dict(meshsync_node *node, const meshsync_peer_info *info)
+{
+    static const char *const states[] = {"idle",    "dialing", "greeting",
+                                         "syncing", "live",    "refused"};
+    const bool known = info->state >= 0 && info->state <= MESHSYNC_PEER_REFUSED;
     const bool lag = info->lag_changes != UINT64_MAX;
     return Py_BuildValue(
-        "{s:N,s:s,s:s,s:N,s:K,s:K,s:K,s:s}", "id",
+        "{s:N,s:s,s:s,s:N,s:K,s:K,s:K,s:s,s:N}", "id",
         info->has_id ? core_hex(info->id, sizeof info->id) : Py_BuildValue(""), "address",
         info->address, "state", known ? states[info->state] : "other", "lag",
         lag ? PyLong_FromUnsignedLongLong(info->lag_changes) : Py_BuildValue(""), "behind",
         (unsigned long long)info->behind_changes, "rtt_us", (unsigned long long)info->rtt_us,
-        "spaces", (unsigned long long)info->spaces, "error", info->last_error_text);
+        "spaces", (unsigned long long)info->spaces, "error", info->last_error_text, "refusals",
+        peer_refusals(node, info));
 }
 
 static PyObject *member_dict(const meshsync_member_info *info)
@@ -343,7 +361,7 @@ static PyObject *node_others(struct core_node *self, PyObject *args)
                      : meshsync_peer_at(self->handle, i, &peer)) != MESHSYNC_OK) {
             break;
         }
-        PyObject *one = members ? member_dict(&member) : peer_dict(&peer);
+        PyObject *one = members ? member_dict(&member) : peer_dict(self->handle, &peer);
         if (one == NULL || PyList_Append(all, one) != 0) {
             Py_CLEAR(all);
         }

@@ -16,12 +16,13 @@ _core.setup(_errors.of_status, _values.encode, _values.decode, _values.to_us, _v
 from ._access import Access, Decision, Invitation, RecoveryKey  # noqa: E402
 from ._arguments import ArgumentWarning  # noqa: E402
 from ._columns import Columns  # noqa: E402
+from ._conflicts import Contested, Written  # noqa: E402
 from ._errors import (Busy, ClockWrong, Closed, Conflict, Corrupt, DiskFull, Error,  # noqa: E402
                       Exists, Expired, Forgotten, Forked, Invalid, Limit, Locked, MergeMissing,
                       NotFound, ReadOnly, Refused, Timeout, Unsupported, WrongState, WrongType)
 from ._frozen import Frozen, clean  # noqa: E402
 from ._history import Change, Op  # noqa: E402
-from ._node import Contested, Node, Snapshot, Space, Ticket, Written, open  # noqa: E402
+from ._node import Node, Snapshot, Space, Ticket, open  # noqa: E402
 from ._policy import Policy  # noqa: E402
 from ._table import (ByColumn, Counters, Elements, Entry, Fields, Maps, Sets,  # noqa: E402
                      Table)

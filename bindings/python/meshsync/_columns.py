@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, TextIO, cast
 from . import _core
 from ._arguments import warn
 from ._errors import Invalid
+from ._escape import escaped
 from ._schema import Columns as Schema
 from ._schema import kind_of
 
@@ -73,8 +74,9 @@ class Columns:
             texts[:] = self._texts(name, kind, bytes(data), np.frombuffer(offsets, "<i8"))
             return texts
         if missing and kind not in ("f4", "f8"):
-            raise ValueError(f"column {name} has {missing} missing values, which {kind} has no "
-                             f"sign for: use columns.filled({name!r}, value), or to_polars()")
+            raise ValueError(f"column {escaped(name)} has {missing} missing values, which {kind} "
+                             f"has no sign for: use columns.filled({name!r}, value), or "
+                             "to_polars()")
         return np.frombuffer(data, DTYPES[kind])
 
     def _texts(self, name: str, kind: str, data: bytes, offsets: Any) -> list[Any]:
@@ -153,7 +155,7 @@ class Columns:
         return pandas.DataFrame(columns).set_index("key")
 
     def __repr__(self) -> str:
-        return f"<meshsync columns {', '.join(self)}, {self.rows} rows>"
+        return f"<meshsync columns {escaped(', '.join(self))}, {self.rows} rows>"
 
 
 # Frames as rows.

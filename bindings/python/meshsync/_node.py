@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Nodes, spaces, snapshots and conflicts."""
+"""Nodes, spaces and snapshots."""
 
 from __future__ import annotations
 
@@ -14,20 +14,21 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from datetime import datetime, timedelta
 from html import escape
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 from . import _access, _arguments, _core, _log, _options, _policy, _schema, _versions
 from ._arguments import DEFAULT, U32_MAX, flag, integer, warn
+from ._conflicts import Contested, Written
 from ._errors import (Exists, Invalid, MergeMissing, NotFound, ReadOnly, Refused, Timeout,
                       WrongState, WrongType, process_ends)
+from ._escape import escaped
 from ._frozen import Frozen, freeze
 from ._history import Reason, version_of
-from ._table import _REPLACING_SEEN, ByColumn, Counters, Key, Maps, Sets, Table
+from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumn, Counters, Key, Maps, Sets, Table
 from ._txn import Txn
-from ._values import from_us, to_us
+from ._values import from_us
 from ._watch import Watch
 
-_REGISTER, _COUNTER, _SET, _MAP = 1, 2, 3, 4
 _TYPES = {_REGISTER: "table", _COUNTER: "counters", _SET: "sets", _MAP: "maps"}
 _CUSTOM = 5
 _VIEWS = {"last": 1, "all": 2, "max": 3, "min": 4}
@@ -187,7 +188,8 @@ class Node(_core.Node):
         self._peer(address, False)
 
     def peers(self) -> list[dict[str, Any]]:
-        """What this node knows of its peers: id, address, state, lag, behind, rtt_us, error."""
+        """What this node knows of its peers: id, address, state, lag, behind, rtt_us, error, and
+        refusals, a list of dicts with space, direction, reason and message."""
         return self._others(False)
 
     def members(self) -> list[dict[str, Any]]:
@@ -567,6 +569,11 @@ class Space(_access.Members):
         """Names all that is here now; at another place: space.wait(version)."""
         return self._version()
 
+    def refusal(self) -> dict[str, str] | None:
+        """Why this device is not admitted to the space (space, direction, reason, message), or
+        None if it is. The last reason that a peer gave survives a restart."""
+        return self._refusal()
+
     def _wait_for(self, there: Callable[[int], bool], timeout: float, late: str) -> None:
         """Asks in slices, so that Ctrl-C is answered."""
         until = time.monotonic() + timeout
@@ -575,7 +582,11 @@ class Space(_access.Members):
             if there(int(max(0.0, min(_SLICE_S, left)) * 1000)):
                 return
             if left <= 0:
-                raise Timeout(f"{late} after {timeout:g} s: node.peers() tells who is in touch")
+                refusal = self.refusal()
+                why = "node.peers() tells who is in touch"
+                if refusal is not None and refusal["reason"] != "not-synced":
+                    why = refusal["message"]
+                raise Timeout(f"{late} after {timeout:g} s: {why}")
 
     def wait(self, version: str | None = None, *, timeout: float = 30, peers: int = 0,
              agreed: bool = False) -> None:
@@ -653,7 +664,8 @@ class Space(_access.Members):
         """What a notebook shows: the tables, and the peers with what they lack."""
         def table(names: Sequence[str], rows: Sequence[Sequence[object]]) -> str:
             lines = ["".join(f"<th>{name}</th>" for name in names)]
-            lines += ["".join(f"<td>{escape(str(cell))}</td>" for cell in row) for row in rows]
+            lines += ["".join(f"<td>{escape(escaped(str(cell)))}</td>" for cell in row)
+                      for row in rows]
             return "<table>" + "".join(f"<tr>{line}</tr>" for line in lines) + "</table>"
 
         tables = [(facts["name"], _TYPES.get(facts["type"], "other"), facts["entries"],
@@ -661,50 +673,13 @@ class Space(_access.Members):
                   if facts["name"] != _schema.TABLE]
         peers = [(peer["address"], peer["state"], "unknown" if peer["lag"] is None else peer["lag"])
                  for peer in self.node.peers()]
-        return (f"<b>{escape(self.name)}</b>, digest {self.digest[:12]}, "
+        return (f"<b>{escape(escaped(self.name))}</b>, digest {self.digest[:12]}, "
                 f"{sum(1 for _ in self.conflicts())} conflicts"
                 + table(("table", "kind", "values", "digest"), tables)
                 + table(("peer", "state", "changes it lacks"), peers))
 
 
 _P = TypeVar("_P", Counters, Sets, Maps)
-
-
-class Written(NamedTuple):
-    """One of several values that were written at the same time."""
-
-    value: Any
-    device: str
-    at: datetime
-
-
-class Contested:
-    """A key at which several places wrote without knowing of each other."""
-
-    def __init__(self, space: Space, table: str, key: Key, written: list[Written],
-                 seen: bytes) -> None:
-        self._space = space
-        self._seen = seen
-        self.table = table
-        self.key = key
-        self.siblings = written
-
-    @property
-    def values(self) -> list[Any]:
-        """The values, the last writer's at the end."""
-        return [one.value for one in self.siblings]
-
-    def resolve(self, value: Any) -> None:
-        """Replaces the values that are listed here. One that came since stays, as a conflict."""
-        facts = self._space._collection(self.table)
-        columns = _schema.stored(self._space, self.table)
-        plain = _core.Table(self._space, self.table, None, None,
-                            columns if facts is not None and facts["type"] == _REGISTER else None)
-        plain._put(self.key, _schema.cell(columns, self.key, to_us, value), _REPLACING_SEEN,
-                   self._seen)
-
-    def __repr__(self) -> str:
-        return f"<meshsync conflict at {self.table}[{self.key!r}]: {self.values!r}>"
 
 
 class Snapshot(_core.Snapshot):
@@ -763,7 +738,7 @@ class Snapshot(_core.Snapshot):
         self.close()
 
     def __repr__(self) -> str:
-        what = f"digest {self.digest[:12]}" if self.digest else f"at {self.version}"
+        what = f"digest {self.digest[:12]}" if self.digest else f"at {escaped(self.version)}"
         return f"<meshsync snapshot of {self.space.name!r}, {what}>"
 
 

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 
 Key = str | bytes | tuple[str | bytes, ...]
 # As the extension numbers them.
+_REGISTER, _COUNTER, _SET, _MAP = 1, 2, 3, 4
 _KEYS, _VALUES, _ITEMS = 0, 1, 2
 _DELETE, _ADD, _SET_ADD, _SET_REMOVE, _TOUCH = 1, 2, 3, 4, 5
 _IF_ANY, _IF_ABSENT, _IF_SEEN, _REPLACING_SEEN = 0, 1, 2, 3
