@@ -97,16 +97,11 @@ static void access_say(struct msy_store_txn *txn, const meshsync_space *space,
     if (collection != NULL && action != MESHSYNC_ACTION_TAG && action != MESHSYNC_ACTION_INVITE) {
         (void)snprintf(where, sizeof where, "in \"%s\" of", collection);
     }
-<<<<<<< ours
-    (void)snprintf(access->words, sizeof access->words, "%s %s %s %s \"%s\": %s%s", device, may,
-                   verb, where, space->name, why,
-                   access->withdrawn != 0 ? "; it depends on a withdrawn ticket" : "");
-=======
     char text[sizeof access->words + 4];
-    (void)snprintf(text, sizeof text, "%s %s %s %s \"%s\": %s", device, may, verb, where,
-                   space->name, why);
+    (void)snprintf(text, sizeof text, "%s %s %s %s \"%s\": %s%s", device, may, verb, where,
+                   space->name, why,
+                   access->withdrawn != 0 ? "; it depends on a withdrawn ticket" : "");
     msy_text_escape(text, access->words, sizeof access->words);
->>>>>>> theirs
 }
 
 /* ---- Facts ---- */
