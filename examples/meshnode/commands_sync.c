@@ -5,6 +5,7 @@
 
 #include "commands.h"
 #include "helpers.h"
+#include "refusals.h"
 
 enum { SYNC_MS_DEFAULT = 30000 };
 
@@ -108,5 +109,12 @@ int cmd_sync(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     meshsync_status status = meshsync_node_sync(ctx->node, budget, timeout_ms, &report, &error);
-    return status == MESHSYNC_OK ? sync_say(ctx, &report) : cli_error(ctx, status, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
+        warn_if_not_admitted(ctx, space);
+    }
+    return sync_say(ctx, &report);
 }
