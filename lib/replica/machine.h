@@ -259,7 +259,7 @@ struct msy_replica {
     uint32_t guards_count, guards_cap;
     struct msy_guest guests[MSY_GUESTS_MAX];
     uint32_t guests_count;
-    uint64_t decided_lsn; /* Last change with control records in a space of version 2. */
+    uint64_t decided_lsn; /* The batch's first change with control records in version 2, or 0. */
     bool upgraded;        /* A space got version 2, or totals, in this batch. */
     bool spaces_changed;
     uint32_t space_changed; /* The only one; 0: several. */

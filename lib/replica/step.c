@@ -452,8 +452,8 @@ static meshsync_status replica_say_committed(struct msy_replica *replica, uint64
     if (status == MESHSYNC_OK && replica->upgraded) {
         status = replica_say_members(replica, 2);
     }
-    /* A removed device is told of the decision. Before what came behind that is sent on, its
-     * sessions end. */
+    /* Any control record may be a removal. The removed device is sent the first one of the batch,
+     * and is refused before anything that follows is pushed. */
     if (status == MESHSYNC_OK) {
         status = replica_say_new(replica, lsn_before, decided);
     }
@@ -529,6 +529,7 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
     replica->spaces_changed = false;
     replica->upgraded = false;
     replica->mended = false;
+    replica->decided_lsn = 0;
     replica->noted = false;
     replica->swept = false;
     replica->forgot = false;
