@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "alarms.h"
 #include "commands.h"
 #include "helpers.h"
 #include "refusals.h"
@@ -102,19 +103,19 @@ int cmd_sync(struct cli_context *ctx, int argc, char **argv)
         return cli_usage(ctx,
                          "--peer is for when no node runs; 'meshnode peer add' tells one that");
     }
+    meshsync_queue *alarms = NULL;
     if (code == CLI_EXIT_DONE && !ctx->running) {
-        code = sync_start(ctx);
+        code = alarms_begin(ctx, &alarms);
+        code = code == CLI_EXIT_DONE ? sync_start(ctx) : code;
     }
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    meshsync_status status = meshsync_node_sync(ctx->node, budget, timeout_ms, &report, &error);
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
+    if (code == CLI_EXIT_DONE) {
+        meshsync_status status = meshsync_node_sync(ctx->node, budget, timeout_ms, &report, &error);
+        code = status == MESHSYNC_OK ? sync_say(ctx, &report) : cli_error(ctx, status, &error);
     }
     meshsync_space *space = NULL;
-    for (uint32_t i = 0; meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
+    for (uint32_t i = 0;
+         code == CLI_EXIT_DONE && meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
         warn_if_not_admitted(ctx, space);
     }
-    return sync_say(ctx, &report);
+    return alarms_end(ctx, alarms, code);
 }
