@@ -110,7 +110,13 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
     io_printf(&ctx->io, "%" PRIu64 " changes: %" PRIu64 " new, %" PRIu64 " were here already",
               info.changes, info.accepted, info.duplicate);
     if (info.pending > 0) {
-        io_printf(&ctx->io, "; %" PRIu64 " wait for others that are not in this bundle",
+        /* Pending changes are only in memory, which ends with this process if no node runs. */
+        io_printf(&ctx->io,
+                  ctx->running
+                      ? "; %" PRIu64
+                        " wait for others that are not in this bundle, until the node stops"
+                      : "; %" PRIu64 " were not applied, because they depend on changes that are "
+                                     "missing here: apply the earlier bundles, then this one again",
                   info.pending);
     }
     io_text(&ctx->io, "\n");

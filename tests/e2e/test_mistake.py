@@ -44,8 +44,10 @@ def messages(checks, node):
     answer = node.run("history", "lab", "flights", "f7", "dealy")
     checks.that(answer.code == 1 and "'dealy' of 'f7'" in answer.err, "a field that never was",
                 answer)
-    answer = node.run("mget", "lab", "flights", "f7", "--at", "2020-01-01")
-    checks.that(answer.code == 1 and "'f7' was not in collection 'flights' then" in answer.err,
+    node.run("tag", "lab", "early")
+    node.run("mset", "lab", "flights", "late", "gate", "A")
+    answer = node.run("mget", "lab", "flights", "late", "--at", "early")
+    checks.that(answer.code == 1 and "'late' was not in collection 'flights' then" in answer.err,
                 "what was not there then", answer)
     node.run("mset", "lab", "flights", "f8", "remarks", "x" * 5000)
     answer = node.run("history", "lab", "flights", "f8", "remarks")
@@ -100,7 +102,8 @@ def late(checks, place, first, before):
     answer = node.run("mget", "lab", "flights", "f7", "delay", "--at", version)
     checks.equal((answer.code, answer.out), (0, "7\n"), "by its token it can be read")
     answer = node.run("export", "lab", "flights", "--at", "2020-01-01")
-    checks.equal((answer.code, answer.out), (0, ""), "before the space there was nothing")
+    checks.that(answer.code == 2 and "before the space was created" in answer.err,
+                "a time before the space is refused", answer)
 
 
 def test(checks):

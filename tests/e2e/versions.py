@@ -24,8 +24,8 @@ def looking_back(case, space):
     case.checks.equal(case.one("get", "get", space, "registers", "past", "--at", first)["value"],
                       "one", "get at a version")
     case.fails(1, "MESHSYNC_E_NOT_FOUND", "get", space, "registers", "past")
-    case.checks.equal(case.done("scan", "scan", space, "registers", "--at", "2020-01-01"), [],
-                      "scan at a time before all")
+    case.fails(2, "MESHSYNC_E_INVALID", "scan", space, "registers", "--at", "2020-01-01",
+               says="before the space was created")
     rows = case.done("export", "export", space, "registers", "--at", first)
     case.checks.that({"key": "past", "value": "one"} in rows, "export at a version", rows[:3])
     for line in ('{"op":"add","collection":"sets","key":"past","value":"e"}',

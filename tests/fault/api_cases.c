@@ -177,6 +177,12 @@ static meshsync_status case_restore(struct api_world *world)
     return meshsync_restore(world->files[1], world->files[2], &world->error);
 }
 
+static meshsync_status case_known_peers(struct api_world *world)
+{
+    uint32_t count = 0;
+    return meshsync_known_peers(world->folder, &count, &world->error);
+}
+
 static void case_write(const char *path, const char *text)
 {
     FILE *file = fopen(path, "w");
@@ -777,6 +783,7 @@ const struct api_case api_cases[] = {
     {"meshsync_node_start_on_loop meshsync_node_close_async", case_on_loop},
     {"meshsync_node_backup", case_backup},
     {"meshsync_restore", case_restore},
+    {"meshsync_known_peers", case_known_peers},
     {"meshsync_shrink", case_shrink},
     {"meshsync_set_aside", case_set_aside},
     {"meshsync_node_stats", case_stats},
@@ -813,7 +820,7 @@ const struct api_case api_cases[] = {
     {"meshsync_add", case_add},
     {"meshsync_value_bool meshsync_value_nil meshsync_value_json meshsync_value_msgpack "
      "meshsync_value_pack meshsync_hex_format meshsync_hex_parse meshsync_cursor_format "
-     "meshsync_cursor_parse",
+     "meshsync_cursor_parse meshsync_time_parse meshsync_duration_parse",
      api_case_forms},
     {"meshsync_dtype_bytes meshsync_dtype_name meshsync_array_pack meshsync_array_read "
      "meshsync_row_pack meshsync_row_read",

@@ -21,6 +21,13 @@ meshsync_status api_case_forms(struct api_world *world)
     if (status == MESHSYNC_OK) {
         status = meshsync_value_pack("\x01", 1, packed, &value, &world->error);
     }
+    uint64_t ms = 0;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_time_parse("2026-W27-3T12:00Z", &ms, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_duration_parse("1h30min", 0, &ms, &world->error);
+    }
     meshsync_hex_format(id, sizeof id, text);
     return status == MESHSYNC_OK ? meshsync_hex_parse(text, back, sizeof back, &world->error)
                                  : status;

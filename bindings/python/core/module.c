@@ -219,6 +219,45 @@ static PyObject *module_restore(PyObject *self, PyObject *args)
     Py_RETURN_NONE;
 }
 
+static PyObject *module_known_peers(PyObject *self, PyObject *args)
+{
+    const char *folder = NULL;
+    meshsync_error error = {.status = 0};
+    uint32_t count = 0;
+    (void)self;
+    if (!PyArg_ParseTuple(args, "s", &folder)) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_known_peers(folder, &count, &error);
+    return status == MESHSYNC_OK ? PyLong_FromUnsignedLong(count) : core_raise(status, &error);
+}
+
+static PyObject *module_time_ms(PyObject *self, PyObject *args)
+{
+    const char *text = NULL;
+    meshsync_error error = {.status = 0};
+    uint64_t ms = 0;
+    (void)self;
+    if (!PyArg_ParseTuple(args, "s", &text)) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_time_parse(text, &ms, &error);
+    return status == MESHSYNC_OK ? PyLong_FromUnsignedLongLong(ms) : core_raise(status, &error);
+}
+
+static PyObject *module_duration_ms(PyObject *self, PyObject *args)
+{
+    const char *text = NULL;
+    meshsync_error error = {.status = 0};
+    uint64_t ms = 0;
+    (void)self;
+    if (!PyArg_ParseTuple(args, "s", &text)) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_duration_parse(text, 0, &ms, &error);
+    return status == MESHSYNC_OK ? PyLong_FromUnsignedLongLong(ms) : core_raise(status, &error);
+}
+
 static PyObject *module_statuses(PyObject *self, PyObject *args)
 {
     (void)self;
@@ -247,6 +286,9 @@ static PyMethodDef module_methods[] = {
     {"unpack", module_unpack, METH_O, NULL},
     {"shrink", module_shrink, METH_VARARGS, NULL},
     {"restore", module_restore, METH_VARARGS, NULL},
+    {"known_peers", module_known_peers, METH_VARARGS, NULL},
+    {"time_ms", module_time_ms, METH_VARARGS, NULL},
+    {"duration_ms", module_duration_ms, METH_VARARGS, NULL},
     {"statuses", module_statuses, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -75,10 +75,9 @@ def test_an_earlier_version_reads_as_it_was(space):
         frozen = then.freeze("rows")
         assert frozen.rows == 100 and frozen["n"].sum() == sum(range(100))
     assert "k7" not in rows
-    with space.at(datetime(2020, 1, 1, tzinfo=UTC)) as before:
-        assert len(before["rows"]) == 0
-    with space.at(datetime(1900, 1, 1, tzinfo=UTC)) as before:
-        assert len(before["rows"]) == 0
+    for year in (2020, 1900):
+        with pytest.raises(ms.Invalid, match="before the space was created"):
+            space.at(datetime(year, 1, 1, tzinfo=UTC))
     with space.at("2999-01-01") as now:
         assert len(now["rows"]) == 99
 

@@ -124,7 +124,9 @@ static void test_every_type(void **state)
     meshsync_error error = {0};
     char first[2 * MESHSYNC_TOKEN_BYTES_MAX];
     char second[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    char empty[2 * MESHSYNC_TOKEN_BYTES_MAX];
     const meshsync_bytes k = meshsync_bytes_of("k");
+    now(one->space, empty);
     api_put(one->space, "a", "1");
     api_put(one->space, "b", "1");
     api_put(one->space, "same", "1");
@@ -158,7 +160,7 @@ static void test_every_type(void **state)
     API_OK(meshsync_delete(one->space, "c", k, NULL, &error));
     expect(one->space, first, second, NULL, there);
     expect(one->space, second, NULL, NULL, "-c/k=3 -m/k/f=1 -m/k/g=2 -t/k/x=() -t/k/z=()");
-    expect(one->space, "2020-01-01", first, NULL,
+    expect(one->space, empty, first, NULL,
            "+c/k=5 +m/k/f=1 +m/k/g=1 +r/a=1 +r/b=1 +r/same=1 +t/k/x=() +t/k/y=()");
 }
 
@@ -235,7 +237,7 @@ static void test_refuses(void **state)
     API_FAILS(MESHSYNC_E_INVALID,
               meshsync_diff_open(one->space, NULL, NULL, &options, &diff, &error));
     assert_null(diff);
-    API_OK(meshsync_diff_open(one->space, "2020-01-01", NULL, NULL, &diff, &error));
+    API_OK(meshsync_diff_open(one->space, "2999-01-01", NULL, NULL, &diff, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_diff_next(diff, NULL, &error));
     meshsync_diff_close(diff);
     API_FAILS(MESHSYNC_E_CANCELLED, meshsync_diff_next(diff, &found, &error));

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Shows that no text makes the parsers of times and durations misbehave, that a refusal has a
+ * message, and that an accepted value survives being written and read again. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <meshsync/types.h>
+
+#include "base/date.h"
+
+#define YEAR_10000_MS UINT64_C(253402300800000)
+#define CENTURY_MS UINT64_C(3155760000000)
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void must(bool good)
+{
+    if (!good) {
+        abort();
+    }
+}
+
+static void take_time(const char *text)
+{
+    meshsync_error error = {0};
+    char again[MSY_DATE_TEXT_BYTES];
+    uint64_t ms = 1;
+    uint64_t back = 0;
+    if (meshsync_time_parse(text, &ms, &error) != MESHSYNC_OK) {
+        must(ms == 0 && error.status == MESHSYNC_E_INVALID && error.message[0] != '\0');
+    } else if (ms + 1000 < YEAR_10000_MS) {
+        must(msy_date_parse(msy_date_format(ms, again), &back));
+        must(back >= ms && back - ms < 1000);
+    }
+}
+
+static void take_duration(const char *text, uint64_t unit_ms)
+{
+    meshsync_error error = {0};
+    char again[64];
+    uint64_t ms = 1;
+    uint64_t back = 0;
+    if (meshsync_duration_parse(text, unit_ms, &ms, &error) != MESHSYNC_OK) {
+        must(ms == 0 && error.status == MESHSYNC_E_INVALID && error.message[0] != '\0');
+        return;
+    }
+    (void)snprintf(again, sizeof again, "PT%" PRIu64 ",%03uS", ms / 1000, (unsigned)(ms % 1000));
+    must(ms <= CENTURY_MS && meshsync_duration_parse(again, 0, &back, NULL) == MESHSYNC_OK);
+    must(back == ms);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    char *text = calloc(size + 1, 1); /* Of its own size, so that reading past it is seen. */
+    if (text != NULL && size > 0) {
+        memcpy(text, data, size);
+        take_time(text);
+        take_duration(text, 0);
+        take_duration(text, 1000);
+    }
+    free(text);
+    return 0;
+}
