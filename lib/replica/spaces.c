@@ -251,6 +251,11 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
     if (!space->row.left) {
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS, "this space is here already");
     }
+    if (event->bytes.len > 0 && !msy_bytes_equal(event->bytes, msy_key_name(space->row.name))) {
+        return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
+                             "this space is still here under another name, which it keeps: join "
+                             "without a name, or erase it first");
+    }
     space->row.left = false;
     msy_replica_space_changed(replica, space);
     if (space->row.joining) {
