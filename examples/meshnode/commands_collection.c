@@ -6,6 +6,7 @@
 
 #include "commands.h"
 #include "helpers.h"
+#include "refusals.h"
 
 enum { VERIFY_SAY_MS = 5000, CLASH_BYTES = 200 };
 
@@ -222,6 +223,7 @@ static int collection_make(struct cli_context *ctx, meshsync_space *space, const
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    warn_if_not_admitted(ctx, space);
     if (!ctx->json) {
         io_printf(&ctx->io, "collection '%s': %s (%s), %s", name, collection_type_name(info.type),
                   collection_view_name(info.view), priority_name(info.priority));
@@ -382,12 +384,15 @@ int cmd_wait(struct cli_context *ctx, int argc, char **argv)
         status = wait_in_slices(ctx, space, &token, (uint32_t)peers, timeout_ms, &error);
     }
     if (status == MESHSYNC_E_TIMEOUT) {
-        return cli_error_token(
-            ctx, status, agreed ? error.message : "not in sync yet when the time was over", &token);
+        char message[TIMEOUT_MESSAGE_BYTES];
+        const char *late =
+            explain_timeout(space, "not in sync yet when the time was over", message);
+        return cli_error_token(ctx, status, agreed ? error.message : late, &token);
     }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
+    warn_if_not_admitted(ctx, space);
     if (!ctx->json) {
         return CLI_EXIT_DONE;
     }
