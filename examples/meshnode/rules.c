@@ -54,6 +54,12 @@ static bool rule_demo(const struct cli_context *ctx, const char *text)
     return ctx->command->handler == cmd_demo;
 }
 
+static bool rule_import(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return ctx->command->handler == cmd_import;
+}
+
 static bool rule_not_strict(const struct cli_context *ctx, const char *text)
 {
     (void)text;
@@ -67,12 +73,6 @@ static bool rule_no_peers_awaited(const struct cli_context *ctx, const char *tex
     return (ctx->command->options & OPT(ACK)) != 0 &&
            (!cli_given(&ctx->args, CLI_OPT_ACK) || rule_has(ctx, CLI_OPT_ACK, "durable") ||
             (rule_has(ctx, CLI_OPT_ACK, "queued") && !ctx->json));
-}
-
-static bool rule_nobody_removed(const struct cli_context *ctx, const char *text)
-{
-    (void)text;
-    return ctx->command->handler == cmd_access_recover && ctx->args.argc < 2;
 }
 
 static const struct rule rules[] = {
@@ -96,8 +96,10 @@ static const struct rule rules[] = {
      "applies only to a new ticket: omit it with --list and --withdraw"},
     {RULE_REFUSE, OPT(WITHDRAW), OPT(INVITES), 0, NULL,
      "cannot be combined with --list: run two commands"},
-    {RULE_REFUSE, OPT(WITHDRAW_TICKETS), 0, 0, rule_nobody_removed,
-     "needs OLD, the device to remove"},
+
+    {RULE_REFUSE, OPT(PEERS), OPT(AGREED), 0, rule_zero,
+     "0 leaves nobody to agree with: give 1 or more, or omit --agreed"},
+    {RULE_WARN, OPT(VERSION), 0, 0, rule_empty, "is empty: there is no version to wait for"},
 
     {RULE_REFUSE, OPT(IF_ABSENT), OPT(CONTEXT) | OPT(IF_CONTEXT), 0, NULL,
      "cannot be combined with --context or --if-context: give one condition"},
@@ -107,6 +109,7 @@ static const struct rule rules[] = {
      "cannot be combined with --json-value: give one format"},
     {RULE_REFUSE, OPT(MSGPACK), 0, OPT(FILE), NULL, "needs --file"},
     {RULE_REFUSE, OPT(VALUE_TYPE), 0, OPT(JSON_VALUE), NULL, "needs --json-value"},
+    {RULE_WARN, OPT(MASS), 0, 0, rule_import, "has no effect: no guard refuses an import"},
     {RULE_WARN, OPT(TIMEOUT), 0, 0, rule_no_peers_awaited,
      "has no effect without --ack K: only the wait for peers has a time limit"},
 };

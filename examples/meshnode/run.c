@@ -25,6 +25,7 @@
 
 enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* So that an export may be slow. */
 enum { RUN_DAY_HOURS = 24 };
+#define RUN_CENTURY_MS (UINT64_C(36500) * 24 * 3600 * 1000)
 
 struct run_log {
     bool json;
@@ -319,6 +320,23 @@ static int run_connect(struct cli_context *ctx, struct run_log *log)
     return code == CLI_EXIT_DONE ? run_map_ports(ctx) : code;
 }
 
+static void run_warn_history(struct cli_context *ctx)
+{
+    /* With a retention of a century the dry run has nothing to read. */
+    const meshsync_compact_options probe = {
+        .size = sizeof probe, .keep_ms = RUN_CENTURY_MS, .dry_run = 1};
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; cli_given(&ctx->args, CLI_OPT_HISTORY) &&
+                         meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK;
+         i++) {
+        meshsync_compact_report report = {.size = sizeof report};
+        if (meshsync_space_compact(space, &probe, &report, NULL) == MESHSYNC_E_UNSUPPORTED) {
+            cli_warn(ctx, "--history has no effect on space '%s', which keeps all history",
+                     meshsync_space_name(space));
+        }
+    }
+}
+
 static void run_say_ready(struct cli_context *ctx)
 {
     bool listening = cli_given(&ctx->args, CLI_OPT_LISTEN);
@@ -455,6 +473,7 @@ static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_
     }
     ctx->created = false; /* It has run: a later failure does not remove it. */
     ctx->running = true;
+    run_warn_history(ctx);
     cli_warn_end(ctx, CLI_EXIT_DONE);
     run_say_ready(ctx);
     code = run_until_signal(ctx, log, queue, signals);
