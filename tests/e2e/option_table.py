@@ -1,0 +1,205 @@
+# SPDX-License-Identifier: Apache-2.0
+"""An example of every command of meshnode and of each of its options, for test_options.py.
+
+The test fails when `meshnode --help` lists a command or option that is missing here. Command lines
+are split like a shell's; {name} is a fact of the fixture (see `fixture` in test_options.py)."""
+
+from dataclasses import dataclass, field, replace
+
+
+@dataclass(frozen=True)
+class Option:
+    value: str = None  # None for a flag.
+    other: str = None  # A second, different value.
+    bad: str = None  # A value that is refused.
+    base: str = None  # The command line to try it on, if not that of the command.
+    probe: str = None  # The command that shows its effect, if not that of the command.
+    needs: str = ""  # Other options without which it has no effect.
+    data: str = None  # Standard input, if not that of the command.
+    # The effect takes a network or a clock, and this file tests it (under this name, if not its own).
+    shown_by: str = None
+    useless: bool = False  # It never has an effect, and is only accepted for compatibility.
+
+
+@dataclass(frozen=True)
+class Command:
+    base: str  # A command line that is accepted.
+    options: dict = field(default_factory=dict)
+    probe: str = None  # A command that shows what it changed.
+    data: str = ""  # Standard input.
+    hides: tuple = ()  # Pairs (a, b): b applies, but a leaves nothing on which it could show.
+
+
+FLAG = Option()
+TTL = Option("1h", "2h", "soon")
+AT = Option("old", "{version}", "no-such-tag")
+LIMIT = Option("1", "2", "none")
+PREFIX = Option("k", "z")
+CONTEXT = Option("{context}", "AA", "!")
+SECONDS = Option("5", "6", "soon")
+SPAN = Option("30d", "12h", "long")
+
+
+def writing(history, **more):
+    """The options of every write; `history` shows what it wrote."""
+    probe = f"history {history} --limit 1"
+    return {"ack": Option("1", "2", "maybe", probe=probe),
+            "timeout": replace(SECONDS, shown_by="tests/e2e/test_mesh.py"),
+            **{name: Option("a", "b", "\udcff", probe=probe)
+               for name in ("why", "job", "run", "input")}, **more}
+
+
+def storing(command, place, key):
+    """put and mset. The value is JSON and also msgpack (the integer 53)."""
+    no_value = f"{command} {place}"
+    return Command(f"{no_value} 5", probe=f"{key} {place}", options=writing(place, **{
+        "ttl": TTL, "context": CONTEXT, "if-context": CONTEXT, "if-absent": FLAG,
+        "json-value": FLAG, "type": Option("float", "int", "heap", needs="--json-value"),
+        "file": Option("five", "rows.csv", "missing", base=no_value),
+        "msgpack": Option(base=no_value, needs="--file five")}))
+
+
+def rate(shown_by):
+    return Option("1MB", "2MB", "fast", shown_by=shown_by)
+
+
+LAN = "tests/e2e/test_lan.py"
+PORTS = "tests/e2e/test_ports.py"
+CLI = "tests/e2e/test_cli.py"
+PUT_LINE = '{"op":"put","collection":"r","key":"k1","value":"x"}\n'
+CSV = "import s r - --format csv"
+
+COMMANDS = {
+    "demo": Command("demo", {"keep": Option(shown_by=CLI)}),
+    "init": Command("init", {"anyway": Option(base="init -d lost")}),
+    "id": Command("id"),
+    "status": Command("status"),
+    "version": Command("version"),
+    "run": Command("run", {
+        "listen": Option("127.0.0.1:0", "unix:socket", "nowhere", shown_by="tests/e2e/support.py"),
+        "peer": Option("unix:a", "unix:b", "nowhere", shown_by="tests/e2e/support.py"),
+        "lan": Option("lo", "127.0.0.1", "no-such-interface", shown_by=LAN),
+        "lan-group": Option("239.1.2.3:4567", "239.1.2.4:4567", "nowhere", needs="--lan lo",
+                            shown_by=LAN),
+        "map-ports": Option(shown_by=PORTS),
+        "router": Option("127.0.0.1", "127.0.0.2", "nowhere", needs="--map-ports", shown_by=PORTS),
+        "exchange": Option("own", "none", "some", shown_by=LAN),
+        "no-remember": Option(shown_by=LAN),
+        "no-create": Option(shown_by="tests/e2e/test_start.py"),
+        "rate": rate(CLI), "day-bytes": rate(CLI),
+        "peer-rate": rate("tests/e2e/test_options.py"), "burst": rate("tests/e2e/test_options.py"),
+        "hours": Option("22-6", "1-2", "night", shown_by=CLI),
+        "metered": Option("notes", "critical", "much", shown_by="tests/e2e/test_compact.py"),
+        "history": replace(SPAN, shown_by="tests/e2e/test_compact.py"),
+        "verbose": Option(shown_by=PORTS + ' "-v"')}),
+    "peers": Command("peers"),
+    "nodes": Command("nodes"),
+    "space create": Command("space create new", probe="space compact new --dry-run", options={
+        "version": Option("2", "1", "3"), "compactable": Option(needs="--version 2")}),
+    "space list": Command("space list"),
+    "space info": Command("space info s"),
+    "space join": Command("space join {ticket}", {"as": Option("a", "b", "")}),
+    "space leave": Command("space leave s", {"erase": FLAG}, "space list"),
+    "space compact": Command("space compact v1", {"keep": SPAN, "dry-run": FLAG},
+                             hides=(("keep", "dry-run"),)),
+    "space upgrade": Command("space upgrade v1", {
+        "dry-run": FLAG, "anyway": Option(shown_by="tests/sim/test_upgrade.c UPGRADE_ANYWAY")}),
+    "space invite": Command("space invite s", probe="space invite s --list", options={
+        "expires": Option("86400", "60", "soon"), "role": Option("reader", "writer", "king"),
+        "uses": Option("3", "4", "many"), "mine": FLAG, "list": FLAG,
+        "withdraw": Option("{invite}", "00", "zz")}),
+    "access explain": Command("access explain s {guest} read"),
+    "access grant": Command("access grant s {guest} admin", {"level": Option("3", "4", "1")}),
+    "access revoke": Command("access revoke s {guest}", probe="space invite s --list", options={
+        "with-invited": FLAG, "withdraw-tickets": FLAG, "dry-run": FLAG}),
+    "access replace": Command("access replace s {guest} " + "ab" * 32, {"withdraw-tickets": FLAG},
+                              "space invite s --list"),
+    "access recover": Command("access recover s {guest}", {"withdraw-tickets": FLAG},
+                              "space invite s --list", "{key}"),
+    "access name": Command("access name s office"),
+    "access log": Command("access log s"),
+    "access": Command("access s"),
+    "collection list": Command("collection list s"),
+    "collection": Command("collection s r --type register", {
+        "type": Option("map", "set", "heap", base="collection s new"),
+        **{name: replace(option, base="collection s r") for name, option in {
+            "view": Option("max", "min", "up"), "priority": Option("bulk", "critical", "low"),
+            "fields": Option("a:f4", "b:str", "a,a"), "guard": Option("7", "8", "0"),
+            "ttl": TTL, "history": SPAN}.items()}}),
+    "meter": Command("meter off"),
+    "sync": Command("sync --timeout 0", {
+        "budget": rate("tests/e2e/test_compact.py"),
+        "timeout": Option("0", "0.001", "soon", base="sync", shown_by=CLI),
+        "peer": Option("unix:a", "unix:b", "nowhere", shown_by=CLI)}),
+    "peer add": Command("peer add unix:a"),
+    "peer remove": Command("peer remove unix:a"),
+    "put": storing("put", "s r k1", "get"),
+    "mset": storing("mset", "s m k f", "mget"),
+    "get": Command("get s r k1", {"at": AT}),
+    "del": Command("del s r k1", probe="get s r k1", options=writing("s r k1", **{
+        "context": CONTEXT, "if-context": CONTEXT, "mass": Option(base="del s gs k")})),
+    "scan": Command("scan s r", {"prefix": PREFIX, "from": Option("k2", "k1"), "limit": LIMIT,
+                                 "reverse": FLAG, "at": AT}),
+    "incr": Command("incr s c k", writing("s c k")),
+    "add": Command("add s e k z", writing("s e k")),
+    "remove": Command("remove s e k x", writing("s e k", mass=Option(base="remove s gs k x y z"))),
+    "members": Command("members s e k", {"at": AT}),
+    "mget": Command("mget s m k", {"at": AT}),
+    "mdel": Command("mdel s m k f", writing("s m k", mass=Option(base="mdel s gm k f"))),
+    "txn": Command("txn s", probe="get s r k1", data=PUT_LINE, options=writing(
+        "s r k1", ttl=TTL,
+        encoding=Option("latin1", "cp1250", "runes", data=PUT_LINE.replace("x", "\u00e9")),
+        mass=Option(data='{"op":"del","collection":"gs","key":"k"}'))),
+    "import": Command(CSV, probe="export s r", data="key,value\nk1,x\n", options=writing(
+        "s r k1", **{
+            "ttl": TTL, "verbose": FLAG, "key": Option("value", "key", "missing"),
+            "format": Option("csv", "json", "xml", base="import s r -"),
+            "encoding": Option("latin1", "cp1250", "runes", data="key,value\nk1,\u00e9\n"),
+            "separator": Option(":", ";", "::", data="key:value\nk1:x\n"),
+            "decimal": Option(",", ".", "!", data="key;value;type\nk1;1,234;float\n"),
+            "skip-lines": Option("2", "1", "some", data="key,value\nk2,x\nkey,value\nk1,x\n"),
+            "comment": Option("#", "%", data="key,value\n#k2,x\n%k3,x\nk1,x\n"),
+            "spreadsheet": Option(data='key,value\nk1,"=""007"""\n'),
+            "replace": Option(data="key,value\nk1,x\nk1,y\n"),
+            "list": Option("a", "b", "c", base="import s r - --format json --key id",
+                           data='{"a":[{"id":"k1"}],"b":[{"id":"k2"}]}'),
+            "mass": Option(useless=True)})),
+    "export": Command("export s r --format csv", {
+        "format": Option("csv", "jsonl", "xml", base="export s r"), "spreadsheet": FLAG, "at": AT,
+        "separator": Option(";", "tab", "::"), "decimal": Option(",", ".", "!")}),
+    "watch": Command("watch s --from start --limit 1", {
+        "from": Option("start", "AA", "!", base="watch s --limit 1 --timeout 0"),
+        "limit": replace(LIMIT, base="watch s --from start --timeout 0"),
+        "collection": Option("c", "e", ""), "timeout": replace(SECONDS, shown_by=CLI)}),
+    "conflicts": Command("conflicts s", {"at": AT}),
+    "history": Command("history s r k1", {"limit": LIMIT}),
+    "diff": Command("diff s old", {"collection": Option("r", "c", "missing"), "prefix": PREFIX}),
+    "tag": Command("tag s new", probe="tag s", options={
+        "as": Option("old", "older", "missing"), "note": Option("a", "b", "\udcff"),
+        "at": replace(AT, probe="get s r k1 --at new"),
+        "delete": Option(base="tag s old"), "check": Option(base="tag s old")}),
+    "undo": Command("undo s --to old", {
+        "to": replace(AT, base="undo s"), "by": Option("{guest}", "{self}", "nobody"),
+        "since": Option("{middle}", "2099-01-01", "soon"),
+        "until": Option("{middle}", "2099-01-01", "soon"),
+        "collection": Option("r", "c", "missing"), "prefix": PREFIX, "dry-run": FLAG,
+        "why": Option("a", "b", "\udcff", probe="history s r k1 --limit 1"),
+        "mass": Option(base="undo s {guarded}")}),
+    "erase": Command("erase v1 m k", probe="history v1 m k --limit 1", options={
+        "field": Option("f", "g", "a..b"), "why": Option("a", "b", "\udcff")}),
+    "wait": Command("wait s", {
+        "version": Option("{foreign}", "{version}", "!", base="wait s --timeout 0"),
+        "peers": Option("1", "2", "many", shown_by="tests/e2e/test_mesh.py"),
+        "agreed": Option(shown_by="tests/e2e/test_compact.py"),
+        "timeout": replace(SECONDS, shown_by="tests/e2e/test_mesh.py")}),
+    "digest": Command("digest s"),
+    "verify": Command("verify s"),
+    "backup": Command("backup out"),
+    "bundle create": Command("bundle create s out", {"since": Option("request", "five", "five")}),
+    "bundle request": Command("bundle request s out"),
+    "bundle apply": Command("bundle apply request",
+                            {"trust": Option(shown_by="tests/e2e/test_erase.py")}),
+    "restore": Command("restore five"),
+    "shrink": Command("shrink"),
+    "repair": Command("repair"),
+}
