@@ -178,6 +178,9 @@ meshsync_status meshsync_node_meter(meshsync_node *node, meshsync_metered metere
     if (status == MESHSYNC_OK) {
         status = msy_node_not_simulated(node, "meshsync_sim_meter()", error);
     }
+    if (status == MESHSYNC_OK && node->read_only) {
+        msy_check_warn(node, MSY_WARN_READ_ONLY);
+    }
     if (status == MESHSYNC_OK) {
         msy_network_meter(node->network, metered);
     }
@@ -194,6 +197,9 @@ meshsync_status meshsync_node_sync(meshsync_node *node, uint64_t bytes_max, uint
         status = msy_fail(error, MESHSYNC_E_INVALID,
                           bytes_max > MSY_PACE_ROUND_ALL ? "bytes_max: more than 1 TiB"
                                                          : "timeout_ms: more than a day");
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_result(report, "report", error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_node_may_wait(node, true, error);
