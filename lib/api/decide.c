@@ -61,6 +61,9 @@ meshsync_status meshsync_space_create_with(meshsync_node *node, const char *name
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (full.compactable != 0 && full.version != 2) {
+        msy_check_warn(node, MSY_WARN_COMPACTABLE);
+    }
     status = msy_admin_create(node, name, &full, key, &made, msy_check_words(&words));
     *space = made != NULL ? (meshsync_space *)made->handle : NULL;
     return decide_leave(node, status, &words, error);
@@ -321,6 +324,9 @@ meshsync_status meshsync_invite_create(meshsync_space *space, const meshsync_inv
     }
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (full.expires_ms != 0 && full.expires_ms < msy_node_unix_ms(space->node)) {
+        msy_check_warn(space->node, MSY_WARN_EXPIRED_TICKET);
     }
     const struct msy_invite_wish wished = {.expires_ms = full.expires_ms,
                                            .uses = full.uses,

@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from . import _core
+from ._arguments import flag
 from ._errors import Invalid, NotFound, Refused
 from ._log import logger
 from ._values import from_us
@@ -139,6 +140,8 @@ def devices(space: _core.Space) -> list[Access]:
 
 def _whole(begin: str, ids: list[str], what: str, cure: str) -> str:
     """The one id that begins so."""
+    if not begin:
+        raise Invalid(f"the id of the {what} is empty: {cure}")
     found = [one for one in ids if one.startswith(begin.lower())]
     if not found:
         raise NotFound(f"no {what} of the space has an id that begins with {begin!r}: {cure}")
@@ -193,7 +196,7 @@ class Members(_core.Space):
         members and their rights stay. There is no way back, no recovery key, and no more
         compacting. Members whose meshsync is too old get no more data until they are updated: while
         one is connected the call is refused, unless `anyway=True`."""
-        _core.access_upgrade(self, anyway)
+        _core.access_upgrade(self, flag("anyway", anyway))
 
     def name_device(self, name: str) -> None:
         """Gives this device a name in any space, which access(), history and refusals show at all
@@ -221,6 +224,8 @@ class Members(_core.Space):
         The result's `open_tickets`, which are also logged as a warning, would let their owners join
         again; `withdraw_tickets=True` withdraws those that this device made. `dry_run=True` changes
         nothing."""
+        with_invited, dry_run = flag("with_invited", with_invited), flag("dry_run", dry_run)
+        withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
         device = device_of(self, device)
         invited = _core.access_invited(self, device) if with_invited else []
         if not dry_run:
@@ -236,6 +241,7 @@ class Members(_core.Space):
                 withdraw_tickets: bool = False) -> Revoked:
         """Gives a new device the rights of an old one, and removes the old one. Open tickets are
         handled as in `revoke()`."""
+        withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
         old = device_of(self, old)
         _core.access_replace(self, old, device_of(self, new))
         return self._check_tickets([explain(self, old, "read", None, None)], withdraw_tickets)
@@ -244,6 +250,7 @@ class Members(_core.Space):
                 withdraw_tickets: bool = False) -> Revoked:
         """Makes this node an administrator of level 1 by the recovery key, and removes another
         device, such as a founder that is lost. Open tickets are handled as in `revoke()`."""
+        withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
         old = None if instead is None else device_of(self, instead)
         _core.access_recover(self, str(key), old)
         going = [] if old is None else [explain(self, old, "read", None, None)]
