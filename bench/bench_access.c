@@ -55,7 +55,7 @@ static double access_list(const uint8_t *inviter, uint64_t at_least)
     return (kit_now_s() - start_s) * 1000;
 }
 
-enum { ACCESS_DECISION, ACCESS_INVITED, ACCESS_REMOVAL, ACCESS_FOLD, ACCESS_ROWS };
+enum { ACCESS_DECISION, ACCESS_INVITED, ACCESS_REMOVAL, ACCESS_FOLD, ACCESS_GUESTS, ACCESS_ROWS };
 static struct kit_figures bare[ACCESS_ROWS];
 static struct kit_figures measured[ACCESS_ROWS];
 
@@ -102,13 +102,29 @@ static void access_round(struct own_store *witness, uint64_t round, uint64_t cou
     kit_add(&measured[ACCESS_INVITED], access_list(id, count));
 }
 
+/* A revocation that searches all members for the device's guests. */
+static void access_revoke_with_guests(void)
+{
+    struct own_store removed;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    access_join(&removed, id);
+    own_close(&removed);
+    const double start_s = kit_now_s();
+    own_commit(founder.space, OWN_SORTED, 0, 1, NULL);
+    const double put_s = kit_now_s();
+    OK(meshsync_access_revoke(founder.space, id, MESHSYNC_REVOKE_INVITED, &error));
+    kit_add(&measured[ACCESS_GUESTS], (kit_now_s() - put_s) * 1000);
+    kit_add(&bare[ACCESS_GUESTS], (put_s - start_s) * 1000);
+}
+
 int main(int argc, char **argv)
 {
     static const char *const rows[ACCESS_ROWS][2] = {
         {"a decision", "a put"},
         {"listing whom a device invited", "listing all devices"},
         {"taking out unseen changes", "applying them"},
-        {"a decision arrives", "a put arrives"}};
+        {"a decision arrives", "a put arrives"},
+        {"a revocation with guests", "a put"}};
     const meshsync_space_plan plan = {.size = sizeof plan, .version = 2};
     struct kit_options options = {.puts = 1, .batch = 1, .single = 1000, .rounds = 5};
     struct own_store member;
@@ -129,6 +145,7 @@ int main(int argc, char **argv)
     }
     for (uint64_t i = 0; i < options.rounds; i++) {
         access_round(&member, i, options.single);
+        access_revoke_with_guests();
     }
     own_close(&member);
     own_close(&founder);

@@ -5,7 +5,7 @@
  * few seconds, each for another time, and do it if nobody has.
  *
  * An unlimited ticket needs no decision, so a backdated member record admits even after the ticket
- * was withdrawn. The withdrawing administrator's node revokes such a device when it sees the record.
+ * was withdrawn. The withdrawing administrator's node revokes such a device on arrival.
  */
 #ifndef MSY_REPLICA_DOOR_H
 #define MSY_REPLICA_DOOR_H

@@ -55,4 +55,10 @@ struct msy_judge_overuse {
 bool msy_judge_overuse(const struct msy_judge *judge, const uint8_t device[32],
                        struct msy_judge_overuse *over);
 
+/* For state/guests.c; the structures are in state/judge_data.h. NULL: no record mentions the device
+ * or invitation. *index: that of the device, or else of the next one. */
+const struct judge_device *msy_judge_find(const struct msy_judge *judge, const uint8_t device[32],
+                                          uint32_t *index);
+struct judge_ticket *msy_judge_ticket(const struct msy_judge *judge, const uint8_t key[32]);
+
 #endif

@@ -59,11 +59,6 @@ struct msy_judge {
     uint8_t sets_of[MSY_GUESTS_SETS][32]; /* for this device. */
 };
 
-/* Finds a device and its index. NULL: no record mentions it; *index is then that of the next. */
-const struct judge_device *msy_judge_find(const struct msy_judge *judge, const uint8_t device[32],
-                                          uint32_t *index);
-/* NULL: no record mentions the invitation. */
-struct judge_ticket *msy_judge_ticket(const struct msy_judge *judge, const uint8_t key[32]);
 /* The index of the device that wrote a record. */
 static inline uint32_t msy_judge_author(const struct msy_judge *judge, uint32_t record)
 {
