@@ -79,6 +79,7 @@ TESTS := \
     tests/sim/test_upgrade.c \
     tests/unit/api/test_access.c \
     tests/unit/api/test_admission.c \
+    tests/unit/api/test_admission.c \
     tests/unit/api/test_arrays.c \
     tests/unit/api/test_backup.c \
     tests/unit/api/test_bundle.c \
