@@ -8,6 +8,7 @@
 
 #include "durations.h"
 #include "escape.h"
+#include "refusals.h"
 
 static const char *const collection_types[] = {
     [MESHSYNC_REGISTER] = "register",
@@ -181,6 +182,7 @@ int await_peers(struct cli_context *ctx, meshsync_space *space, const struct wri
                 const meshsync_token *token)
 {
     if (ack->peers == 0) {
+        warn_if_not_admitted(ctx, space);
         return CLI_EXIT_DONE;
     }
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -188,12 +190,15 @@ int await_peers(struct cli_context *ctx, meshsync_space *space, const struct wri
     if (status == MESHSYNC_OK) {
         return CLI_EXIT_DONE;
     }
-    char message[128];
-    (void)snprintf(message, sizeof message,
+    char text[128];
+    char message[TIMEOUT_MESSAGE_BYTES];
+    (void)snprintf(text, sizeof text,
                    "written here, but not confirmed by %u peers in time: its outcome there is "
                    "unknown",
                    ack->peers);
-    return cli_error_token(ctx, status, status == MESHSYNC_E_TIMEOUT ? message : error.message,
+    return cli_error_token(ctx, status,
+                           status == MESHSYNC_E_TIMEOUT ? explain_timeout(space, text, message)
+                                                        : error.message,
                            token);
 }
 

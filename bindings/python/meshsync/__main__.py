@@ -28,6 +28,8 @@ def main() -> None:
     if len(sys.argv) < 2:
         print("python -m meshsync FOLDER shows what a node has")
         return
+    if len(sys.argv) > 2:
+        print("warning: only the first folder is shown: pass one at a time", file=sys.stderr)
     try:
         node = ms.open(sys.argv[1], read_only=True)
     except ms.Error as error:
