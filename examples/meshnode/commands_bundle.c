@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <inttypes.h>
 
+#include "alarms.h"
 #include "commands.h"
 #include "helpers.h"
 #include "streams.h"
@@ -93,7 +94,11 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_bundle_info info = {.size = sizeof info};
     struct streams streams;
-    int code = streams_begin(ctx, &streams, argv[0], NULL);
+    meshsync_queue *alarms = NULL;
+    int code = alarms_begin(ctx, &alarms);
+    if (code == CLI_EXIT_DONE) {
+        code = streams_begin(ctx, &streams, argv[0], NULL);
+    }
     if (code == CLI_EXIT_DONE) {
         meshsync_status status =
             cli_given(&ctx->args, CLI_OPT_TRUST)
@@ -101,7 +106,7 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
                 : meshsync_bundle_apply(ctx->node, streams.in, &info, &error);
         code = streams_end(ctx, &streams, status, &error);
     }
-    if (code != CLI_EXIT_DONE) {
+    if (alarms_end(ctx, alarms, code) != CLI_EXIT_DONE) {
         return code;
     }
     if (ctx->json) {

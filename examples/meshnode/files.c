@@ -218,6 +218,9 @@ int files_open(struct cli_context *ctx, struct files *files)
     *files = (struct files){.names_count = 0};
     process->data_fd = -1;
     int code = text != NULL ? files_open_input(ctx, text) : CLI_EXIT_DONE;
+    if (ctx->command->handler == cmd_import && files_descriptor(text, -1) == STDIN_FILENO) {
+        memcpy(ctx->args.argv[2], "-", sizeof "-"); /* So that it has the same default format. */
+    }
     for (int i = ctx->args.given_count; code == CLI_EXIT_DONE && i-- > 0;) {
         if (ctx->args.given[i].option == CLI_OPT_SINCE) {
             code = files_read(ctx, files, &ctx->args.given[i].text);

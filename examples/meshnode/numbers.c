@@ -27,35 +27,6 @@ bool parse_u64(const char *text, uint64_t max, uint64_t *number)
     return text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0 && value <= max;
 }
 
-bool parse_seconds(const char *text, uint64_t *ms)
-{
-    /* By hand: a decimal point must not depend on the locale. */
-    uint64_t whole = 0;
-    uint64_t thousandths = 0;
-    size_t digits = strspn(text, "0123456789");
-    const char *rest = text + digits;
-    if (digits == 0 || digits > 9) {
-        return false;
-    }
-    for (size_t i = 0; i < digits; i++) {
-        whole = whole * 10 + (uint64_t)(text[i] - '0');
-    }
-    if (*rest == '.') {
-        size_t decimals = strspn(rest + 1, "0123456789");
-        if (decimals == 0 || rest[1 + decimals] != '\0') {
-            return false;
-        }
-        uint64_t unit = 100;
-        for (size_t i = 0; i < decimals && unit > 0; i++, unit /= 10) {
-            thousandths += unit * (uint64_t)(rest[1 + i] - '0');
-        }
-    } else if (*rest != '\0') {
-        return false;
-    }
-    *ms = whole * 1000 + thousandths;
-    return true;
-}
-
 bool parse_bytes(const char *text, uint64_t *bytes)
 {
     static const struct {
@@ -93,23 +64,6 @@ const char *format_span(uint64_t ms, char out[32])
     (void)snprintf(out, 32, "%" PRIu64 "%s", unit > 0 ? ms / span_units[unit - 1].ms : ms,
                    unit > 0 ? span_units[unit - 1].name : " ms");
     return out;
-}
-
-bool parse_span(const char *text, uint64_t *ms)
-{
-    const uint64_t most = UINT64_C(100) * 31557600000;
-    const size_t digits = strspn(text, "0123456789");
-    uint64_t value = 0;
-    for (size_t i = 0; i < digits && value <= most; i++) {
-        value = value * 10 + (uint64_t)(text[i] - '0');
-    }
-    for (size_t i = 0; i < SPAN_UNITS; i++) {
-        if (strcmp(text + digits, span_units[i].name) == 0) {
-            *ms = value * span_units[i].ms;
-            return value > 0 && value <= most / span_units[i].ms;
-        }
-    }
-    return false;
 }
 
 uint64_t monotonic_ms(void)
