@@ -337,6 +337,38 @@ static void run_warn_history(struct cli_context *ctx)
     }
 }
 
+/* Whether the node takes part in a space that has other devices. */
+static bool run_shares_a_space(meshsync_node *node)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
+    meshsync_space *space = NULL;
+    (void)meshsync_node_id(node, id); /* The node is open. */
+    for (uint32_t i = 0; meshsync_space_at(node, i, &space) == MESHSYNC_OK; i++) {
+        meshsync_space_info info = {.size = sizeof info};
+        if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.left == 0 &&
+            (info.members > 1 || memcmp(info.founder, id, sizeof id) != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void run_warn_if_isolated(const struct cli_context *ctx, struct run_log *log)
+{
+    const struct cli_args *args = &ctx->args;
+    uint32_t known = 0;
+    if (!cli_given(args, CLI_OPT_NO_REMEMBER) &&
+        meshsync_known_peers(ctx->dir, &known, NULL) != MESHSYNC_OK) {
+        return; /* The node has logged that it cannot read the addresses. */
+    }
+    if (known == 0 && !cli_given(args, CLI_OPT_LISTEN) && !cli_given(args, CLI_OPT_PEER) &&
+        !cli_given(args, CLI_OPT_LAN) && run_shares_a_space(ctx->node)) {
+        run_on_log(log, MESHSYNC_LOG_WARN, "node",
+                   "this node knows no peer and does not listen, so it cannot sync: use 'meshnode "
+                   "peer add ADDR:PORT', or start it with --peer, --lan or --listen");
+    }
+}
+
 static void run_say_ready(struct cli_context *ctx)
 {
     bool listening = cli_given(&ctx->args, CLI_OPT_LISTEN);
@@ -475,6 +507,7 @@ static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_
     ctx->running = true;
     run_warn_history(ctx);
     cli_warn_end(ctx, CLI_EXIT_DONE);
+    run_warn_if_isolated(ctx, log);
     run_say_ready(ctx);
     code = run_until_signal(ctx, log, queue, signals);
     /* A second signal ends the process at once. */
