@@ -242,13 +242,9 @@ void cli_warn_end(struct cli_context *ctx, int code);
 /* numbers.c: text to numbers; false when it is none, or out of range. */
 bool parse_i64(const char *text, int64_t *number);
 bool parse_u64(const char *text, uint64_t max, uint64_t *number);
-/* Decimal seconds, such as 0.5, to ms. */
-bool parse_seconds(const char *text, uint64_t *ms);
 /* A number, and perhaps kB, MB, GB, KiB, MiB or GiB; up to 1 TiB. */
 bool parse_bytes(const char *text, uint64_t *bytes);
-/* A time with its unit, as 90s, 15min, 12h, 30d, 8w or 1y; more than 0. */
-bool parse_span(const char *text, uint64_t *ms);
-/* The other way, in the largest unit that is exact; out has room for 32 bytes. */
+/* A duration in the largest unit that is exact; out has room for 32 bytes. */
 const char *format_span(uint64_t ms, char out[32]);
 uint64_t monotonic_ms(void);
 /* 1234567 as "1,234,567"; out has room for 32 bytes. */

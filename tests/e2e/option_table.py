@@ -16,7 +16,7 @@ class Option:
     probe: str = None  # The command that shows its effect, if not that of the command.
     needs: str = ""  # Other options without which it has no effect.
     data: str = None  # Standard input, if not that of the command.
-    # The effect takes a network or a clock, and this file tests it (under this name, if not its own).
+    # The effect takes a network or a clock, and is tested in "FILE" or "FILE SEARCH-TEXT".
     shown_by: str = None
     useless: bool = False  # It never has an effect, and is only accepted for compatibility.
 

@@ -158,7 +158,7 @@ class Trials:
                        data=data.replace("{key}", self.facts["key"]))
 
     def content(self, folder):
-        """The files, the saved addresses, and the number of changes in the log and in each space."""
+        """The files, the saved addresses, and the counts of changes in the log and each space."""
         status = self.run(folder, "status --json").one()
         files = {os.path.relpath(os.path.join(root, name), folder)
                  for root, folders, names in os.walk(folder) for name in folders + names}
@@ -170,7 +170,7 @@ class Trials:
 
     @functools.cache  # noqa: B019 (there is one instance)
     def outcome(self, line, data, probe):
-        """Runs a command on a copy of the fixture: (its answer, all that it printed and changed)."""
+        """Runs a command on a copy of the fixture: (its answer, what it printed and changed)."""
         folder = self.copy()
         answer = self.run(folder, f"{line} --json", data)
         if answer.error() and not answer.out:

@@ -140,8 +140,8 @@ def test(checks):
             case.do(f"collection s {words}")
         collections(case, Case(checks, place.node("writer")))
         command_lines(case)
-        checks.that(case.node.start(extra=("--burst", "1MB", "--day-bytes", "0", "--history", "1d")),
-                    "a node runs despite warnings")
+        idle = ("--burst", "1MB", "--day-bytes", "0", "--history", "1d")
+        checks.that(case.node.start(extra=idle), "a node runs despite warnings")
         with open(case.node.log, encoding="utf-8") as log:
             said = [json.loads(line).get("warning", {}).get("message", "") for line in log]
         checks.equal([text.split()[0] for text in said if text],
