@@ -183,7 +183,7 @@ struct refusal_self {
 };
 
 /* Reads the note and drops it if it is obsolete. A signed removal is obsolete once it is in the
- * log, where the permission rules evaluate it, or once its signer no longer outranks this device. */
+ * log, where the permission rules evaluate it, or once its signer loses its rank. */
 static meshsync_status refusal_note(struct refusal_self *at)
 {
     struct msy_refusal_note *note = &at->note;
