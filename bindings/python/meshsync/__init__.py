@@ -7,13 +7,14 @@
     notes["a"] = {"any": ["value"]}
 """
 
+import logging
 import os
 
 from . import _core, _errors, _values
 
 _core.setup(_errors.of_status, _values.encode, _values.decode, _values.to_us, _values.from_us)
 
-from ._access import Access, Decision, Invitation, RecoveryKey  # noqa: E402
+from ._access import Access, Decision, Invitation, RecoveryKey, Revoked  # noqa: E402
 from ._arguments import ArgumentWarning  # noqa: E402
 from ._columns import Columns  # noqa: E402
 from ._conflicts import Contested, Written  # noqa: E402
@@ -39,15 +40,20 @@ __all__ = [
     "DiskFull", "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension",
     "Fields", "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit", "Locked", "Maps",
     "MergeMissing", "Node", "NotFound", "Op", "Policy", "ReadOnly", "RecoveryKey", "Refused",
-    "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Txn", "Undone",
+    "Revoked", "Sets", "Snapshot", "Space", "Table", "Tag", "Ticket", "Timeout", "Txn", "Undone",
     "Unsupported", "Watch", "Written", "WrongState", "WrongType", "clean", "open", "restore",
     "shrink",
 ]
 
 
 def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str]) -> None:
-    """Restores a node from a backup into an empty or missing folder."""
+    """Restores a node from a backup into an empty or missing folder. Logs a warning if the node
+    knows no peer, as after every backup of releases 0.1 and 0.2."""
     _core.restore(os.fspath(file), os.path.expanduser(folder))
+    if _core.known_peers(os.path.expanduser(folder)) == 0:
+        logging.getLogger("meshsync").warning(
+            "the restored node knows no peer; unless peers dial it, open it with peers= or "
+            "lan=True")
 
 
 def shrink(folder: str | os.PathLike[str]) -> int:

@@ -15,6 +15,7 @@ from datetime import datetime, timedelta
 from types import FrameType
 from typing import Any
 
+from . import _times
 from ._errors import Invalid
 from ._values import to_us
 
@@ -76,6 +77,7 @@ def integer(name: str, value: Any, low: int, high: float = math.inf) -> int:
 
 def timeout(name: str, value: Any) -> float:
     """The length of a wait, in seconds."""
+    value = _times.duration(name, value)
     if isinstance(value, timedelta):
         value = value.total_seconds()
     if not isinstance(value, numbers.Real):
@@ -90,10 +92,11 @@ def timeout(name: str, value: Any) -> float:
     return seconds
 
 
-def expiry_ms(expires: timedelta | datetime | None) -> int:
+def expiry_ms(expires: timedelta | datetime | str | None) -> int:
     """When a ticket expires, in Unix milliseconds; 0: never."""
     if expires is None:
         return 0
+    expires = _times.deadline("expires", expires)
     now_ms = time.time() * 1000
     at_ms = int(now_ms + expires / timedelta(milliseconds=1) if isinstance(expires, timedelta)
                 else to_us(expires) // 1000)

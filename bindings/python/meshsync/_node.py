@@ -16,7 +16,7 @@ from datetime import datetime, timedelta
 from html import escape
 from typing import Any, TypeVar
 
-from . import _access, _arguments, _core, _log, _options, _policy, _schema, _versions
+from . import _access, _arguments, _core, _log, _options, _policy, _schema, _times, _versions
 from ._arguments import DEFAULT, U32_MAX, flag, integer, warn
 from ._conflicts import Contested, Written
 from ._errors import (Exists, Invalid, MergeMissing, NotFound, ReadOnly, Refused, Timeout,
@@ -263,10 +263,11 @@ class Node(_core.Node):
             known = self._joined_with(ticket)  # A program that is started again joins again.
             if known is None:
                 raise
-            space = known
-            if name is not None and name != space.name:
-                warn(f"name={name!r} has no effect: this node has already joined the space as "
-                     f"{space.name!r}")
+            left = known.info()["left"]  # Joining again keeps the name that its data has.
+            space = self._space_of(None, 2, str(ticket)) if left else known
+        if name is not None and name != space.name:
+            warn(f"name={name!r} has no effect: this node has already joined the space as "
+                 f"{space.name!r}")
         if seconds is not None:
             space._wait_for(space._first, seconds, "no data of the space")
         return space
@@ -541,12 +542,12 @@ class Space(_access.Members):
         return _versions.undo(self, commit, to, device, (since, until),
                               (table, prefix, why, flag("dry_run", dry_run)))
 
-    def compact(self, *, keep: timedelta | None = None,
+    def compact(self, *, keep: timedelta | str | None = None,
                 dry_run: bool = False) -> _versions.Compacted:
         """Forgets changes of which nothing lives any more, at this node only, so that new data can
         use their room on disk. Versions of the last `keep` stay readable, and so do tags.
         `dry_run=True` only tells what holds."""
-        return _versions.compact(self, keep, flag("dry_run", dry_run))
+        return _versions.compact(self, _times.duration("keep", keep), flag("dry_run", dry_run))
 
     def erase(self, table: str | None = None, *keys: str | bytes | tuple[str | bytes, ...],
               why: str | None = None) -> _versions.Erased:
@@ -632,7 +633,7 @@ class Space(_access.Members):
 
     # Members.
 
-    def invite(self, *, expires: timedelta | datetime | None = None, uses: int | None = None,
+    def invite(self, *, expires: timedelta | datetime | str | None = None, uses: int | None = None,
                role: str | None = None, mine: bool = False) -> Ticket:
         """A ticket. Whoever has its text may join the space. Where administrators decide, it can be
         for a number of devices (`uses`), as "reader", "writer" or "member" (`role`); or for another

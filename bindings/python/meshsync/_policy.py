@@ -8,11 +8,11 @@ import math
 from datetime import timedelta
 from typing import Literal, NamedTuple
 
-from . import _arguments, _core
+from . import _arguments, _core, _times
 from ._errors import Invalid
 
-Span = timedelta | float
-"""A time to live: a timedelta, or seconds; math.inf for none."""
+Span = timedelta | float | str
+"""A time to live: a timedelta, seconds, or a text such as "1h30min"; math.inf for none."""
 History = Span | Literal["all", "live", "off"]
 """How long earlier versions are kept; "off": each node decides."""
 
@@ -39,7 +39,8 @@ class Policy(_Parts):
 
 def ttl_ms(ttl: Span) -> int:
     """The library's form of a time to live."""
-    seconds = ttl.total_seconds() if isinstance(ttl, timedelta) else ttl
+    span = _times.duration("ttl", ttl)
+    seconds = span.total_seconds() if isinstance(span, timedelta) else span
     if isinstance(seconds, bool) or not seconds > 0:
         raise Invalid(f"ttl={ttl!r}: a time to live is a timedelta or seconds, more than 0, or "
                       "math.inf for none")
@@ -47,10 +48,12 @@ def ttl_ms(ttl: Span) -> int:
 
 
 def _history_ms(history: History) -> int:
-    if isinstance(history, str) and history in _HISTORIES:
-        return _HISTORIES[history]
-    seconds = history.total_seconds() if isinstance(history, timedelta) else history
-    if isinstance(seconds, (bool, str)) or not seconds > 0:
+    for word, ms in _HISTORIES.items():
+        if history == word:
+            return ms
+    span = _times.duration("history (or 'all', 'live', 'off')", history)
+    seconds = span.total_seconds() if isinstance(span, timedelta) else span
+    if isinstance(seconds, bool) or not seconds > 0:
         raise Invalid(f"history={history!r}: it is a timedelta or seconds, more than 0, or "
                       "'all', 'live' or 'off'")
     return ttl_ms(seconds)
