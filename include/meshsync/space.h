@@ -23,10 +23,11 @@ typedef struct meshsync_space_info {
     uint8_t founder[MESHSYNC_NODE_ID_BYTES]; /**< Device that created the space. */
     uint64_t changes;                        /**< Changes that this node holds. */
     uint64_t entries;                        /**< Live dots: values, elements, and counters or
-                                                  (in version 1) their increments. */
+                                                  (in version 1) their increments, and control
+                                                  records such as collections and tags. */
     uint64_t tips;                           /**< Entries of the version vector. */
     uint64_t heads;                          /**< Changes that no other change builds on. */
-    uint64_t members;                        /**< Devices that may write. */
+    uint64_t members;                        /**< Admitted devices, including readers. */
     int32_t joined;                          /**< 0: joined with a ticket; this node's member record
                                                   does not exist yet. */
     int32_t left;                            /**< 1: this node left the space and kept its data. */
@@ -277,7 +278,7 @@ typedef struct meshsync_policy {
  * @retval MESHSYNC_E_NOT_FOUND    There is no such collection.
  * @retval MESHSYNC_E_TYPE         Counters and sets have no time to live.
  * @retval MESHSYNC_E_REFUSED      This device lacks a right, or the space is strict and it is no
- *                                 administrator.
+ *                                 administrator. A refusal is reported before a missing collection.
  * @retval MESHSYNC_E_UNSUPPORTED  The history is to be limited, and the space keeps all for good.
  * @threads Any. Blocks on the disk if the policy is new.
  * @since 0.2

@@ -57,7 +57,6 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
     meshsync_policy old = {.history_ms = 0};
     if (status == MESHSYNC_OK) {
         /* msy_policy_set() reports a missing collection, after the reasons that outrank it. */
-        meshsync_error words;
         status = policy_read(space, collection, &old, msy_check_words(&words));
         status = status == MESHSYNC_E_NOT_FOUND
                      ? MESHSYNC_OK

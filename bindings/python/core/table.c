@@ -125,7 +125,11 @@ static PyObject *table_find(struct core_table *self, PyObject *key, bool value_w
         /* Nobody reads the words that a key is absent. */
         const meshsync_status status =
             meshsync_get(source->handle, self->name, &path.path, &entry, NULL);
-        if (status == MESHSYNC_OK && value_wanted) {
+        if (status == MESHSYNC_OK && value_wanted && self->fields != NULL &&
+            path.path.parts_count > 1) {
+            PyErr_Format(PyExc_TypeError, "%R is not the key of a row: use table[row][column]",
+                         key);
+        } else if (status == MESHSYNC_OK && value_wanted) {
             found = core_table_value(self, source, path.parts[0], &entry);
         } else if (status == MESHSYNC_OK) {
             found = PyBool_FromLong(1);

@@ -137,6 +137,9 @@ def test_joining(tmp_path, node, space):
         joined = node.join(ticket, wait=False)
     with warns("already joined the space as 'far'"):
         assert node.join(ticket, "other") is joined
+    joined.leave()
+    with warns("already joined the space as 'far'"):
+        assert not node.join(ticket, "other").info()["left"]
 
 
 def test_a_ticket_never_outlives_its_expiry(space):
@@ -203,6 +206,10 @@ def test_conditions_and_keys_are_not_dropped(space):
         table.put("k", 2, if_absent=True, if_seen=table.entry("k"))
     with refused(space, TypeError, "one str or bytes"):
         sets["a", "b"].add("x")
+    rows = space.table("rows", {"x": int, "y": int}, by_column=True)
+    rows["r"] = {"x": 1, "y": 2}
+    with pytest.raises(TypeError, match="not the key of a row"):
+        rows["r", "x"]
     with refused(space, ms.Invalid, "without a table"):
         space.erase(None, "k")
     with refused(space, ms.Invalid, "null character"), space.txn(notes={"n": "a\0b"}):

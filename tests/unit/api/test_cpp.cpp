@@ -55,6 +55,39 @@ static void test_values()
     CHECK(value_view("1").as<int>().value_or(4) == 4);
 }
 
+static void test_arguments(meshsync::node &node, meshsync::space &home, const std::string &folder)
+{
+    const std::string tail("\0x", 2);
+    CHECK(home.begin()->ttl(seconds(-1)).put("notes", "late", 1).commit().status() ==
+          MESHSYNC_E_INVALID);
+    CHECK(home.get<int>("notes", "late").missing());
+    CHECK(home.pin_at(meshsync::text(*home.version()) + tail).status() == MESHSYNC_E_INVALID);
+    CHECK(node.add_peer("127.0.0.1:1" + tail).status() == MESHSYNC_E_INVALID);
+    CHECK(meshsync::node::open(folder + tail).status() == MESHSYNC_E_INVALID);
+    CHECK(!std::filesystem::exists(folder));
+
+    std::atomic<int> c_lines{0}, cpp_lines{0};
+    meshsync::options options(folder);
+    options.store_map_bytes = MAP_BYTES;
+    options.send_burst_bytes = 4096; /* Gives a warning. */
+    options.log_user = &c_lines;
+    options.log = [](void *user, std::int32_t, const char *, const char *) {
+        ++*static_cast<std::atomic<int> *>(user);
+    };
+    options.on_log = [&](std::int32_t, std::string_view, std::string_view) { ++cpp_lines; };
+    {
+        auto other = meshsync::node::open(options);
+        CHECK(other && other->start());
+        auto alone = other->create("alone");
+        CHECK(alone && alone->ensure("notes"));
+        const auto start = std::chrono::steady_clock::now();
+        CHECK(alone->begin()->put("notes", "k", 1).commit(1, seconds(-1)).status() ==
+              MESHSYNC_E_TIMEOUT);
+        CHECK(std::chrono::steady_clock::now() - start < seconds(30)); /* Not the default wait. */
+    }
+    CHECK(c_lines > 0 && c_lines == cpp_lines);
+}
+
 static void test_looks_back(meshsync::space &home)
 {
     const meshsync_token before = *home.put("notes", "past", 1);
@@ -419,6 +452,7 @@ int main()
         test_values();
         test_arrays();
         test_writes(*home);
+        test_arguments(*node, *home, folder + "/fourth");
         test_looks_back(*home);
         test_reads(*home);
         test_conflicts(*home);
