@@ -74,7 +74,8 @@ int cmd_undo(struct cli_context *ctx, int argc, char **argv)
                                          .until = cli_text(args, CLI_OPT_UNTIL),
                                          .collection = cli_text(args, CLI_OPT_COLLECTION),
                                          .why = cli_text(args, CLI_OPT_WHY),
-                                         .dry_run = cli_given(args, CLI_OPT_DRY_RUN) ? 1 : 0};
+                                         .dry_run = cli_given(args, CLI_OPT_DRY_RUN) ? 1 : 0,
+                                         .mass = cli_given(args, CLI_OPT_MASS) ? 1 : 0};
     meshsync_undo_report report = {.size = sizeof report};
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;

@@ -31,6 +31,7 @@ typedef struct meshsync_undo_selection {
     const char *why;        /**< For the lineage: why it is taken back. */
     int32_t dry_run;        /**< 1: write nothing, only report. */
     int32_t reserved;       /**< Must be 0. */
+    uint64_t mass;          /**< 1: override the delete guards. @since 0.3 */
 } meshsync_undo_selection;
 
 /** What was done, or with dry_run would be. A key, an element and a field are a path each. */

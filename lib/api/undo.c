@@ -22,6 +22,9 @@ struct undo_run {
     meshsync_undo_report report;
     char note[UNDO_NOTE_BYTES_MAX];
     size_t note_len;
+    bool guarded;            /* The space has a delete guard, and mass is not set. */
+    bool counting;           /* The steps are worked out, but not committed. */
+    struct msy_buf removals; /* Those of the counting pass. */
 };
 
 /* ---- The selection ---- */
@@ -104,6 +107,10 @@ static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
         return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "selection: reserved is %d, not 0",
                         (int)selection->reserved);
     }
+    if (selection->mass > 1) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "selection: mass is %llu, not 0 or 1",
+                        (unsigned long long)selection->mass);
+    }
     if (selection->commit == NULL && selection->to == NULL && selection->device == NULL &&
         selection->since == NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID,
@@ -126,7 +133,23 @@ static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
     if (status == MESHSYNC_OK) {
         status = undo_time(selection->until, "until", &choice->until_ms, error);
     }
+    if (status == MESHSYNC_OK && choice->since_ms > choice->until_ms) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "since is later than until: swap them");
+    }
     return status == MESHSYNC_OK && selection->commit != NULL ? undo_commit(run, error) : status;
+}
+
+static meshsync_status undo_find_guard(struct undo_run *run, struct msy_store_txn *txn)
+{
+    struct msy_policy policy = {.name = ""};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && !run->guarded && run->selection.mass == 0) {
+        char after[sizeof policy.name];
+        memcpy(after, policy.name, sizeof after);
+        status = msy_policy_next(txn, run->space->number, msy_key_name(after), &policy);
+        run->guarded = status == MESHSYNC_OK && policy.guard.keys > 0;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 static meshsync_status undo_choose(struct undo_run *run, meshsync_error *error)
@@ -139,12 +162,22 @@ static meshsync_status undo_choose(struct undo_run *run, meshsync_error *error)
         return status;
     }
     (void)msy_check_words(&words);
-    if (run->selection.to != NULL) {
+    if (run->selection.since != NULL) {
+        status = msy_moment_check_bound(txn, space->number, run->choice.since_ms,
+                                        run->selection.device == NULL, &words);
+    }
+    if (status == MESHSYNC_OK && run->selection.until != NULL) {
+        status = msy_moment_check_bound(txn, space->number, run->choice.until_ms, true, &words);
+    }
+    if (status == MESHSYNC_OK && run->selection.to != NULL) {
         run->choice.cut = &run->cut;
         status = msy_moment_find(txn, space->number, run->selection.to, &run->cut, &words);
     }
     if (status == MESHSYNC_OK) {
         status = msy_undo_choose(&run->undo, txn, &run->choice, &words);
+    }
+    if (status == MESHSYNC_OK) {
+        status = undo_find_guard(run, txn);
     }
     msy_node_end_read(txn);
     return msy_check_said(status, &words, "selecting changes", error);
@@ -188,9 +221,12 @@ static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_erro
         status = undo_explain(run, txn, error);
     }
     *more = txn->work.request.intents_count > 0;
-    if (status != MESHSYNC_OK || !*more || run->selection.dry_run != 0) {
+    if (status != MESHSYNC_OK || !*more || run->counting) {
         msy_txn_end(txn);
     } else {
+        if (run->report.commits == 0) { /* The guard judges the whole undo at its first commit. */
+            txn->work.request.removals = msy_buf_bytes(&run->removals);
+        }
         status =
             meshsync_txn_commit((meshsync_txn *)txn->handle, NULL, &run->report.version, error);
         run->report.commits += status == MESHSYNC_OK ? 1 : 0;
@@ -211,11 +247,52 @@ static meshsync_status undo_steps(struct undo_run *run, meshsync_error *error)
         if (status == MESHSYNC_E_CONFLICT && tries < UNDO_TRIES_MAX) {
             msy_undo_again(&run->undo);
             more = true;
+        } else if (status == MESHSYNC_E_REFUSED && run->undo.path_len > 0) {
+            run->undo.path_len = 0; /* The record needs the delete right; the data may not. */
+            msy_undo_again(&run->undo);
+            more = true;
         } else if (status != MESHSYNC_OK) {
             return status;
         }
     }
     return MESHSYNC_OK;
+}
+
+/* Asks the guards without writing. */
+static meshsync_status undo_ask_guard(struct undo_run *run, meshsync_error *error)
+{
+    struct msy_answer answer;
+    meshsync_txn *txn = NULL;
+    meshsync_status status = msy_txn_begin(run->space, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    txn->work.ack = MESHSYNC_ACK_DURABLE;
+    txn->work.request.dry_run = true;
+    txn->work.request.removals = msy_buf_bytes(&run->removals);
+    msy_txn_prepare(txn);
+    status = msy_writer_call(&run->space->node->writer, &txn->work, &answer);
+    return msy_check_said(status, &answer.error, "asking the delete guard", error);
+}
+
+static meshsync_status undo_passes(struct undo_run *run, meshsync_error *error)
+{
+    const bool dry_run = run->selection.dry_run != 0;
+    run->counting = dry_run || run->guarded;
+    meshsync_status status = undo_steps(run, error);
+    if (status != MESHSYNC_OK || !run->guarded) {
+        return status;
+    }
+    status = msy_buf_append(&run->removals, run->undo.removals.data, run->undo.removals.len);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "undo: no memory");
+    }
+    if (dry_run) {
+        return run->removals.len > 0 ? undo_ask_guard(run, error) : MESHSYNC_OK;
+    }
+    run->counting = false;
+    msy_undo_rewind(&run->undo);
+    return undo_steps(run, error);
 }
 
 static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)
@@ -224,7 +301,7 @@ static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)
     meshsync_status status = undo_choose(run, error);
     if (status == MESHSYNC_OK) {
         undo_say_all(run);
-        status = undo_steps(run, error);
+        status = undo_passes(run, error);
     }
     run->report.changes = told->changes;
     run->report.changed = told->changed;
@@ -245,7 +322,10 @@ static meshsync_status undo_run(struct undo_run *run, meshsync_undo_report *repo
     }
     msy_undo_init(&run->undo, &node->alloc, run->space->number);
     msy_cut_init(&run->cut, &node->alloc);
+    msy_buf_init(&run->removals, &node->alloc, run->undo.removals.max);
+    run->undo.now_ms = msy_node_unix_ms(node);
     status = undo_all(run, error);
+    msy_buf_fini(&run->removals);
     msy_cut_fini(&run->cut);
     msy_undo_fini(&run->undo);
     msy_news_leave(&node->news);
@@ -264,6 +344,9 @@ meshsync_status meshsync_undo(meshsync_space *space, const meshsync_undo_selecti
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
         status = msy_check_given(selection, "selection", error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_check_result(report, "report", error);
     }
     if (status != MESHSYNC_OK) {
         return status;

@@ -245,6 +245,9 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
             return raised;
         }
     }
+    if (space->copies_lsn == 0 && (space->control_dirty || change->header.meta.len > 0)) {
+        space->copies_lsn = lsn; /* It may be an erasure or an undo. */
+    }
     if (space->control_dirty) { /* Membership and schemas are read from the table. */
         space->control_changed = true;
         space->controls += 1;

@@ -13,6 +13,7 @@
 #include "replica/apply.h"
 #include "replica/common.h"
 #include "replica/confirm.h"
+#include "replica/erasure_copies.h"
 #include "replica/forget.h"
 #include "replica/standing.h"
 #include "replica/trim.h"
@@ -25,7 +26,7 @@ enum {
     ERASURE_KEYS_GOOD = 65536 /* Further erasures wait until so many keys are done. */
 };
 
-/* A CLEAR op of an erasure. */
+/* A CLEAR op of an erasure, or a delete of a follow-up erasure, which has no CLEAR. */
 struct erasure_key {
     meshsync_bytes collection, path; /* In the arena. */
     uint64_t lsn;
@@ -106,12 +107,17 @@ static meshsync_status erasure_add_keys(struct msy_erasure *job, struct msy_back
                                         uint64_t lsn)
 {
     struct msy_back_change *found = NULL;
+    struct msy_back_said said = {.kind = MSY_OP_ERASE};
     meshsync_status status = msy_back_change(back, lsn, &found);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < found->ops_count && said.kind != MSY_OP_CLEAR;
+         i++) {
+        msy_back_read(found, &found->ops[i], &said);
+    }
+    const uint32_t kind = said.kind == MSY_OP_CLEAR ? MSY_OP_CLEAR : MSY_OP_ERASE;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < found->ops_count; i++) {
         const meshsync_bytes name = found->collections[found->ops[i].collection];
-        struct msy_back_said said;
         msy_back_read(found, &found->ops[i], &said);
-        if (said.kind != MSY_OP_CLEAR || name.len == 0) {
+        if (said.kind != kind || name.len == 0) {
             continue;
         }
         uint8_t *bytes = (uint8_t *)msy_arena_take(&job->arena, name.len + said.path.len);
@@ -202,7 +208,22 @@ static meshsync_status erasure_begin(struct msy_replica *replica, struct msy_spa
 
 /* ---- Which values go ---- */
 
-/* Does the CLEAR of a key kill the op? */
+static bool erasure_names(const struct msy_change *change, const struct msy_op *erase,
+                          const struct msy_trim_op *op)
+{
+    bool names = false;
+    for (uint32_t i = 0; i < erase->kills_count && !names; i++) {
+        const struct msy_kill *kill = &change->kills[erase->kills_first + i];
+        const struct msy_ref *ref = kill->ref > 0 ? &change->refs[kill->ref - 1] : NULL;
+        names = ref != NULL && kill->index == op->index &&
+                ref->hash_prefix == msy_get_be64(op->hash) && ref->seq == op->change->header.seq &&
+                msy_actor_equal(&ref->actor, &op->change->header.actor) &&
+                erase->path.len == op->op->path.len;
+    }
+    return names;
+}
+
+/* Does the erasure of a key kill the op? */
 static meshsync_status erasure_covers(struct msy_erasure *job, const struct erasure_key *key,
                                       const struct msy_trim_op *op, bool *covers)
 {
@@ -216,19 +237,24 @@ static meshsync_status erasure_covers(struct msy_erasure *job, const struct eras
                             .scratch = &replica->scratch_header};
     meshsync_status status = MESHSYNC_OK;
     memcpy(tip.hash, op->hash, sizeof tip.hash);
-    if (job->read != key) {
+    if (job->read != key && (job->read == NULL || job->read->lsn != key->lsn ||
+                             job->change.ops[key->index].kind == MSY_OP_CLEAR)) {
         job->read = NULL;
         status = msy_history_record(replica->txn, key->lsn, &record);
         if (status == MESHSYNC_OK) {
             status = msy_change_parse(&job->change, record.change, NULL);
         }
-        if (status == MESHSYNC_OK) {
+        if (status == MESHSYNC_OK && job->change.ops[key->index].kind == MSY_OP_CLEAR) {
             status = msy_past_read_clear(job->change.ops[key->index].payload, &job->vector);
         }
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
         }
         job->read = key;
+    }
+    if (job->change.ops[key->index].kind == MSY_OP_ERASE) {
+        *covers = erasure_names(&job->change, &job->change.ops[key->index], op);
+        return MESHSYNC_OK;
     }
     msy_past_init(&past, replica->alloc);
     status = msy_past_clears(&past, &job->vector, &tip, op->lsn, covers);
@@ -407,8 +433,11 @@ meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks)
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
+        status = msy_erasure_copies(replica, space);
         const bool news = space->erasure_controls != space->controls && replica->erasure == NULL;
-        if (!space->erased && (news || (ticks && space->erasure_lsn != 0))) {
+        const bool held = space->erasure_hold_ms - replica->now_ms <= MSY_COPIES_HOLD_MS;
+        if (status == MESHSYNC_OK && !space->erased && !held &&
+            (news || (ticks && space->erasure_lsn != 0))) {
             status = erasure_turn(replica, space);
         }
         /* A tick goes on when there is room, or the damage is mended. */

@@ -494,18 +494,16 @@ static meshsync_status guard_allow(struct msy_replica *replica, struct msy_guard
                     (unsigned long long)guard->percent);
 }
 
-meshsync_status msy_guard_check(struct msy_replica *replica, struct msy_space_state *space,
-                                const struct msy_request *request, meshsync_error *error)
+/* Judges what the intents of a request remove. */
+static meshsync_status guard_check_intents(struct msy_replica *replica,
+                                           struct msy_space_state *space,
+                                           const struct msy_request *request, meshsync_error *error)
 {
     struct msy_intent intent;
     size_t position = 0;
     uint32_t count = 0;
     bool removes = false;
-    meshsync_status status = guard_refresh(replica, space);
-    if (status != MESHSYNC_OK || !space->guarded || request->mass) {
-        return status;
-    }
-    status = guard_removes(replica, space, request, &removes);
+    meshsync_status status = guard_removes(replica, space, request, &removes);
     if (status != MESHSYNC_OK || !removes) {
         return status;
     }
@@ -520,12 +518,31 @@ meshsync_status msy_guard_check(struct msy_replica *replica, struct msy_space_st
             count += 1;
         }
     }
+    return guard_each(replica, items, count, guard_allow, error);
+}
+
+meshsync_status msy_guard_check(struct msy_replica *replica, struct msy_space_state *space,
+                                const struct msy_request *request, meshsync_error *error)
+{
+    struct msy_removal removal;
+    meshsync_status status = guard_refresh(replica, space);
+    if (status != MESHSYNC_OK || !space->guarded || request->mass) {
+        return status;
+    }
     for (uint32_t i = 0; i < replica->guards_count; i++) {
         replica->guards[i].asked = 0;
     }
-    status = guard_each(replica, items, count, guard_allow, error);
+    status = guard_check_intents(replica, space, request, error);
+    for (size_t at = 0; at < request->removals.len && status == MESHSYNC_OK; at += sizeof removal) {
+        memcpy(&removal, request->removals.data + at, sizeof removal);
+        status = guard_learn(replica, space, msy_key_name(removal.collection));
+        struct msy_guard *guard = guard_find(replica, space, msy_key_name(removal.collection));
+        if (status == MESHSYNC_OK && guard != NULL) {
+            status = guard_allow(replica, guard, removal.count, error);
+        }
+    }
     for (uint32_t i = 0; i < replica->guards_count && status == MESHSYNC_OK; i++) {
-        if (replica->guards[i].asked > 0) {
+        if (replica->guards[i].asked > 0 && !request->dry_run) {
             guard_add(&replica->guards[i], replica->guards[i].asked);
         }
     }

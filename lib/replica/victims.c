@@ -147,7 +147,7 @@ static meshsync_status victims_numbers(struct msy_victims *victims, struct msy_v
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
         victim->places[victim->places_count + i] = collection->number;
-        victim->stays = victim->stays || name.len == 0;
+        victim->record = victim->record || name.len == 0;
     }
     return MESHSYNC_OK;
 }
@@ -177,7 +177,11 @@ static meshsync_status victims_read(struct msy_victims *victims, struct msy_vict
             victim->places[i / VICTIMS_STRIDE] = change->ops[i].at;
         }
     }
-    return victims_numbers(victims, victim);
+    meshsync_bytes note;
+    meshsync_status status = victims_numbers(victims, victim);
+    /* The record of an undo must not keep all the values that it restored. */
+    victim->stays = victim->stays || (victim->record && !msy_undo_note(change->header.meta, &note));
+    return status;
 }
 
 static meshsync_status victims_load(struct msy_victims *victims, uint64_t lsn,

@@ -20,6 +20,7 @@ struct msy_victim {
     uint32_t dead;  /* So many of these are dead, as far as it was noted. */
     uint32_t gone;
     bool stays;  /* It has ops that are kept for ever. */
+    bool record; /* It has a control op: it can be trimmed, but never becomes a stub. */
     bool listed; /* It is known to wait for being trimmed. */
     /* For msy_victims: */
     bool counted;     /* dead is right in this step. */
@@ -37,7 +38,7 @@ static inline uint32_t msy_victim_collection(const struct msy_victim *victim, ui
 /* Nothing of it lives, and nothing else keeps it. */
 static inline bool msy_victim_spent(const struct msy_victim *victim)
 {
-    return victim->ops > 0 && !victim->stays && victim->dead == victim->lives;
+    return victim->ops > 0 && !victim->stays && !victim->record && victim->dead == victim->lives;
 }
 
 /* At most half of the ops that it has left are needed. So the trimmings of a change cost twice as

@@ -23,6 +23,8 @@ void msy_request_reset(struct msy_request *request)
     request->intents_count = 0;
     request->explicit_txn = false;
     request->mass = false;
+    request->dry_run = false;
+    request->removals = (meshsync_bytes){NULL, 0};
     request->meta = (meshsync_bytes){NULL, 0};
 }
 

@@ -35,12 +35,20 @@ struct msy_intent {
     meshsync_bytes context;
 };
 
+/* How many keys, elements or fields of a collection an undo removes in all its commits. */
+struct msy_removal {
+    char collection[MESHSYNC_NAME_BYTES_MAX + 1];
+    uint64_t count;
+};
+
 struct msy_request {
     struct msy_buf bytes;
     uint32_t intents_count;
-    bool explicit_txn;   /* The transaction gets a change of its own. */
-    bool mass;           /* Whatever it removes is meant. */
-    meshsync_bytes meta; /* Raw msgpack map or empty; owned by the caller. */
+    bool explicit_txn;       /* The transaction gets a change of its own. */
+    bool mass;               /* Whatever it removes is meant. */
+    bool dry_run;            /* The guard judges the removals without counting them later. */
+    meshsync_bytes removals; /* Of struct msy_removal, for the guard; owned by the caller. */
+    meshsync_bytes meta;     /* Raw msgpack map or empty; owned by the caller. */
 };
 
 void msy_request_init(struct msy_request *request, struct msy_alloc *alloc);

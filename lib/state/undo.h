@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Taking changes back: works out what the paths that they touched would hold without them, and
- * writes the difference as intents of an ordinary transaction. Newer writes of others stay.
+ * Undo switches changes off, and writes the difference between the current state and a replay of
+ * the changes in effect as an ordinary transaction. Undoing an undo switches its changes on.
  *
  * The work is done in steps, each in a transaction of its own, so that no reader holds the store
  * for long and no change becomes too large. Doing it again does nothing twice: a step looks at what
@@ -29,14 +29,44 @@ struct msy_undo_choice {
     meshsync_bytes prefix;     /* Only at keys that begin with it. */
 };
 
-/* What was done, or would be. Paths are counted, but for the changes. */
+/* `changes` counts changes; the other fields count paths. */
 struct msy_undo_told {
-    uint64_t changes;  /* That were chosen. */
+    uint64_t changes;  /* Selected, with data in the collection and prefix. */
     uint64_t changed;  /* Something was taken away or brought back. */
     uint64_t restored; /* Of these: something came back. */
     uint64_t left;     /* Nothing was done, because newer writes stand. */
-    uint64_t lost;     /* Something cannot come back. */
+    uint64_t lost;     /* The old value was erased, has expired or is of an unknown kind. */
     uint64_t added;    /* Of those changed: counters that got back what a reset took away. */
+};
+
+/* What an undo knows about a change. The last three depend on the path at hand. */
+enum msy_undo_flag {
+    MSY_UNDO_SELECTED = 1,
+    MSY_UNDO_AFFECTED = 2, /* Selected, or a target of an affected undo. */
+    MSY_UNDO_RECORDED = 4, /* An undo with known targets. The replay leaves out its own ops. */
+    MSY_UNDO_ERASURE = 8,  /* Never switched off. */
+    MSY_UNDO_WAS_OFF = 16, /* Before this undo, */
+    MSY_UNDO_OFF = 32,     /* and after it. */
+    MSY_UNDO_KEPT = 64     /* Replayed regardless: a later write replaced the counter. */
+};
+
+/* An earlier undo. */
+struct msy_undo_record {
+    uint64_t lsn;
+    uint32_t first, count; /* Its targets, in msy_undo.targets. */
+    uint32_t scope_at;     /* Its encoded collection and prefix, in msy_undo.scopes. */
+    uint16_t collection_len, prefix_len;
+    bool applies; /* To the path at hand. */
+};
+
+struct msy_undo_dot {
+    uint64_t lsn;
+    uint32_t index;
+};
+
+struct msy_undo_dots {
+    struct msy_undo_dot *items; /* Owned. */
+    uint32_t count, cap;
 };
 
 /* A path, or all paths from one on down. */
@@ -49,8 +79,20 @@ struct msy_undo_place {
 struct msy_undo {
     struct msy_alloc *alloc;
     uint32_t space;
-    struct msy_buf chosen; /* A bit for each LSN. */
-    uint64_t from, last;   /* The first and the last that were chosen. */
+    uint64_t now_ms;      /* Set by the caller: values that expired by then are not restored. */
+    struct msy_buf flags; /* A byte of msy_undo_flag for each LSN, backwards from `last`. */
+    uint64_t from, last;  /* The replay starts at `from`; `last` ended the log at selection. */
+    struct msy_undo_record *records; /* Owned; newest first. */
+    uint32_t records_count, records_cap;
+    struct msy_undo_dots targets; /* Of the records; index unused. */
+    struct msy_buf scopes;
+    bool resolved;             /* The OFF flags match the `applies` of the records. */
+    struct msy_undo_dots runs; /* The selection: the first and last change of each run. */
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX]; /* Of this undo's record. */
+    size_t path_len;                       /* 0: it writes none. */
+    bool switches; /* It switches a change on or off, so its record must name the selection. */
+    bool finished, was_finished;
+    struct msy_buf removals; /* Of all steps so far, as in struct msy_request. */
     struct msy_buf keys;
     struct msy_undo_place *places; /* Owned; ascending. */
     uint32_t places_count, places_cap;
@@ -78,5 +120,12 @@ void msy_undo_done(struct msy_undo *undo);
 /* Somebody else wrote first (E_CONFLICT): the next step begins where the last one did, and is
  * smaller. */
 void msy_undo_again(struct msy_undo *undo);
+/* Starts over at the first step, after a pass that only counted. */
+void msy_undo_rewind(struct msy_undo *undo);
+/* Finds the note MSY_UNDO_NOTE in the lineage of a change. */
+bool msy_undo_note(meshsync_bytes meta, meshsync_bytes *text);
+/* The same for the change at an LSN. note->data NULL: it is no undo in this space. */
+meshsync_status msy_undo_note_at(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                 struct msy_change_header *scratch, meshsync_bytes *note);
 
 #endif

@@ -16,6 +16,8 @@ enum { CHOOSE_DEVICES = 256, CHOOSE_HLC_COUNTER_BITS = 16, CHOOSE_LOG_BYTES_MAX 
 struct choose_device {
     struct msy_actor actor;
     bool known, is;
+    uint32_t run; /* 1 + the place in undo->runs of its last selected change; 0: none. */
+    uint64_t seq; /* Of that change. */
 };
 
 struct choose {
@@ -27,6 +29,7 @@ struct choose {
     struct choose_device *devices;    /* Owned: CHOOSE_DEVICES of them, by the actor's last byte. */
     uint8_t prefix[MSY_KEY_BYTES_MAX];
     size_t prefix_len;
+    bool overflows; /* There are too many places to list. */
 };
 
 void msy_undo_init(struct msy_undo *undo, struct msy_alloc *alloc, uint32_t space)
@@ -36,13 +39,20 @@ void msy_undo_init(struct msy_undo *undo, struct msy_alloc *alloc, uint32_t spac
     undo->space = space;
     undo->from = UINT64_MAX;
     undo->ops_max = MESHSYNC_TXN_OPS_MAX;
-    msy_buf_init(&undo->chosen, alloc, CHOOSE_LOG_BYTES_MAX);
+    msy_buf_init(&undo->flags, alloc, CHOOSE_LOG_BYTES_MAX);
+    msy_buf_init(&undo->scopes, alloc, CHOOSE_LOG_BYTES_MAX);
+    msy_buf_init(&undo->removals, alloc, CHOOSE_LOG_BYTES_MAX);
     msy_buf_init(&undo->keys, alloc, (size_t)MSY_UNDO_PATHS_MAX * MSY_KEY_BYTES_MAX);
 }
 
 void msy_undo_fini(struct msy_undo *undo)
 {
-    msy_buf_fini(&undo->chosen);
+    msy_buf_fini(&undo->flags);
+    msy_buf_fini(&undo->scopes);
+    msy_buf_fini(&undo->removals);
+    msy_free(undo->alloc, undo->records, undo->records_cap * sizeof *undo->records);
+    msy_free(undo->alloc, undo->targets.items, undo->targets.cap * sizeof *undo->targets.items);
+    msy_free(undo->alloc, undo->runs.items, undo->runs.cap * sizeof *undo->runs.items);
     msy_buf_fini(&undo->keys);
     msy_free(undo->alloc, undo->places, undo->places_cap * sizeof *undo->places);
     undo->places = NULL;
@@ -51,14 +61,9 @@ void msy_undo_fini(struct msy_undo *undo)
 
 /* ---- Changes ---- */
 
-static void choose_put(struct msy_undo *undo, uint64_t lsn)
+static meshsync_status choose_put(struct msy_undo *undo, uint64_t lsn)
 {
-    uint8_t *byte = &undo->chosen.data[lsn / 8];
-    const uint8_t bit = (uint8_t)(1u << lsn % 8);
-    undo->told.changes += (*byte & bit) == 0 ? 1 : 0;
-    *byte |= bit;
-    undo->from = lsn < undo->from ? lsn : undo->from;
-    undo->last = lsn > undo->last ? lsn : undo->last;
+    return msy_undo_mark(undo, lsn, MSY_UNDO_SELECTED | MSY_UNDO_AFFECTED);
 }
 
 static meshsync_status choose_commits(struct choose *at, meshsync_error *error)
@@ -69,6 +74,7 @@ static meshsync_status choose_commits(struct choose *at, meshsync_error *error)
         meshsync_status status =
             msy_history_find(at->txn, at->undo->space, &choice->commits[i].actor,
                              choice->commits[i].seq, NULL, &lsn);
+        status = status == MESHSYNC_OK ? choose_put(at->undo, lsn) : status;
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_NOT_FOUND
                        ? msy_fail(error, status,
@@ -76,7 +82,6 @@ static meshsync_status choose_commits(struct choose *at, meshsync_error *error)
                                   "has not arrived yet; wait for its version first")
                        : status;
         }
-        choose_put(at->undo, lsn);
     }
     return MESHSYNC_OK;
 }
@@ -112,7 +117,7 @@ static meshsync_status choose_name(struct choose *at, uint64_t lsn, const struct
     }
     meshsync_status status = at->choice->device != NULL ? choose_is_of(at, &is) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && is) {
-        choose_put(at->undo, lsn);
+        status = choose_put(at->undo, lsn);
     }
     return status;
 }
@@ -149,24 +154,18 @@ static meshsync_status choose_change(struct choose *at, uint64_t lsn)
         status = choose_is_of(at, &is);
     }
     if (status == MESHSYNC_OK && is && ms < choice->until_ms) {
-        choose_put(at->undo, lsn);
+        status = choose_put(at->undo, lsn);
     }
     return status;
 }
 
 static meshsync_status choose_changes(struct choose *at, meshsync_error *error)
 {
-    struct msy_buf *chosen = &at->undo->chosen;
-    uint64_t last = 0;
-    meshsync_status status = msy_history_last_lsn(at->txn, &last);
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_reserve(chosen, (size_t)(last / 8 + 1));
-    }
+    meshsync_status status = msy_history_last_lsn(at->txn, &at->undo->last);
+    uint64_t last = at->undo->last;
     if (status != MESHSYNC_OK) {
         return status;
     }
-    memset(chosen->data, 0, (size_t)(last / 8 + 1));
-    chosen->len = (size_t)(last / 8 + 1);
     if (at->choice->commits != NULL) {
         return choose_commits(at, error);
     }
@@ -194,60 +193,117 @@ static meshsync_status choose_place(struct msy_undo *undo, meshsync_bytes key, b
     return msy_buf_append(&undo->keys, key.data, key.len);
 }
 
-/* The paths that one change touched. E_LIMIT: they are too many. */
-static meshsync_status choose_ops(struct choose *at, const struct msy_back_change *change)
+/* In a map, a write replaces the values above it and a value replaces the fields below it. It has
+ * no op for those that an earlier undo or delete had removed, and they may have to come back. */
+static meshsync_status choose_path(struct choose *at, const struct msy_schema *schema,
+                                   const struct msy_back_said *said)
+{
+    struct msy_undo *undo = at->undo;
+    const bool nested = schema->type == MESHSYNC_MAP && undo->records_count > 0;
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t len = 0; len < said->path.len && status == MESHSYNC_OK && !at->overflows;) {
+        const meshsync_bytes rest = {said->path.data + len, said->path.len - len};
+        len += nested ? msy_path_first_bytes(rest) : rest.len;
+        status = choose_place(
+            undo,
+            msy_key_state(key, undo->space, schema->collection, msy_bytes(said->path.data, len)),
+            len == said->path.len &&
+                (said->kind == MSY_OP_CLEAR || (nested && said->kind == MSY_OP_VALUE)));
+        at->overflows = undo->places_count >= MSY_UNDO_PATHS_MAX;
+    }
+    return status;
+}
+
+/* Lists the paths that one change touched. *any: some are in the collection and prefix. */
+static meshsync_status choose_ops(struct choose *at, const struct msy_back_change *change,
+                                  bool *any)
 {
     const meshsync_bytes only = at->choice->collection;
     uint32_t collection = UINT32_MAX;
-    uint32_t number = 0;
-    for (uint32_t i = 0; i < change->ops_count; i++) {
+    struct msy_schema schema = {.collection = 0};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
         const struct msy_back_op *op = &change->ops[i];
         const meshsync_bytes name = change->collections[op->collection];
         struct msy_back_said said;
-        uint8_t key[MSY_KEY_BYTES_MAX];
         if (name.len == 0 || (only.len > 0 && !msy_bytes_equal(name, only))) {
             continue;
         }
         if (op->collection != collection) {
-            meshsync_status status = msy_control_number(at->txn, at->undo->space, name, &number);
-            if (status != MESHSYNC_OK) {
-                return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
-            }
+            status = msy_schema_find(at->txn, at->undo->space, name, &schema);
+            schema.collection = status == MESHSYNC_OK ? schema.collection : 0;
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* No read shows it. */
             collection = op->collection;
         }
         msy_back_read(change, op, &said);
-        if (said.path.len < at->prefix_len ||
-            memcmp(said.path.data, at->prefix, at->prefix_len) != 0) {
-            continue;
-        }
-        if (at->undo->places_count >= MSY_UNDO_PATHS_MAX) {
-            return MESHSYNC_E_LIMIT;
-        }
-        meshsync_status status =
-            choose_place(at->undo, msy_key_state(key, at->undo->space, number, said.path),
-                         said.kind == MSY_OP_CLEAR);
-        if (status != MESHSYNC_OK) {
-            return status;
+        if (schema.collection != 0 && said.path.len >= at->prefix_len &&
+            memcmp(said.path.data, at->prefix, at->prefix_len) == 0) {
+            *any = true;
+            status = choose_path(at, &schema, &said);
         }
     }
-    return MESHSYNC_OK;
+    return status;
+}
+
+/* Adds a selected change to the runs that the record names. */
+static meshsync_status choose_extend(struct choose *at, const struct msy_back_change *change)
+{
+    struct msy_undo_dots *runs = &at->undo->runs;
+    struct choose_device *device =
+        &at->devices[change->actor.id[sizeof change->actor.id - 1] % CHOOSE_DEVICES];
+    meshsync_status status = MESHSYNC_OK;
+    /* Where actors forked, a sequence number does not identify a change. */
+    if (device->run == 0 || device->seq + 1 != change->seq || msy_store_forked(at->txn) ||
+        !msy_actor_equal(&device->actor, &change->actor)) {
+        for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) {
+            status = msy_undo_dots_add(at->undo->alloc, runs, change->lsn, 0);
+        }
+        *device = (struct choose_device){.actor = change->actor, .run = runs->count};
+    }
+    if (status == MESHSYNC_OK) {
+        device->seq = change->seq;
+        runs->items[device->run - 1].lsn = change->lsn;
+    }
+    return status;
 }
 
 static meshsync_status choose_places(struct choose *at)
 {
     struct msy_undo *undo = at->undo;
     struct msy_back back;
-    meshsync_status status = MESHSYNC_OK;
     msy_back_init(&back, undo->alloc, at->txn, undo->space);
+    meshsync_status status = msy_undo_load(undo, &back, at->floor.past);
     for (uint64_t lsn = undo->from; lsn <= undo->last && status == MESHSYNC_OK; lsn++) {
+        const uint8_t flags = msy_undo_flags(undo, lsn);
         struct msy_back_change *change = NULL;
-        if (msy_undo_has(undo, lsn)) {
-            status = msy_back_change(&back, lsn, &change);
-            status = status == MESHSYNC_OK ? choose_ops(at, change) : status;
+        bool any = (flags & MSY_UNDO_RECORDED) != 0 && at->choice->collection.len == 0 &&
+                   at->prefix_len == 0;
+        if ((flags & MSY_UNDO_AFFECTED) == 0) {
+            continue;
+        }
+        status = msy_back_change(&back, lsn, &change);
+        status = status == MESHSYNC_OK ? choose_ops(at, change, &any) : status;
+        if (status == MESHSYNC_OK && (flags & MSY_UNDO_SELECTED) != 0) {
+            undo->told.changes += any ? 1 : 0;
+            status = choose_extend(at, change);
         }
     }
     msy_back_fini(&back);
     return status;
+}
+
+/* The path of the record: "undo", then the collection and the prefix if there is either. An undo
+ * that no record can describe writes none. */
+static void choose_record(struct msy_undo *undo, const struct msy_undo_choice *choice)
+{
+    const meshsync_bytes parts[] = {msy_key_name(MSY_UNDO_NOTE), choice->collection,
+                                    choice->prefix};
+    bool fits = undo->runs.count <= MSY_CHANGE_REFS_MAX;
+    for (size_t i = 0; i < (parts[1].len + parts[2].len > 0 ? 3U : 1U) && fits; i++) {
+        fits = msy_path_append(undo->path, &undo->path_len, sizeof undo->path, parts[i]);
+    }
+    undo->path_len = fits ? undo->path_len : 0;
 }
 
 /* Every collection, from the prefix on. */
@@ -357,7 +413,7 @@ static meshsync_status choose_run(struct choose *at, meshsync_error *error)
     if (status == MESHSYNC_OK) {
         status = choose_changes(at, error);
     }
-    if (status != MESHSYNC_OK || at->undo->told.changes == 0) {
+    if (status != MESHSYNC_OK || at->undo->flags.len == 0) {
         return status;
     }
     /* What a change had replaced is forgotten where the change itself may be. */
@@ -365,9 +421,10 @@ static meshsync_status choose_run(struct choose *at, meshsync_error *error)
     if (status == MESHSYNC_OK) {
         status = choose_places(at);
     }
-    if (status == MESHSYNC_E_LIMIT) {
+    if (status == MESHSYNC_OK && at->overflows) {
         status = choose_whole(at);
     }
+    choose_record(at->undo, choice);
     return status == MESHSYNC_OK ? choose_sort(at->undo) : status;
 }
 

@@ -77,6 +77,7 @@ struct counter {
     uint64_t plus, minus;        /* What the chosen resets took off, and should not have. */
     int64_t back;                /* What came back already. */
     bool touched, was_back;
+    bool exists, differs; /* After the undo: reads show the counter; its sum is another. */
 };
 
 static void counter_fini(struct counter *counter)
@@ -490,45 +491,58 @@ static meshsync_status counter_write(struct counter *counter)
         minus -= of->minus;
     }
     const uint64_t missing = counter->plus - counter->minus - (uint64_t)counter->back;
-    if (missing == off && msy_leaf_sum(now) != 0) {
+    const bool remains = plus != 0 || minus != 0;
+    const bool shows_zero = !remains && missing == 0 && counter->plus != 0 && !counter->was_back;
+    const bool exists = remains || missing != 0 || shows_zero;
+    if (missing == off && (msy_leaf_sum(now) != 0 || exists == counter->exists)) {
         return MESHSYNC_OK; /* It shows already what it should. */
     }
+    counter->exists = exists;
+    counter->differs = missing != off;
     meshsync_status status = takes > 0 ? counter_take_off(counter, takes) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && missing != 0) {
         int64_t delta = 0;
         memcpy(&delta, &missing, sizeof delta);
         return counter_add(counter, delta);
     }
-    if (status == MESHSYNC_OK && plus == 0 && minus == 0 && counter->plus != 0 &&
-        !counter->was_back) {
-        /* It was there and showed 0. */
+    if (status == MESHSYNC_OK && shows_zero) {
         status = counter_add(counter, 1);
         return status == MESHSYNC_OK ? counter_add(counter, -1) : status;
     }
     return status;
 }
 
-meshsync_status msy_undo_counter(struct msy_undo_path *at)
+static meshsync_status counter_run(struct counter *counter)
 {
-    struct counter counter = {.at = at};
-    if (at->without.by_name) {
-        return msy_undo_names(at);
-    }
-    if (!at->now.has_counter) {
-        return MESHSYNC_OK;
-    }
+    struct msy_undo_path *at = counter->at;
     at->dots.count = 0;
     meshsync_status status =
-        msy_undo_ops(at, at->path, at->now.last_lsn, 0, counter_visit, &counter);
-    for (uint32_t i = 0; i < counter.actors_count && status == MESHSYNC_OK; i++) {
-        status = counter_end_run(&counter, &counter.actors[i]);
+        msy_undo_ops(at, at->path, at->now.last_lsn, 0, counter_visit, counter);
+    for (uint32_t i = 0; i < counter->actors_count && status == MESHSYNC_OK; i++) {
+        status = counter_end_run(counter, &counter->actors[i]);
     }
-    if (status == MESHSYNC_OK && counter.plus == 0 && counter.minus == 0 && counter.was_back) {
-        status = counter_drop_backs(&counter);
+    if (status == MESHSYNC_OK && counter->plus == 0 && counter->minus == 0 && counter->was_back) {
+        status = counter_drop_backs(counter);
     }
-    if (status == MESHSYNC_OK && counter.touched) {
-        status = counter_write(&counter);
+    return status == MESHSYNC_OK && counter->touched ? counter_write(counter) : status;
+}
+
+meshsync_status msy_undo_counter(struct msy_undo_path *at)
+{
+    const bool existed = msy_undo_counts(&at->now);
+    const bool changed = at->effect.changed;
+    struct counter counter = {.at = at, .exists = existed};
+    if (at->without.by_name) {
+        counter.exists = msy_undo_counts(&at->then);
+        counter.differs = msy_leaf_sum(&at->then) != msy_leaf_sum(&at->now);
     }
+    meshsync_status status = at->without.by_name
+                                 ? msy_undo_names(at, counter.differs || counter.exists != existed)
+                                 : counter_run(&counter);
+    /* Some ops only keep the books: the report counts what reads show. */
+    at->effect.changed =
+        changed || (at->effect.changed && (counter.differs || counter.exists != existed));
+    at->effect.exists = at->effect.exists || counter.exists;
     counter_fini(&counter);
     return status;
 }

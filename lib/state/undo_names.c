@@ -31,6 +31,7 @@ struct names {
     uint32_t done_count, done_cap;
     /* Else the chosen undos took back just the other chosen ops, as in a second run. */
     bool needed;
+    bool switches; /* This undo switches one of the ops on or off. */
     bool restores; /* A reset is among the chosen. */
 };
 
@@ -123,6 +124,7 @@ static meshsync_status names_op(struct names *names, const struct msy_back_chang
     if (said.kind != MSY_OP_ADD && said.kind != MSY_OP_RESET) {
         return MESHSYNC_OK;
     }
+    names->switches = names->switches || msy_undo_switches(at->undo, change->lsn);
     /* An undo that stays may have named it already. */
     meshsync_status status = msy_without_named(&at->without, change, op->index, &named);
     if (status == MESHSYNC_OK) {
@@ -134,6 +136,7 @@ static meshsync_status names_op(struct names *names, const struct msy_back_chang
         names_is_done(names, change, op->index, said.kind)) {
         struct names_run *run = names_find(names, &change->actor);
         names->needed = names->needed || freed;
+        names->restores = names->restores || (freed && said.kind == MSY_OP_ADD);
         if (stands && !undoes) {
             status = names_note_done(names, change, &said);
         }
@@ -143,7 +146,7 @@ static meshsync_status names_op(struct names *names, const struct msy_back_chang
         return status;
     }
     names->needed = names->needed || (!freed && !undoes);
-    names->restores = names->restores || said.kind == MSY_OP_RESET;
+    names->restores = names->restores || (said.kind == MSY_OP_RESET && !undoes && !freed);
     return names_put(names, change, op->index);
 }
 
@@ -191,7 +194,7 @@ static meshsync_status names_find_all(struct names *names)
     return status;
 }
 
-meshsync_status msy_undo_names(struct msy_undo_path *at)
+meshsync_status msy_undo_names(struct msy_undo_path *at, bool differs)
 {
     static const uint8_t nothing = 0x90; /* An empty array: it states no sums. */
     struct names names = {.at = at};
@@ -200,7 +203,7 @@ meshsync_status msy_undo_names(struct msy_undo_path *at)
     if (status == MESHSYNC_OK) {
         status = names_look_before(&names);
     }
-    at->dots.count = names.needed ? at->dots.count : 0;
+    at->dots.count = names.needed && (names.switches || differs) ? at->dots.count : 0;
     if (status == MESHSYNC_OK && at->dots.count > 0) {
         at->effect.restored = at->effect.restored || names.restores;
         status = msy_undo_write(at, MSY_OP_RESET, msy_bytes(&nothing, 1));

@@ -2,28 +2,71 @@
 #include "state/undo_path.h"
 
 #include "base/array.h"
+#include "base/path.h"
 #include "state/control.h"
-#include "wire/msgpack_check.h"
 
 /* Bytes of a change for each other change, and for each dot, that it names. */
 enum { UNDO_REF_BYTES = 40, UNDO_NAME_BYTES = 10, UNDO_ROOM_BYTES = 1 << 20 };
+/* A record that names nothing. */
+enum { UNDO_RECORD_BYTES = MESHSYNC_PATH_BYTES_MAX + 32 };
+
+uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn)
+{
+    return lsn >= undo->from && lsn <= undo->last ? undo->flags.data[undo->last - lsn] : 0;
+}
+
+meshsync_status msy_undo_mark(struct msy_undo *undo, uint64_t lsn, uint8_t flags)
+{
+    if (lsn < undo->from) {
+        const size_t more = (size_t)(undo->last - lsn + 1) - undo->flags.len;
+        meshsync_status status = msy_buf_reserve(&undo->flags, more);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        memset(undo->flags.data + undo->flags.len, 0, more);
+        undo->flags.len += more;
+        undo->from = lsn;
+    }
+    undo->flags.data[undo->last - lsn] |= flags;
+    return MESHSYNC_OK;
+}
 
 bool msy_undo_has(const struct msy_undo *undo, uint64_t lsn)
 {
-    return lsn >= undo->from && lsn <= undo->last &&
-           (undo->chosen.data[lsn / 8] >> (lsn % 8) & 1) != 0;
+    const uint8_t flags = msy_undo_flags(undo, lsn);
+    return (flags & (MSY_UNDO_OFF | MSY_UNDO_RECORDED)) != 0 &&
+           (flags & (MSY_UNDO_ERASURE | MSY_UNDO_KEPT)) == 0;
 }
 
-meshsync_status msy_undo_dot_add(struct msy_undo_path *at, struct msy_undo_dots *dots, uint64_t lsn,
-                                 uint32_t index)
+bool msy_undo_switches(const struct msy_undo *undo, uint64_t lsn)
 {
-    if (!msy_array_grow(at->alloc, &dots->items, &dots->cap, dots->count + 1,
-                        sizeof *dots->items)) {
+    const int flags = msy_undo_flags(undo, lsn) &
+                      (MSY_UNDO_WAS_OFF | MSY_UNDO_OFF | MSY_UNDO_RECORDED | MSY_UNDO_ERASURE);
+    return flags == MSY_UNDO_WAS_OFF || flags == MSY_UNDO_OFF;
+}
+
+meshsync_status msy_undo_dots_add(struct msy_alloc *alloc, struct msy_undo_dots *dots, uint64_t lsn,
+                                  uint32_t index)
+{
+    if (!msy_array_grow(alloc, &dots->items, &dots->cap, dots->count + 1, sizeof *dots->items)) {
         return MESHSYNC_E_NO_MEMORY;
     }
     dots->items[dots->count] = (struct msy_undo_dot){lsn, index};
     dots->count += 1;
     return MESHSYNC_OK;
+}
+
+meshsync_status msy_undo_dot_add(struct msy_undo_path *at, struct msy_undo_dots *dots, uint64_t lsn,
+                                 uint32_t index)
+{
+    return msy_undo_dots_add(at->alloc, dots, lsn, index);
+}
+
+bool msy_undo_counts(const struct msy_leaf *leaf)
+{
+    struct msy_leaf counter = *leaf;
+    counter.entries_count = 0;
+    return !msy_leaf_empty(&counter);
 }
 
 /* Counts the changes that are named, some of them twice. */
@@ -39,8 +82,15 @@ static bool undo_fits(const struct msy_undo_path *at)
 {
     const size_t bytes = at->request->bytes.len + (size_t)at->refs_count * UNDO_REF_BYTES +
                          (size_t)at->names_count * UNDO_NAME_BYTES;
-    return at->refs_count <= MSY_CHANGE_REFS_MAX && at->names_count <= MSY_CHANGE_KILLS_MAX &&
-           (at->request->intents_count <= at->undo->ops_max || at->request_begun == 0) &&
+    const uint32_t ops = at->request->intents_count;
+    /* Data ops leave room for the step's record. */
+    const bool spare =
+        at->schema.name[0] == '\0' ||
+        (ops < MESHSYNC_TXN_OPS_MAX && at->collections_count < MSY_CHANGE_COLLECTIONS_MAX &&
+         at->request->bytes.len + UNDO_RECORD_BYTES <= MESHSYNC_TXN_BYTES_MAX);
+    return spare && at->refs_count <= MSY_CHANGE_REFS_MAX &&
+           at->names_count <= MSY_CHANGE_KILLS_MAX &&
+           (ops <= at->undo->ops_max || at->request_begun == 0) &&
            bytes <= MESHSYNC_TXN_BYTES_MAX + UNDO_ROOM_BYTES / 2;
 }
 
@@ -56,7 +106,8 @@ meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync
     msy_buf_reset(context);
     const size_t start = msy_buf_begin(context);
     (void)msy_buf_append_varint(context, kind);
-    (void)msy_buf_append_varint(context, at->looked_lsn);
+    /* Concurrent records do not conflict. */
+    (void)msy_buf_append_varint(context, intent.collection.len > 0 ? at->looked_lsn : INT64_MAX);
     for (uint32_t i = 0; i < at->dots.count; i++) {
         (void)msy_buf_append_varint(context, at->dots.items[i].lsn);
         (void)msy_buf_append_varint(context, at->dots.items[i].index);
@@ -69,6 +120,8 @@ meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync
         status = msy_request_add(at->request, &intent);
     }
     at->effect.changed = true;
+    at->collections_count += at->collection != at->collection_written ? 1 : 0;
+    at->collection_written = at->collection;
     return status == MESHSYNC_OK && !undo_fits(at) ? MESHSYNC_E_LIMIT : status;
 }
 
@@ -92,24 +145,10 @@ meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn)
 
 meshsync_status msy_undo_wrote(struct msy_undo_path *at, uint64_t lsn, bool *wrote)
 {
-    struct msy_cursor cursor;
-    struct msy_msgpack_head head;
-    *wrote = false;
+    meshsync_bytes text;
     meshsync_status status = msy_undo_header(at, lsn);
-    if (status != MESHSYNC_OK || at->header->meta.len == 0) {
-        return status;
-    }
-    msy_cursor_init(&cursor, at->header->meta);
-    const uint64_t count = msy_mp_read(&cursor, &head) && head.type == MSY_MP_MAP ? head.number : 0;
-    for (uint64_t i = 0; i < count && !*wrote; i++) {
-        meshsync_bytes name;
-        meshsync_bytes value;
-        if (!msy_mp_str(&cursor, &name) || !msy_mp_raw(&cursor, &value)) {
-            return MESHSYNC_E_STORE_CORRUPT;
-        }
-        *wrote = msy_bytes_equal(name, msy_key_name(MSY_UNDO_NOTE));
-    }
-    return MESHSYNC_OK;
+    *wrote = status == MESHSYNC_OK && msy_undo_note(at->header->meta, &text);
+    return status;
 }
 
 meshsync_status msy_undo_follows(struct msy_undo_path *at, uint64_t later, uint64_t earlier,
@@ -150,6 +189,37 @@ meshsync_status msy_undo_ops(struct msy_undo_path *at, meshsync_bytes path, uint
             status = found->counts ? visit(user, &op, &stop) : MESHSYNC_OK;
         }
         lsn = before;
+    }
+    return status;
+}
+
+meshsync_status msy_undo_ops_at(struct msy_undo_path *at, meshsync_bytes key, msy_undo_visit visit,
+                                void *user)
+{
+    const meshsync_bytes path = {key.data + MSY_STATE_PREFIX_BYTES,
+                                 key.len - MSY_STATE_PREFIX_BYTES};
+    struct msy_leaf leaf;
+    meshsync_bytes value;
+    meshsync_status status = msy_store_get(at->txn, MSY_TABLE_STATE, key, &value);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    msy_leaf_init(&leaf, at->alloc);
+    status = msy_store_doubt_leaf(at->txn, key, msy_leaf_read(&leaf, key, value));
+    const uint64_t last = leaf.last_lsn;
+    msy_leaf_fini(&leaf);
+    return status == MESHSYNC_OK ? msy_undo_ops(at, path, last, at->undo->from, visit, user)
+                                 : status;
+}
+
+meshsync_status msy_undo_ops_above(struct msy_undo_path *at, msy_undo_visit visit, void *user)
+{
+    const meshsync_bytes path = at->path;
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t len = msy_path_first_bytes(path); len < path.len && status == MESHSYNC_OK;
+         len += msy_path_first_bytes(msy_bytes(path.data + len, path.len - len))) {
+        status =
+            msy_undo_ops_at(at, msy_bytes(at->key.data, MSY_STATE_PREFIX_BYTES + len), visit, user);
     }
     return status;
 }

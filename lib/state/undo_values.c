@@ -14,10 +14,11 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "base/path.h"
+#include "clock/hlc.h"
 #include "state/control.h"
 #include "state/order.h"
 #include "state/past.h"
+#include "wire/timed.h"
 
 enum {
     UNDO_STEPS_MAX = 64,  /* Undone undos that are followed to the first value. */
@@ -40,6 +41,75 @@ struct values {
     bool alone; /* There is never more than one: no order is needed. */
 };
 
+/* ---- Following names ---- */
+
+/* The dot that the op at a dot names first. */
+struct values_first {
+    struct msy_undo_dot dot;
+    struct msy_ref ref;
+    uint32_t index;
+    bool found;
+    bool deletes_one; /* It does nothing else. */
+    meshsync_bytes payload;
+};
+
+static meshsync_status values_read_first(void *user, struct msy_undo_op *op, bool *stop)
+{
+    struct values_first *first = (struct values_first *)user;
+    if (op->op->index == first->dot.index) {
+        first->payload = op->said.payload;
+        first->deletes_one = op->said.kind == MSY_OP_ERASE && op->said.kills_count == 1;
+        first->found = op->said.kills_count > 0;
+        if (first->found) {
+            msy_back_kill(op->change, &op->said, &first->ref, &first->index);
+        }
+        *stop = true;
+    }
+    return MESHSYNC_OK;
+}
+
+/* Reads the op at first->dot, and the one that it names first. older->payload stays empty if either
+ * is not at the path. */
+static meshsync_status values_named(struct msy_undo_path *at, struct values_first *first,
+                                    struct values_first *older)
+{
+    uint8_t prefix[8];
+    meshsync_status status =
+        msy_undo_ops(at, at->path, first->dot.lsn, first->dot.lsn, values_read_first, first);
+    if (status != MESHSYNC_OK || !first->found) {
+        return status;
+    }
+    msy_put_be64(prefix, first->ref.hash_prefix);
+    older->dot.index = first->index;
+    status = msy_history_find(at->txn, at->undo->space, &first->ref.actor, first->ref.seq, prefix,
+                              &older->dot.lsn);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    return msy_undo_ops(at, at->path, older->dot.lsn, older->dot.lsn, values_read_first, older);
+}
+
+static bool values_expired(meshsync_bytes payload, uint64_t now_ms)
+{
+    const uint64_t due_ms = msy_timed_open(&payload);
+    return due_ms != 0 && due_ms <= now_ms;
+}
+
+/* Did the op only clean up a value that had expired? That is nobody's decision about the path. */
+static meshsync_status values_is_expiry(struct msy_undo_path *at, struct msy_undo_dot dot, bool *is)
+{
+    struct values_first first = {.dot = dot};
+    struct values_first older = {.found = false};
+    meshsync_status status =
+        msy_store_timed(at->txn) ? values_named(at, &first, &older) : MESHSYNC_OK;
+    *is = false;
+    if (status == MESHSYNC_OK && first.deletes_one) {
+        status = msy_undo_header(at, dot.lsn);
+        *is = values_expired(older.payload, msy_hlc_ms(at->header->hlc));
+    }
+    return status;
+}
+
 /* ---- Does something newer stand in its place? ---- */
 
 struct values_stand {
@@ -47,18 +117,10 @@ struct values_stand {
     const struct msy_leaf_entry *entry; /* That would come back. */
     struct msy_ref ref;                 /* Its change. */
     struct msy_vector vector;           /* Of the removal at hand. */
-    uint64_t copy_lsn;                  /* The undo that wrote it again; 0: none. */
     bool above;                         /* The path at hand is above that of the entry. */
-    bool dead;                          /* Somebody else removed it, who had not seen the copy. */
+    bool dead;                          /* A change in effect removed it. */
+    bool affected;                      /* A selected change removed it. */
 };
-
-static meshsync_status values_note(struct msy_undo_path *at, struct msy_undo_dots *dots,
-                                   uint64_t lsn)
-{
-    return dots->count > 0 && dots->items[dots->count - 1].lsn == lsn
-               ? MESHSYNC_OK
-               : msy_undo_dot_add(at, dots, lsn, 0);
-}
 
 /* Does an op remove the entry: by its name, or with all that is here and below? */
 static meshsync_status values_removes(struct values_stand *stand, struct msy_undo_op *op,
@@ -85,8 +147,6 @@ static meshsync_status values_removes(struct values_stand *stand, struct msy_und
 }
 
 /* NOLINTBEGIN(readability-non-const-parameter): the type of msy_undo_visit. */
-/* What an undo wrote says nothing new. It removed the entry like a chosen change, and put a copy in
- * its place. */
 static meshsync_status values_look(void *user, struct msy_undo_op *op, bool *stop)
 {
     struct values_stand *stand = (struct values_stand *)user;
@@ -95,52 +155,44 @@ static meshsync_status values_look(void *user, struct msy_undo_op *op, bool *sto
     const bool writes = stand->above ? op->said.kind == MSY_OP_VALUE
                                      : op->said.kind != MSY_OP_RESET && lsn != stand->entry->lsn;
     bool removes = false;
-    bool removed_too = op->chosen;
     (void)stop;
     meshsync_status status = values_removes(stand, op, &removes);
-    if (status == MESHSYNC_OK && !removed_too) {
-        status = msy_undo_wrote(at, lsn, &removed_too);
-    }
-    if (status != MESHSYNC_OK || lsn == stand->copy_lsn) {
+    if (status != MESHSYNC_OK) {
         return status;
     }
-    if (removed_too) {
-        return removes ? values_note(at, &at->killers, lsn) : MESHSYNC_OK;
+    if (op->chosen) {
+        stand->affected = stand->affected ||
+                          (removes && (msy_undo_flags(at->undo, lsn) & MSY_UNDO_SELECTED) != 0);
+        return removes ? msy_undo_dot_add(at, &at->killers, lsn, 0) : MESHSYNC_OK;
     }
     stand->dead = stand->dead || removes;
-    return writes ? values_note(at, &at->later, lsn) : MESHSYNC_OK;
+    return writes ? msy_undo_dot_add(at, &at->later, lsn, op->op->index) : MESHSYNC_OK;
+}
+
+/* Writing a field makes a map of the path, even if the field was deleted since. */
+static meshsync_status values_look_field(void *user, struct msy_undo_op *op, bool *stop)
+{
+    struct msy_undo_path *at = (struct msy_undo_path *)user;
+    const uint32_t kind = op->said.kind;
+    (void)stop;
+    return op->chosen || kind == MSY_OP_ERASE || kind == MSY_OP_RESET || kind == MSY_OP_CLEAR
+               ? MESHSYNC_OK
+               : msy_undo_dot_add(at, &at->later, op->change->lsn, op->op->index);
 }
 /* NOLINTEND(readability-non-const-parameter) */
 
-/* The paths above: what was put there took the place of all below. */
-static meshsync_status values_look_above(struct values_stand *stand)
+static meshsync_status values_look_below(struct msy_undo_path *at)
 {
-    struct msy_undo_path *at = stand->at;
-    const meshsync_bytes path = at->path;
-    meshsync_status status = MESHSYNC_OK;
-    stand->above = true;
-    for (size_t len = msy_path_first_bytes(path); len < path.len && status == MESHSYNC_OK;
-         len += msy_path_first_bytes(msy_bytes(path.data + len, path.len - len))) {
-        const meshsync_bytes key = {at->key.data, MSY_STATE_PREFIX_BYTES + len};
-        struct msy_leaf leaf;
-        meshsync_bytes value;
-        status = msy_store_get(at->txn, MSY_TABLE_STATE, key, &value);
-        if (status == MESHSYNC_E_NOT_FOUND) {
-            status = MESHSYNC_OK;
-            continue;
-        }
-        msy_leaf_init(&leaf, at->alloc);
-        status = status == MESHSYNC_OK
-                     ? msy_store_doubt_leaf(at->txn, key, msy_leaf_read(&leaf, key, value))
-                     : status;
-        const uint64_t last = leaf.last_lsn;
-        msy_leaf_fini(&leaf);
-        if (status == MESHSYNC_OK) {
-            status = msy_undo_ops(at, msy_bytes(path.data, len), last, at->undo->from, values_look,
-                                  stand);
+    struct msy_store_each row = {.txn = at->txn, .table = MSY_TABLE_STATE, .prefix = at->key};
+    uint32_t seen = 0;
+    while (msy_store_each(&row)) {
+        if (row.key.len > at->key.len) {
+            row.status = seen++ < UNDO_BELOW_MAX
+                             ? msy_undo_ops_at(at, row.key, values_look_field, at)
+                             : MESHSYNC_E_END;
         }
     }
-    return status;
+    return row.status;
 }
 
 /* Had the author of a change seen one that killed the entry? */
@@ -156,43 +208,11 @@ static meshsync_status values_knew(struct msy_undo_path *at, uint64_t lsn, bool 
     return status;
 }
 
-/* Fields that were put after a scalar had gone made a map of its path. */
-static meshsync_status values_look_below(struct msy_undo_path *at, bool *stands)
-{
-    struct msy_store_each row = {.txn = at->txn, .table = MSY_TABLE_STATE, .prefix = at->key};
-    struct msy_leaf leaf;
-    uint32_t seen = 0;
-    msy_leaf_init(&leaf, at->alloc);
-    while (msy_store_each(&row)) {
-        if (row.key.len == at->key.len) {
-            continue;
-        }
-        row.status =
-            msy_store_doubt_leaf(at->txn, row.key, msy_leaf_read(&leaf, row.key, row.value));
-        for (uint32_t i = 0; i < leaf.entries_count && row.status == MESHSYNC_OK && !*stands; i++) {
-            bool undone = msy_undo_has(at->undo, leaf.entries[i].lsn);
-            if (!undone) {
-                row.status = msy_undo_wrote(at, leaf.entries[i].lsn, &undone);
-            }
-            if (row.status == MESHSYNC_OK && !undone) {
-                row.status = values_knew(at, leaf.entries[i].lsn, stands);
-            }
-        }
-        seen += 1;
-        if (row.status == MESHSYNC_OK && (*stands || seen >= UNDO_BELOW_MAX)) {
-            row.status = MESHSYNC_E_END;
-        }
-    }
-    msy_leaf_fini(&leaf);
-    return row.status;
-}
-
-/* Whoever wrote here after a chosen change had removed the entry did without it. */
+/* A write made after the entry was removed would have replaced it in the replay. */
 static meshsync_status values_stands(struct msy_undo_path *at, const struct msy_leaf_entry *entry,
-                                     uint64_t copy_lsn, bool *stands)
+                                     bool *stands)
 {
-    struct values_stand stand = {.at = at, .entry = entry, .copy_lsn = copy_lsn};
-    *stands = false;
+    struct values_stand stand = {.at = at, .entry = entry};
     msy_vector_init(&stand.vector, at->alloc);
     at->killers.count = 0;
     at->later.count = 0;
@@ -202,17 +222,22 @@ static meshsync_status values_stands(struct msy_undo_path *at, const struct msy_
     if (status == MESHSYNC_OK) {
         status = msy_undo_ops(at, at->path, at->now.last_lsn, at->undo->from, values_look, &stand);
     }
+    stand.above = true;
     if (status == MESHSYNC_OK) {
-        status = values_look_above(&stand);
+        status = msy_undo_ops_above(at, values_look, &stand);
+    }
+    if (status == MESHSYNC_OK && at->schema.type == MESHSYNC_MAP && entry->kind == MSY_OP_VALUE) {
+        status = values_look_below(at);
     }
     *stands = stand.dead;
     for (uint32_t i = 0; i < at->later.count && !*stands && status == MESHSYNC_OK; i++) {
-        status = values_knew(at, at->later.items[i].lsn, stands);
+        bool expiry = false;
+        status = values_is_expiry(at, at->later.items[i], &expiry);
+        if (status == MESHSYNC_OK && !expiry) {
+            status = values_knew(at, at->later.items[i].lsn, stands);
+        }
     }
-    if (status == MESHSYNC_OK && !*stands && at->schema.type == MESHSYNC_MAP &&
-        entry->kind == MSY_OP_VALUE) {
-        status = values_look_below(at, stands);
-    }
+    at->effect.superseded = at->effect.superseded || (*stands && stand.affected);
     msy_vector_fini(&stand.vector);
     return status;
 }
@@ -231,82 +256,24 @@ static meshsync_status values_stamp(struct msy_undo_path *at, uint64_t lsn, uint
     return status;
 }
 
-/* The dot that the op at a dot names first. */
-struct values_first {
-    struct msy_undo_dot dot;
-    struct msy_ref ref;
-    uint32_t index;
-    bool found;
-    meshsync_bytes payload;
-};
-
-static meshsync_status values_read_first(void *user, struct msy_undo_op *op, bool *stop)
-{
-    struct values_first *first = (struct values_first *)user;
-    if (op->op->index == first->dot.index) {
-        first->payload = op->said.payload;
-        first->found = op->said.kills_count > 0;
-        if (first->found) {
-            msy_back_kill(op->change, &op->said, &first->ref, &first->index);
-        }
-        *stop = true;
-    }
-    return MESHSYNC_OK;
-}
-
 /* Goes from what an undo wrote to the value that it brought back. */
 static meshsync_status values_origin(struct msy_undo_path *at, struct msy_undo_dot *dot)
 {
     for (uint32_t step = 0; step < UNDO_STEPS_MAX; step++) {
         struct values_first first = {.dot = *dot};
         struct values_first older = {.found = false};
-        uint8_t prefix[8];
         bool wrote = false;
         meshsync_status status = msy_undo_wrote(at, dot->lsn, &wrote);
         if (status == MESHSYNC_OK && wrote) {
-            status = msy_undo_ops(at, at->path, dot->lsn, dot->lsn, values_read_first, &first);
+            status = values_named(at, &first, &older);
         }
-        if (status != MESHSYNC_OK || !first.found) {
+        if (status != MESHSYNC_OK || !first.found ||
+            !msy_bytes_equal(older.payload, first.payload)) {
             return status;
-        }
-        msy_put_be64(prefix, first.ref.hash_prefix);
-        older.dot.index = first.index;
-        status = msy_history_find(at->txn, at->undo->space, &first.ref.actor, first.ref.seq, prefix,
-                                  &older.dot.lsn);
-        if (status == MESHSYNC_OK) {
-            status =
-                msy_undo_ops(at, at->path, older.dot.lsn, older.dot.lsn, values_read_first, &older);
-        }
-        if (status != MESHSYNC_OK || !msy_bytes_equal(older.payload, first.payload)) {
-            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
         }
         *dot = older.dot;
     }
     return MESHSYNC_OK;
-}
-
-/* Does an undo's copy live on although something newer stands in the place of the old value? Then
- * whoever wrote that met another undo's copy, or none. */
-static meshsync_status values_outdated(struct msy_undo_path *at, const struct msy_leaf_entry *entry,
-                                       bool *outdated)
-{
-    struct msy_undo_dot origin = {entry->lsn, entry->index};
-    *outdated = false;
-    meshsync_status status = values_origin(at, &origin);
-    if (status != MESHSYNC_OK || (origin.lsn == entry->lsn && origin.index == entry->index)) {
-        return status;
-    }
-    const struct msy_leaf_entry old = {
-        .lsn = origin.lsn, .index = origin.index, .kind = entry->kind};
-    return values_stands(at, &old, entry->lsn, outdated);
-}
-
-/* Does what lives now go? */
-static meshsync_status values_goes(struct msy_undo_path *at, const struct msy_leaf_entry *entry,
-                                   bool *goes)
-{
-    *goes = msy_leaf_find(&at->then, entry->lsn, entry->index) < 0;
-    return *goes ? MESHSYNC_OK : values_outdated(at, entry, goes);
 }
 
 static int values_by_order(const void *a, const void *b)
@@ -441,52 +408,57 @@ static meshsync_status values_write(struct values *wanted, const struct values *
     return status;
 }
 
-/* What lives now (back: it goes), and what should. */
-static meshsync_status values_gather(struct values *living, struct values *wanted)
+/* The values of the replay. */
+static meshsync_status values_gather_wanted(struct values *wanted)
 {
     struct msy_undo_path *at = wanted->at;
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < at->now.entries_count && status == MESHSYNC_OK; i++) {
-        const struct msy_leaf_entry *entry = &at->now.entries[i];
-        if (entry->kind == MSY_OP_VALUE) {
-            bool goes = false;
-            status = values_goes(at, entry, &goes);
-            if (status == MESHSYNC_OK) {
-                status = values_push(living, entry, goes);
-            }
-            if (status == MESHSYNC_OK) {
-                status = goes ? msy_undo_dot_add(at, &at->dots, entry->lsn, entry->index)
-                              : values_push(wanted, entry, false);
-            }
-        }
-    }
     for (uint32_t i = 0; i < at->then.entries_count && status == MESHSYNC_OK; i++) {
         const struct msy_leaf_entry *entry = &at->then.entries[i];
-        bool stands = false;
-        if (entry->kind != MSY_OP_VALUE || msy_leaf_find(&at->now, entry->lsn, entry->index) >= 0) {
-            continue;
-        }
-        status = values_stands(at, entry, 0, &stands);
+        const bool back = msy_leaf_find(&at->now, entry->lsn, entry->index) < 0;
+        bool stands = entry->kind != MSY_OP_VALUE;
+        status = back && !stands ? values_stands(at, entry, &stands) : MESHSYNC_OK;
         if (status == MESHSYNC_OK && !stands) {
-            status = values_push(wanted, entry, true);
+            status = values_push(wanted, entry, back);
+        }
+        if (status == MESHSYNC_OK && !stands &&
+            values_expired(wanted->items[wanted->count - 1].payload, at->undo->now_ms)) {
+            wanted->count -= 1;
+            at->effect.lost = at->effect.lost || back;
         }
     }
     return status;
 }
 
-/* Was nothing put here, or removed, and no undo has been here? */
-static meshsync_status values_look_untouched(struct msy_undo_path *at, bool *untouched)
+/* The live values; `back` marks those that go. A copy by an earlier undo stands in for its
+ * original. */
+static meshsync_status values_gather_living(struct values *living, struct values *wanted)
 {
-    const struct msy_leaf *now = &at->now;
-    bool undone = false;
-    *untouched = now->entries_count == at->then.entries_count && now->entries_count <= 1 &&
-                 (now->entries_count == 0 ||
-                  msy_leaf_find(&at->then, now->entries[0].lsn, now->entries[0].index) >= 0);
-    if (!*untouched || now->entries_count == 0) {
-        return MESHSYNC_OK;
+    struct msy_undo_path *at = wanted->at;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < at->now.entries_count && status == MESHSYNC_OK; i++) {
+        const struct msy_leaf_entry *entry = &at->now.entries[i];
+        if (entry->kind != MSY_OP_VALUE) {
+            continue;
+        }
+        status = values_push(living, entry, msy_leaf_find(&at->then, entry->lsn, entry->index) < 0);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        struct values_item *item = &living->items[living->count - 1];
+        if (values_expired(item->payload, at->undo->now_ms)) {
+            living->count -= 1; /* Expiry deletes it. */
+            continue;
+        }
+        for (uint32_t k = 0; k < wanted->count && item->back && !living->alone; k++) {
+            if (wanted->items[k].back &&
+                msy_sibling_compare(&wanted->items[k].order, &item->order) == 0) {
+                item->back = false;
+                wanted->items[k] = *item;
+            }
+        }
+        status = item->back ? msy_undo_dot_add(at, &at->dots, entry->lsn, entry->index) : status;
     }
-    meshsync_status status = msy_undo_wrote(at, now->entries[0].lsn, &undone);
-    *untouched = !undone;
     return status;
 }
 
@@ -495,7 +467,12 @@ static meshsync_status values_siblings(struct msy_undo_path *at)
     const bool alone = at->now.entries_count <= 1 && at->then.entries_count <= 1;
     struct values living = {.at = at, .alone = alone};
     struct values wanted = {.at = at, .alone = alone};
-    meshsync_status status = values_gather(&living, &wanted);
+    meshsync_status status = values_gather_wanted(&wanted);
+    if (status == MESHSYNC_OK) {
+        status = values_gather_living(&living, &wanted);
+    }
+    at->effect.existed = living.count > 0;
+    at->effect.exists = wanted.count > 0;
     if (status == MESHSYNC_OK) {
         values_sort(&living, values_by_stamp);
         values_sort(&wanted, values_by_order);
@@ -505,6 +482,7 @@ static meshsync_status values_siblings(struct msy_undo_path *at)
         at->dots.count = 0; /* It shows already what it should. */
     } else if (status == MESHSYNC_OK) {
         status = values_write(&wanted, &living);
+        at->effect.scalar = at->effect.restored;
     }
     values_fini(&living);
     values_fini(&wanted);
@@ -523,10 +501,9 @@ static meshsync_status values_presence(struct msy_undo_path *at, uint32_t kind)
     for (uint32_t i = 0; i < at->now.entries_count && status == MESHSYNC_OK; i++) {
         const struct msy_leaf_entry *entry = &at->now.entries[i];
         if (entry->kind == kind) {
-            bool goes = false;
-            status = values_goes(at, entry, &goes);
+            const bool goes = msy_leaf_find(&at->then, entry->lsn, entry->index) < 0;
             lives = lives || !goes;
-            if (status == MESHSYNC_OK && goes) {
+            if (goes) {
                 status = msy_undo_dot_add(at, &at->dots, entry->lsn, entry->index);
             }
         }
@@ -538,12 +515,14 @@ static meshsync_status values_presence(struct msy_undo_path *at, uint32_t kind)
         if (entry->kind != kind || msy_leaf_find(&at->now, entry->lsn, entry->index) >= 0) {
             continue;
         }
-        status = values_stands(at, entry, 0, &stands);
+        status = values_stands(at, entry, &stands);
         if (status == MESHSYNC_OK && !stands) {
             back = true;
             status = msy_undo_dot_add(at, &at->dots, entry->lsn, entry->index);
         }
     }
+    at->effect.existed = at->effect.existed || lives || goes;
+    at->effect.exists = at->effect.exists || lives || back;
     if (status != MESHSYNC_OK || !back) {
         return status;
     }
@@ -577,13 +556,8 @@ static meshsync_status values_unknown(struct msy_undo_path *at)
 meshsync_status msy_undo_values(struct msy_undo_path *at)
 {
     static const uint8_t nil[1] = {0xc0};
-    bool untouched = false;
     at->dots.count = 0;
-    meshsync_status status = values_look_untouched(at, &untouched);
-    if (status != MESHSYNC_OK || untouched) {
-        return status;
-    }
-    status = values_siblings(at);
+    meshsync_status status = values_siblings(at);
     if (status == MESHSYNC_OK) {
         status = values_presence(at, MSY_OP_MEMBER);
     }

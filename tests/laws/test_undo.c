@@ -86,26 +86,20 @@ static bool removed_by(uint32_t killer, const struct model_live *live)
 }
 
 /* Did this change write in the place of what lives there? */
-static bool wrote_in_place(uint32_t writer, const struct model_live *live,
-                           const struct model_lives *now)
+static bool wrote_in_place(uint32_t writer, const struct model_live *live)
 {
     const struct msy_change *change = &schedule_lab.model.changes[writer].parsed;
     const meshsync_bytes collection = msy_key_name(lab_table[live->collection].name);
+    const bool scalar =
+        lab_table[live->collection].type == MESHSYNC_MAP && live->kind == MSY_OP_VALUE;
     for (uint32_t i = 0; i < change->ops_count; i++) {
         const struct msy_op *op = &change->ops[i];
+        const bool puts =
+            op->kind != MSY_OP_ERASE && op->kind != MSY_OP_RESET && op->kind != MSY_OP_CLEAR;
         if (msy_bytes_equal(name_of(change, op), collection) &&
             ((msy_bytes_equal(op->path, live->path) && op->kind != MSY_OP_RESET) ||
-             (op->kind == MSY_OP_VALUE && op->path.len < live->path.len &&
-              below(live->path, op->path)))) {
-            return true;
-        }
-    }
-    for (uint32_t i = 0; i < now->count; i++) { /* A field below a scalar. */
-        const struct model_live *other = &now->items[i];
-        if (lab_table[live->collection].type == MESHSYNC_MAP && live->kind == MSY_OP_VALUE &&
-            other->collection == live->collection && other->kind != MSY_OP_ADD &&
-            other->change == writer && other->path.len > live->path.len &&
-            below(other->path, live->path)) {
+             (op->kind == MSY_OP_VALUE && below(live->path, op->path)) ||
+             (scalar && puts && below(op->path, live->path)))) {
             return true;
         }
     }
@@ -113,7 +107,7 @@ static bool wrote_in_place(uint32_t writer, const struct model_live *live,
 }
 
 static bool stands(const struct model_set *accepted, const struct model_set *chosen,
-                   const struct model_live *live, const struct model_lives *now)
+                   const struct model_live *live)
 {
     const struct model *model = &schedule_lab.model;
     for (uint32_t k = 0; k < model->count; k++) {
@@ -122,7 +116,7 @@ static bool stands(const struct model_set *accepted, const struct model_set *cho
         }
         for (uint32_t i = 0; i < model->count; i++) {
             if (i != live->change && model_set_has(accepted, i) && !model_set_has(chosen, i) &&
-                wrote_in_place(i, live, now) && model_sees(model, i, k)) {
+                wrote_in_place(i, live) && model_sees(model, i, k)) {
                 return true;
             }
         }
@@ -144,9 +138,35 @@ static bool lives_in(const struct model_lives *lives, const struct model_live *l
 /* Ops on counters that do not matter since an undo took them back; NULL: none. */
 static uint8_t *undone;
 
+/* The changes that are being undone; NULL: none. */
+static const struct model_set *undoing;
+
+/* Did a change in the set, having seen another, replace all of a map at or above one of its ops? */
+static bool replaced_later(const struct model_set *set, uint32_t earlier, const struct msy_op *of)
+{
+    const struct model *model = &schedule_lab.model;
+    const meshsync_bytes collection = name_of(&model->changes[earlier].parsed, of);
+    for (uint32_t i = 0; i < model->count; i++) {
+        const struct msy_change *change = &model->changes[i].parsed;
+        for (uint32_t k = 0; k < change->ops_count && model_set_has(set, i); k++) {
+            const struct msy_op *op = &change->ops[k];
+            if ((op->kind == MSY_OP_VALUE || op->kind == MSY_OP_CLEAR) &&
+                msy_bytes_equal(name_of(change, op), collection) && below(of->path, op->path) &&
+                model_sees(model, i, earlier)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* A reset that is undone still holds where a later write replaced the counter. */
 static bool matters(const struct model_set *set, uint32_t change, uint32_t op)
 {
-    return model_set_has(set, change) &&
+    const struct msy_op *of = &schedule_lab.model.changes[change].parsed.ops[op];
+    const bool holds = undoing != NULL && model_set_has(undoing, change) &&
+                       of->kind == MSY_OP_RESET && replaced_later(set, change, of);
+    return (model_set_has(set, change) || holds) &&
            (undone == NULL || undone[schedule_lab.model.changes[change].ops_first + op] == 0);
 }
 
@@ -159,7 +179,7 @@ static uint64_t reset_up_to(const struct model_set *set, const struct msy_actor 
     uint64_t most = 0;
     for (uint32_t i = 0; i < model->count; i++) {
         const struct msy_change *change = &model->changes[i].parsed;
-        for (uint32_t k = 0; k < change->ops_count && model_set_has(set, i); k++) {
+        for (uint32_t k = 0; k < change->ops_count; k++) {
             const struct msy_op *op = &change->ops[k];
             struct msy_cursor cursor;
             uint32_t count = 0;
@@ -249,13 +269,14 @@ static void expect(const struct model_set *accepted, const struct model_set *cho
     model_live(&schedule_lab.model, &rest, lab_table, LAB_COLLECTIONS, wanted);
     for (uint32_t i = wanted->count; i > 0; i--) {
         const struct model_live *live = &wanted->items[i - 1];
-        if (live->kind != MSY_OP_ADD && !lives_in(&now, live) &&
-            stands(accepted, chosen, live, &now)) {
+        if (live->kind != MSY_OP_ADD && !lives_in(&now, live) && stands(accepted, chosen, live)) {
             model_lives_remove(wanted, i - 1);
         }
     }
     model_lives_fini(&now);
+    undoing = chosen;
     count_all(&rest, wanted);
+    undoing = NULL;
 }
 
 /* ---- Comparing ---- */
@@ -499,6 +520,16 @@ static void check_meeting(uint32_t replica, const struct drawn *drawn, uint32_t 
     compare(wanted, there, "an undo that met others, and another one");
 }
 
+static uint32_t count_with_data(const struct model_set *set)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < schedule_lab.model.count; i++) {
+        const struct msy_change *change = &schedule_lab.model.changes[i].parsed;
+        count += model_set_has(set, i) && msy_change_has_data(change->bytes) ? 1 : 0;
+    }
+    return count;
+}
+
 static void check_undo(struct msy_buf *was, struct msy_buf *wanted, struct msy_buf *there)
 {
     const uint32_t replica = draw(schedule_lab.count);
@@ -516,7 +547,7 @@ static void check_undo(struct msy_buf *was, struct msy_buf *wanted, struct msy_b
     lab_note(&schedule_lab, "undoing %u changes at %u, %u ops at a time",
              model_set_count(&drawn.chosen), replica, ops_max);
     reached.steps += undo(replica, &drawn.choice, ops_max, &told);
-    assert_int_equal(told.changes, model_set_count(&drawn.chosen));
+    assert_int_equal(told.changes, count_with_data(&drawn.chosen));
     reached.undone += told.changed;
     reached.restored += told.restored;
     reached.left += told.left;

@@ -142,23 +142,23 @@ static PyObject *diff_next(PyObject *module, PyObject *args)
 
 /* ---- Undo ---- */
 
-/* undo(space, (commit, to, device, since, until, table, prefix, why, dry_run))
+/* undo(space, (commit, to, device, since, until, table, prefix, why, dry_run), mass)
  * -> (changes, changed, restored, left, lost, added, commits, version) */
 static PyObject *versions_undo(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     const char *device = NULL;
     PyObject *prefix = NULL, *kept = NULL;
-    int dry_run = 0;
+    int dry_run = 0, mass = 0;
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
     meshsync_undo_selection selection = {.size = sizeof selection};
     meshsync_undo_report report = {.size = sizeof report};
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!(zzzzzzOzp)", core.space, &space, &selection.commit,
+    if (!PyArg_ParseTuple(args, "O!(zzzzzzOzp)|p", core.space, &space, &selection.commit,
                           &selection.to, &device, &selection.since, &selection.until,
-                          &selection.collection, &prefix, &selection.why, &dry_run) ||
+                          &selection.collection, &prefix, &selection.why, &dry_run, &mass) ||
         core_check(space->node) != 0) {
         return NULL;
     }
@@ -173,6 +173,7 @@ static PyObject *versions_undo(PyObject *module, PyObject *args)
         return NULL;
     }
     selection.dry_run = dry_run;
+    selection.mass = (uint64_t)mass;
     PyThreadState *state = core_release(space->node);
     const meshsync_status status = meshsync_undo(space->handle, &selection, &report, &error);
     core_regain(space->node, state);

@@ -162,11 +162,11 @@ def diff(space: Space, before: str | datetime | None, after: str | datetime | No
 
 def undo(space: Space, commit: str | None, to: str | datetime | None,
          device: str | _access.Access | None, times: tuple[str | datetime | None, ...],
-         only: tuple[str | None, str, str | None, bool]) -> Undone:
+         only: tuple[str | None, str, str | None, bool], mass: bool = False) -> Undone:
     since, until = (None if time is None else version_of(time) for time in times)
     return Undone(*_core.undo(space, (
         commit, None if to is None else version_of(to),
-        None if device is None else _access.device_of(space, device), since, until, *only)))
+        None if device is None else _access.device_of(space, device), since, until, *only), mass))
 
 
 def _time_of(ms: int) -> datetime | None:

@@ -369,6 +369,86 @@ static void test_counts_right(void **state)
     assert_in_range(refusals, DRAWN_TXNS / 4, DRAWN_TXNS);
 }
 
+static void version_now(meshsync_space *space, char version[2 * MESHSYNC_TOKEN_BYTES_MAX])
+{
+    meshsync_error error = {0};
+    meshsync_token token;
+    API_OK(meshsync_space_version(space, &token, &error));
+    meshsync_token_format(&token, version);
+}
+
+/* The guard judges an undo as a whole, although its removals come in its second commit. */
+static void test_refuses_a_large_undo(void **state)
+{
+    static const uint8_t large[3 << 20];
+    static const char *const keys[] = {"a", "b", "c"};
+    const meshsync_value value = meshsync_value_bytes(large, sizeof large);
+    const struct one *one = *state;
+    char versions[3][2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_error error = {0};
+    meshsync_undo_report report = {.size = sizeof report};
+    meshsync_undo_selection selection = {.size = sizeof selection, .to = versions[0]};
+    guard(one->space, "r", GUARD_KEYS, 50);
+    for (int i = 0; i < 3; i++) {
+        API_OK(meshsync_put(one->space, "r", meshsync_bytes_of(keys[i]), &value, NULL, &error));
+    }
+    version_now(one->space, versions[0]);
+    for (int i = 0; i < 3; i++) {
+        api_put(one->space, keys[i], "small");
+    }
+    fill(one->space);
+    version_now(one->space, versions[1]);
+    for (selection.dry_run = 0; selection.dry_run < 2; selection.dry_run++) {
+        refused(meshsync_undo(one->space, &selection, NULL, &error), &error, "20 of 23 keys");
+    }
+    version_now(one->space, versions[2]);
+    assert_string_equal(versions[1], versions[2]);
+    selection.dry_run = 0;
+    selection.mass = 1;
+    API_OK(meshsync_undo(one->space, &selection, &report, &error));
+    assert_int_equal(report.commits, 2);
+    assert_int_equal(count_keys(one->space, "r"), 3);
+    /* The version that it reports undoes both commits. */
+    meshsync_token_format(&report.version, versions[2]);
+    selection = (meshsync_undo_selection){.size = sizeof selection, .commit = versions[2]};
+    API_OK(meshsync_undo(one->space, &selection, &report, &error));
+    assert_int_equal(report.changed, 3 + KEYS);
+}
+
+/* Removals by undo add up like deletes, in every type of collection. Dry runs do not count. */
+static void test_undos_add_up(void **state)
+{
+    static const char *const names[] = {"r", "c", "t", "m"};
+    const meshsync_value value = meshsync_value_int(1);
+    const meshsync_bytes key = meshsync_bytes_of("key");
+    const struct one *one = *state;
+    char versions[4][2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_error error = {0};
+    meshsync_token token;
+    char text[16];
+    for (int type = 0; type < 4; type++) {
+        const char *name = names[type];
+        guard(one->space, name, 2, 50);
+        for (int i = 0; i < 4; i++) {
+            const meshsync_bytes part = name_of(i, text);
+            API_OK(type == 0   ? meshsync_put(one->space, name, part, &value, &token, &error)
+                   : type == 1 ? meshsync_add(one->space, name, part, 1, &token, &error)
+                   : type == 2
+                       ? meshsync_set_add(one->space, name, key, part, &token, &error)
+                       : meshsync_put_field(one->space, name, key, part, &value, &token, &error));
+            meshsync_token_format(&token, versions[i]);
+        }
+        meshsync_undo_selection selection = {.size = sizeof selection};
+        for (int i = 0; i < 4; i++) {
+            selection.commit = versions[i / 2];
+            selection.dry_run = i % 2 == 0 ? 1 : 0;
+            API_OK(meshsync_undo(one->space, &selection, NULL, &error));
+        }
+        selection.commit = versions[2];
+        refused(meshsync_undo(one->space, &selection, NULL, &error), &error, "3 of 4");
+    }
+}
+
 /* The other node applies it, and is told where the data is. */
 static void test_others_are_told(void **state)
 {
@@ -407,13 +487,9 @@ static void test_others_are_told(void **state)
     assert_int_equal(keys, KEYS);
     meshsync_snapshot_close(snapshot);
     meshsync_queue_close(queue);
-    /* An undo is meant, also one that removes: this brings all back, and that takes all away. */
-    meshsync_undo_selection selection = {.size = sizeof selection, .to = version};
+    const meshsync_undo_selection selection = {.size = sizeof selection, .to = version};
     API_OK(meshsync_undo(spaces[1], &selection, NULL, &error));
     assert_int_equal(count_keys(spaces[1], "r"), KEYS);
-    selection.to = "2020-01-01";
-    API_OK(meshsync_undo(spaces[1], &selection, NULL, &error));
-    assert_int_equal(count_keys(spaces[1], "r"), 0);
     for (int i = 0; i < 2; i++) {
         assert_int_equal(meshsync_node_close(nodes[i]), MESHSYNC_OK);
         api_remove(folders[i]);
@@ -430,6 +506,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_each_has_its_own, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_refuses_bad_policies, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_counts_right, one_open, one_close),
+        cmocka_unit_test_setup_teardown(test_refuses_a_large_undo, one_open, one_close),
+        cmocka_unit_test_setup_teardown(test_undos_add_up, one_open, one_close),
         cmocka_unit_test(test_others_are_told)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -409,10 +409,16 @@ static void test_refuses(void **state)
     selection.commit = NULL;
     selection.until = "soon";
     refuse(one->space, MESHSYNC_E_INVALID, &selection, "until");
+    selection.until = "2026-06-30";
+    refuse(one->space, MESHSYNC_E_INVALID, &selection, "later than until");
     selection.until = NULL;
+    selection.since = NULL;
+    selection.device = (const uint8_t[MESHSYNC_NODE_ID_BYTES]){0};
     selection.collection = "none";
     refuse(one->space, MESHSYNC_E_NOT_FOUND, &selection, "none");
     selection.collection = NULL;
+    selection.mass = 2;
+    refuse(one->space, MESHSYNC_E_INVALID, &selection, "mass");
     selection.reserved = 1;
     refuse(one->space, MESHSYNC_E_UNSUPPORTED, &selection, "reserved");
     selection = (meshsync_undo_selection){.size = sizeof selection, .to = "2026-13-01"};

@@ -1,0 +1,288 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "replica/erasure_copies.h"
+
+#include "replica/commit.h"
+#include "replica/common.h"
+#include "replica/intent.h"
+#include "replica/judging.h"
+#include "replica/standing.h"
+
+enum {
+    COPIES_ERASED = 1, /* The op restores an erased value. */
+    COPIES_COVERED = 2 /* An erasure covers the op itself. */
+};
+
+struct copies {
+    struct msy_replica *replica;
+    struct msy_space_state *space;
+    uint32_t powers;              /* Of this device. */
+    struct msy_back own, chain;   /* For the undo at hand, and for those that it copied from. */
+    struct msy_back_change *undo; /* In own. */
+    uint8_t *marks;               /* One for each of its ops. */
+    struct msy_vector vector;     /* Of the CLEAR at hand. */
+    struct msy_request request;
+};
+
+static meshsync_status copies_covered(const struct copies *at, const struct msy_ref *ref, bool *is)
+{
+    return msy_history_includes(at->replica->txn, at->space->number, &at->vector, &ref->actor,
+                                ref->seq, is);
+}
+
+/* An undo's value names its original first. Follows such names until the CLEAR covers one. */
+static meshsync_status copies_trace(struct copies *at, const struct msy_back_op *op, bool *erased)
+{
+    struct msy_store_txn *txn = at->replica->txn;
+    const meshsync_bytes collection = at->undo->collections[op->collection];
+    struct msy_back_change *change = at->undo;
+    struct msy_back_said said;
+    meshsync_status status = MESHSYNC_OK;
+    msy_back_read(change, op, &said);
+    const meshsync_bytes path = said.path;
+    while (status == MESHSYNC_OK && said.kills_count > 0) {
+        const uint64_t later = change->lsn;
+        const struct msy_back_op *ops = NULL;
+        struct msy_ref ref;
+        meshsync_bytes note = {NULL, 0};
+        uint8_t hash[8];
+        uint32_t index = 0;
+        uint32_t count = 0;
+        uint64_t lsn = 0;
+        msy_back_kill(change, &said, &ref, &index);
+        msy_put_be64(hash, ref.hash_prefix);
+        said.kills_count = 0;
+        status = copies_covered(at, &ref, erased);
+        if (status == MESHSYNC_OK && !*erased) {
+            status = msy_history_find(txn, at->space->number, &ref.actor, ref.seq, hash, &lsn);
+        }
+        if (status == MESHSYNC_OK && !*erased && lsn < later) {
+            status =
+                msy_undo_note_at(txn, at->space->number, lsn, &at->replica->scratch_header, &note);
+        }
+        if (status == MESHSYNC_OK && note.data != NULL) {
+            status = msy_back_change(&at->chain, lsn, &change);
+            if (status == MESHSYNC_OK) {
+                msy_back_ops(change, collection, path, &ops, &count);
+            }
+        }
+        for (uint32_t i = 0; i < count; i++) {
+            if (ops[i].index == index) {
+                msy_back_read(change, &ops[i], &said);
+            }
+        }
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Marks the values of the undo that one op of an erasure concerns. */
+static meshsync_status copies_mark(struct copies *at, const struct msy_back_change *erasure,
+                                   const struct msy_back_op *op)
+{
+    const struct msy_ref self = msy_back_ref(at->undo);
+    const struct msy_back_op *ops = NULL;
+    struct msy_back_said said;
+    uint32_t count = 0;
+    bool covered = false;
+    msy_back_read(erasure, op, &said);
+    for (uint32_t i = 0; said.kind == MSY_OP_ERASE && i < said.kills_count; i++) {
+        struct msy_ref ref;
+        uint32_t index = 0;
+        msy_back_kill(erasure, &said, &ref, &index);
+        if (ref.hash_prefix == self.hash_prefix && index < at->undo->ops_count) {
+            at->marks[index] |= COPIES_COVERED;
+        }
+    }
+    if (said.kind == MSY_OP_CLEAR && erasure->collections[op->collection].len > 0) {
+        msy_back_below(at->undo, erasure->collections[op->collection], said.path, &ops, &count);
+    }
+    meshsync_status status =
+        count > 0 ? msy_past_read_clear(said.payload, &at->vector) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && count > 0) {
+        status = copies_covered(at, &self, &covered);
+    }
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        bool erased = false;
+        msy_back_read(at->undo, &ops[i], &said);
+        if (said.kind == MSY_OP_VALUE && !covered) {
+            status = copies_trace(at, &ops[i], &erased);
+        }
+        at->marks[ops[i].index] |= covered ? COPIES_COVERED : erased ? COPIES_ERASED : 0;
+    }
+    return status;
+}
+
+static meshsync_status copies_mark_all(struct copies *at)
+{
+    struct msy_erased erased;
+    meshsync_status status =
+        msy_erased_init(&erased, at->replica->alloc, at->replica->txn, at->space->number);
+    while (status == MESHSYNC_OK && (status = msy_erased_next(&erased)) == MESHSYNC_OK) {
+        const struct msy_back_change *erasure = erased.change;
+        for (uint32_t i = 0; erasure->counts && i < erasure->ops_count && status == MESHSYNC_OK;
+             i++) {
+            status = copies_mark(at, erasure, &erasure->ops[i]);
+        }
+    }
+    msy_erased_fini(&erased);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Adds a delete of one copy to the request. */
+static meshsync_status copies_delete(struct copies *at, const struct msy_back_op *op)
+{
+    struct msy_replica *replica = at->replica;
+    const meshsync_bytes name = at->undo->collections[op->collection];
+    struct msy_collection_state *collection = NULL;
+    struct msy_ws_leaf *leaf = NULL;
+    struct msy_back_said said;
+    uint8_t context[4 * MSY_VARINT_BYTES_MAX];
+    msy_back_read(at->undo, op, &said);
+    meshsync_status status = msy_replica_collection(replica, at->space, name, false, &collection);
+    if (status == MESHSYNC_OK) {
+        status = msy_writeset_leaf(&replica->set, at->space->number, collection->number, said.path,
+                                   &leaf);
+    }
+    if (status != MESHSYNC_OK || ((at->powers & MSY_POWER_POLICY) == 0 &&
+                                  msy_leaf_find(&leaf->leaf, at->undo->lsn, op->index) < 0)) {
+        return status;
+    }
+    size_t len = msy_put_varint(context, MSY_OP_ERASE);
+    len += msy_put_varint(context + len, INT64_MAX); /* No later write is a conflict. */
+    len += msy_put_varint(context + len, at->undo->lsn);
+    len += msy_put_varint(context + len, op->index);
+    const struct msy_intent intent = {.type = MSY_INTENT_EXACT,
+                                      .exact = true,
+                                      .collection = name,
+                                      .path = said.path,
+                                      .payload = msy_bytes(msy_commit_nil, 1),
+                                      .context = msy_bytes(context, len)};
+    return msy_request_add(&at->request, &intent);
+}
+
+/* Fills the request with deletes of the copies in the undo at an LSN. *more: it is full. */
+static meshsync_status copies_find(struct copies *at, uint64_t lsn, bool *more)
+{
+    enum { OPS_MAX = 4096 }; /* Their paths fit in one change. */
+    struct msy_alloc *alloc = at->replica->alloc;
+    msy_back_reset(&at->own);
+    msy_back_reset(&at->chain);
+    meshsync_status status = msy_back_change(&at->own, lsn, &at->undo);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const uint32_t count = at->undo->ops_count;
+    at->marks = (uint8_t *)msy_new(alloc, count);
+    status = at->marks != NULL ? copies_mark_all(at) : MESHSYNC_E_NO_MEMORY;
+    *more = false;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK && !*more; i++) {
+        if (at->marks[at->undo->ops[i].index] == COPIES_ERASED) {
+            status = copies_delete(at, &at->undo->ops[i]);
+        }
+        *more = at->request.intents_count == OPS_MAX;
+    }
+    msy_free(alloc, at->marks, count);
+    return status;
+}
+
+static meshsync_status copies_erase(struct copies *at, uint64_t lsn)
+{
+    /* The lineage {"why": "erased"}. */
+    static const uint8_t meta[] = {0x81, 0xa3, 'w', 'h', 'y', 0xa6, 'e', 'r', 'a', 's', 'e', 'd'};
+    meshsync_status status = MESHSYNC_OK;
+    for (bool more = true; more && status == MESHSYNC_OK;) {
+        struct msy_tip tip = {.seq = 0};
+        msy_request_reset(&at->request);
+        status = copies_find(at, lsn, &more);
+        if (status != MESHSYNC_OK || at->request.intents_count == 0) {
+            return status;
+        }
+        at->request.meta = msy_bytes(meta, sizeof meta);
+        status = (at->powers & MSY_POWER_POLICY) != 0 ? msy_erased_add(&at->request) : MESHSYNC_OK;
+        if (status == MESHSYNC_OK) {
+            status = msy_commit_own(at->replica, at->space, &at->request, &tip);
+        }
+        more = more && tip.seq > 0;
+    }
+    return status;
+}
+
+/* Moves *from back to the first change that a new erasure has not seen. */
+static meshsync_status copies_reach(struct copies *at, uint64_t *from)
+{
+    struct msy_store_txn *txn = at->replica->txn;
+    struct msy_erased erased;
+    meshsync_status status = msy_erased_init(&erased, at->replica->alloc, txn, at->space->number);
+    *from = erased.next != 0 ? at->space->copies_lsn : UINT64_MAX;
+    while (status == MESHSYNC_OK && erased.next >= at->space->copies_lsn) {
+        struct msy_back_said said = {.kind = MSY_OP_ERASE};
+        uint64_t unseen = UINT64_MAX;
+        status = msy_erased_next(&erased);
+        for (uint32_t i = 0; status == MESHSYNC_OK && !erased.change->local &&
+                             i < erased.change->ops_count && said.kind != MSY_OP_CLEAR;
+             i++) {
+            msy_back_read(erased.change, &erased.change->ops[i], &said);
+        }
+        if (said.kind == MSY_OP_CLEAR) {
+            unseen = 1; /* A vector does not say which fork it has seen. */
+            status = msy_past_read_clear(said.payload, &at->vector);
+            if (status == MESHSYNC_OK && !msy_store_forked(txn)) {
+                status = msy_cut_first_lacking(txn, at->space->number, &at->vector, &unseen);
+            }
+        }
+        *from = unseen < *from ? unseen : *from;
+    }
+    msy_erased_fini(&erased);
+    return status;
+}
+
+static meshsync_status copies_run(struct copies *at)
+{
+    struct msy_replica *replica = at->replica;
+    struct msy_space_state *space = at->space;
+    const uint64_t last = replica->lsn_last;
+    uint64_t lsn = UINT64_MAX;
+    meshsync_status status = copies_reach(at, &lsn);
+    if (status == MESHSYNC_OK && lsn <= last && space->row.version == 2) {
+        struct msy_access own = {.member = false};
+        status = msy_standing_now(replica, space, msy_identity_public(replica->identity), &own);
+        const struct msy_fold_answer answer = {
+            .member = own.member, .actions = own.actions, .level = own.level};
+        at->powers = msy_judging_powers(msy_judging_latest(space), answer);
+    }
+    for (; lsn <= last && status == MESHSYNC_OK && (at->powers & MSY_ACTION_DELETE) != 0; lsn++) {
+        meshsync_bytes note;
+        status =
+            msy_undo_note_at(replica->txn, space->number, lsn, &replica->scratch_header, &note);
+        if (status == MESHSYNC_OK && note.data != NULL) {
+            if (space->row.version == 1 && replica->ticking->last_ms != 0) {
+                space->erasure_hold_ms = replica->now_ms + MSY_COPIES_HOLD_MS;
+            }
+            status = msy_writeset_flush_leaves(&replica->set);
+            status = status == MESHSYNC_OK ? copies_erase(at, lsn) : status;
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_erasure_copies(struct msy_replica *replica, struct msy_space_state *space)
+{
+    struct copies at = {.replica = replica, .space = space, .powers = MSY_POWERS_ALL};
+    const uint64_t last = replica->lsn_last;
+    if (space->copies_lsn == 0 || space->erased || space->row.left || space->row.joining ||
+        msy_replica_is_ahead(replica) || msy_store_doubted(replica->store) == space->number) {
+        return MESHSYNC_OK;
+    }
+    msy_back_init(&at.own, replica->alloc, replica->txn, space->number);
+    msy_back_init(&at.chain, replica->alloc, replica->txn, space->number);
+    msy_vector_init(&at.vector, replica->alloc);
+    msy_request_init(&at.request, replica->alloc);
+    meshsync_status status = copies_run(&at);
+    msy_request_fini(&at.request);
+    msy_vector_fini(&at.vector);
+    msy_back_fini(&at.chain);
+    msy_back_fini(&at.own);
+    space->copies_lsn = status == MESHSYNC_OK ? 0 : space->copies_lsn;
+    /* A later batch tries again when the damage is repaired. */
+    status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+    return status == MESHSYNC_OK && replica->lsn_last != last ? msy_standing_end(replica) : status;
+}
