@@ -251,7 +251,9 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     if (space->control_dirty) { /* Membership and schemas are read from the table. */
         space->control_changed = true;
         space->controls += 1;
-        replica->decided_lsn = space->row.version == 2 ? lsn : replica->decided_lsn;
+        if (space->row.version == 2 && replica->decided_lsn == 0) {
+            replica->decided_lsn = lsn;
+        }
         meshsync_status flushed = msy_writeset_flush_leaves(&replica->set);
         if (flushed != MESHSYNC_OK) {
             return flushed;
