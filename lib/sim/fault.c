@@ -27,10 +27,16 @@ meshsync_status meshsync_sim_link_set(meshsync_sim *sim, meshsync_sim_pair pair,
     memcpy(&read, link, link->size < sizeof read ? link->size : sizeof read);
     struct msy_sim_path *path = &sim->paths[pair.from][pair.to];
     bool was_cut = path->cut;
-    path->latency_us_min =
-        read.latency_us_max == 0 ? sim->options.latency_us_min : read.latency_us_min;
-    path->latency_us_max =
-        read.latency_us_max == 0 ? sim->options.latency_us_max : read.latency_us_max;
+    uint64_t low = read.latency_us_min, high = read.latency_us_max;
+    if (high == 0) {
+        low = low != 0 ? low : sim->options.latency_us_min;
+        high = low > sim->options.latency_us_max ? low : sim->options.latency_us_max;
+    }
+    if (low > high) {
+        return MESHSYNC_E_INVALID;
+    }
+    path->latency_us_min = low;
+    path->latency_us_max = high;
     path->bytes_per_s = read.bytes_per_s;
     path->tail_permille = read.tail_permille;
     path->tail_us_max = read.tail_us_max;
@@ -110,7 +116,7 @@ meshsync_status meshsync_sim_crash(meshsync_sim *sim, uint32_t node, meshsync_si
 {
     struct msy_sim_node *found = msy_sim_node(sim, node);
     msy_sim_read_end(sim);
-    if (found == NULL) {
+    if (found == NULL || (unsigned)kind > MESHSYNC_SIM_KILL_AFTER) {
         return MESHSYNC_E_INVALID;
     }
     if (!found->up) {
@@ -281,6 +287,10 @@ meshsync_status meshsync_sim_disk_lose(meshsync_sim *sim, uint32_t node,
     struct msy_store *store = NULL;
     if (found == NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID, "there is no node %u", node);
+    }
+    if ((unsigned)kind > MESHSYNC_SIM_KEY_LOST) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "kind %d is neither KEY_KEPT nor KEY_LOST",
+                        (int)kind);
     }
     meshsync_status status = msy_store_open_memory(&sim->alloc, &store, error);
     if (status == MESHSYNC_OK && kind == MESHSYNC_SIM_KEY_LOST) {

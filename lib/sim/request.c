@@ -74,18 +74,18 @@ static meshsync_status request_add(meshsync_sim_txn *txn, enum msy_intent_type t
     return msy_request_add(&txn->work->request, &whole);
 }
 
-static void request_condition(struct msy_intent *intent, const meshsync_condition *condition)
+static meshsync_status request_condition(struct msy_intent *intent,
+                                         const meshsync_condition *condition)
 {
     if (condition == NULL) {
-        return;
+        return MESHSYNC_OK;
+    }
+    if (condition->kind < MESHSYNC_IF_ANY || condition->kind > MESHSYNC_WITH_CONTEXT) {
+        return MESHSYNC_E_INVALID;
     }
     intent->context = condition->context;
-    switch (condition->kind) {
-    case MESHSYNC_IF_ABSENT: intent->condition = MESHSYNC_IF_ABSENT; return;
-    case MESHSYNC_IF_CONTEXT: intent->condition = MESHSYNC_IF_CONTEXT; return;
-    case MESHSYNC_WITH_CONTEXT: intent->condition = MESHSYNC_WITH_CONTEXT; return;
-    default: intent->condition = MESHSYNC_IF_ANY; return; /* Other numbers mean no condition. */
-    }
+    intent->condition = (enum meshsync_condition_kind)condition->kind;
+    return condition->reserved == 0 ? MESHSYNC_OK : MESHSYNC_E_UNSUPPORTED;
 }
 
 meshsync_status meshsync_sim_txn_put(meshsync_sim_txn *txn, const char *collection,
@@ -97,8 +97,10 @@ meshsync_status meshsync_sim_txn_put(meshsync_sim_txn *txn, const char *collecti
     msy_buf_init(&payload, &txn->node->sim->alloc, MESHSYNC_VALUE_BYTES_MAX + 64);
     meshsync_status status = msy_value_encode(value, &payload, NULL);
     if (status == MESHSYNC_OK) {
+        status = request_condition(&intent, condition);
+    }
+    if (status == MESHSYNC_OK) {
         intent.payload = msy_buf_bytes(&payload);
-        request_condition(&intent, condition);
         status = request_add(txn, MSY_INTENT_PUT, collection, path, &intent);
     }
     msy_buf_fini(&payload);
@@ -110,8 +112,9 @@ meshsync_status meshsync_sim_txn_delete(meshsync_sim_txn *txn, const char *colle
                                         const meshsync_condition *condition)
 {
     struct msy_intent intent = {.condition = MESHSYNC_IF_ANY};
-    request_condition(&intent, condition);
-    return request_add(txn, MSY_INTENT_DELETE, collection, path, &intent);
+    meshsync_status status = request_condition(&intent, condition);
+    return status == MESHSYNC_OK ? request_add(txn, MSY_INTENT_DELETE, collection, path, &intent)
+                                 : status;
 }
 
 meshsync_status meshsync_sim_txn_add(meshsync_sim_txn *txn, const char *collection,
@@ -155,6 +158,10 @@ meshsync_status meshsync_sim_txn_commit(meshsync_sim_txn *txn, meshsync_sim_grou
 {
     struct msy_sim_node *node = txn->node;
     struct msy_sim_work *work = txn->work;
+    if ((unsigned)grouping > MESHSYNC_SIM_EXPLICIT) {
+        request_free(txn);
+        return MESHSYNC_E_INVALID;
+    }
     if (!node->up || node->life != txn->life) {
         request_free(txn);
         return MESHSYNC_E_STATE;

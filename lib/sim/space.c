@@ -241,6 +241,13 @@ meshsync_status meshsync_sim_collection_prioritize(meshsync_sim *sim, uint32_t n
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (collection->type < MESHSYNC_REGISTER || collection->type > MESHSYNC_MAP ||
+        collection->view < MESHSYNC_VIEW_LWW || collection->view > MESHSYNC_VIEW_MIN ||
+        (unsigned)priority > MESHSYNC_PRIORITY_BULK) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "type %d, view %d or priority %d is not a value of its enum",
+                        (int)collection->type, (int)collection->view, (int)priority);
+    }
     uint64_t numbers[3] = {1, (uint64_t)collection->type, (uint64_t)collection->view};
     msy_buf_init(&record, &sim->alloc, SPACE_RECORD_BYTES_MAX);
     status = space_record_numbers(&record, numbers, 3, 3);
