@@ -138,8 +138,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_backup(meshsync_no
 /**
  * Restore a node from a backup into an empty or missing folder. The restored node begins a new
  * epoch at its first commit, so changes made after the backup are neither lost nor counted twice.
- * Cursors of the change feed taken before are not valid in the restored node. It dials the peers that
- * it knew, unless release 0.1 or 0.2 made the backup: see meshsync_known_peers().
+ * Cursors of the change feed taken before are not valid in the restored node. It dials the peers
+ * that it knew, unless release 0.1 or 0.2 made the backup: see meshsync_known_peers().
  *
  * @param[in] file  A file, or a stream such as a FIFO or "/dev/stdin".
  *

@@ -190,7 +190,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_time_parse(const char *
  *                             required.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  The text is malformed, too long a duration, or ambiguous ("5m", "P1M").
+ * @retval MESHSYNC_E_INVALID  The text is malformed, out of range, or ambiguous ("5m", "P1M").
  * @threads Any. Does not block.
  * @since 0.3
  */

@@ -36,8 +36,8 @@ static int duration_iso_unit(const char **at, bool after_t)
     return UNITS;
 }
 
-/* Reads the name of a unit. "m" counts as a month, unless its neighbours show that it means minutes:
- * 1h30m, 5m30s. first is the largest unit that may still come. */
+/* Reads the name of a unit. "m" counts as a month, unless its neighbours show that it means
+ * minutes: 1h30m, 5m30s. first is the largest unit that may still come. */
 static int duration_named_unit(const char **at, int first)
 {
     static const char names[UNITS][4] = {"y", "m", "w", "d", "h", "min", "s", "ms"};

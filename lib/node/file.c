@@ -142,7 +142,7 @@ static meshsync_status file_spool(struct msy_file *file, const char *folder, mes
                : msy_file_fail(file, errno, "creating a temporary file", error);
 }
 
-/* Reads or writes (events is POLLIN or POLLOUT) *len bytes. *len is less at the end of the input. */
+/* Reads or writes (events is POLLIN or POLLOUT) *len bytes. Sets *len to the number moved. */
 static meshsync_status file_transfer(const struct msy_file *file, short events, uint8_t *bytes,
                                      size_t *len, meshsync_error *error)
 {

@@ -46,7 +46,7 @@ void msy_file_close(struct msy_file *file);
 /* Creates a file with mode 0600 (E_EXISTS), or opens a stream, which is spooled in folder. */
 meshsync_status msy_file_create(struct msy_file *file, const char *path, const char *folder,
                                 meshsync_error *error);
-/* Writes the header, and the hash of the first len bytes after them. Syncs a file; sends a stream. */
+/* Writes the header, and appends the hash of the first len bytes. Syncs a file; sends a stream. */
 meshsync_status msy_file_seal(const struct msy_file *file, uint64_t len, meshsync_error *error);
 /* Closes a file that msy_file_create() made. If status is OK, this also syncs the file's name, else
  * it removes the file. Returns status, or the error that happened here. */

@@ -15,7 +15,7 @@
 
 enum { MOMENT_TIPS_MAX = 10, HLC_COUNTER_BITS = 16 };
 
-/* Smaller times are of 1973 at the latest in milliseconds, and of the next 3,000 years in seconds. */
+/* This is 1973 in Unix milliseconds, and the year 5138 in Unix seconds. */
 #define MOMENT_SECONDS_MAX UINT64_C(100000000000)
 
 bool msy_moment_time(const char *text, uint64_t *ms)

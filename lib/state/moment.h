@@ -15,8 +15,8 @@ meshsync_status msy_moment_find(struct msy_store_txn *txn, uint32_t space, const
 bool msy_moment_taken(const char *text);
 /* Whether a version is to be read as the name of a tag. An existing tag wins over a time. */
 bool msy_moment_is_tag(struct msy_store_txn *txn, uint32_t space, const char *version);
-/* Checks a bound of a time range. E_INVALID if it looks like Unix seconds or, with strict, lies more
- * than a day before the space was created. "Since an hour ago" is fine in a younger space. */
+/* Checks a bound of a time range. E_INVALID if it looks like Unix seconds or, with strict, lies
+ * more than a day before the space was created. "Since an hour ago" is fine in a younger space. */
 meshsync_status msy_moment_check_bound(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
                                        bool strict, meshsync_error *error);
 /* As msy_date_parse(). */
