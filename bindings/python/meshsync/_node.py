@@ -535,12 +535,14 @@ class Space(_access.Members):
     def undo(self, commit: str | None = None, *, to: str | datetime | None = None,
              device: str | _access.Access | None = None, since: str | datetime | None = None,
              until: str | datetime | None = None, table: str | None = None, prefix: str = "",
-             why: str | None = None, dry_run: bool = False) -> _versions.Undone:
+             why: str | None = None, dry_run: bool = False,
+             mass: bool = False) -> _versions.Undone:
         """Takes a mistake back at all nodes: a commit, by its version; all that came here since a
         version (`to`); or what a device wrote, or anybody, in a time. Newer writes stay.
-        `dry_run=True` only tells what it would do."""
+        `dry_run=True` only tells what it would do. A delete guard raises Refused, also in a dry
+        run, unless `mass=True`."""
         return _versions.undo(self, commit, to, device, (since, until),
-                              (table, prefix, why, flag("dry_run", dry_run)))
+                              (table, prefix, why, flag("dry_run", dry_run)), flag("mass", mass))
 
     def compact(self, *, keep: timedelta | str | None = None,
                 dry_run: bool = False) -> _versions.Compacted:

@@ -141,7 +141,7 @@ CALLS = {
     "Space.check": lambda w: dict(tag="v1"),
     "Space.diff": lambda w: dict(before="v1", after=None, table="t", prefix="k"),
     "Space.undo": lambda w: dict(commit=w.version, to=None, device=None, since=None, until=None,
-                                 table="t", prefix="k", why="w", dry_run=False),
+                                 table="t", prefix="k", why="w", dry_run=False, mass=False),
     "Space.compact": lambda w: dict(keep=HOUR, dry_run=False),
     "Space.erase": lambda w: dict(table="t", keys=["k"], why="w"),
     "Space.wait": lambda w: dict(version=w.version, timeout=5, peers=0, agreed=False),
