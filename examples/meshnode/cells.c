@@ -30,6 +30,10 @@ static const struct {
 /* Length of what stands for the character plain at the front, 0: something else does. */
 static size_t cell_like(const char *text, size_t len, char *plain)
 {
+    if (len > 0 && (uint8_t)text[0] < 0x80) {
+        *plain = text[0];
+        return 1;
+    }
     for (size_t i = 0; i < sizeof cell_likes / sizeof cell_likes[0]; i++) {
         size_t like = strlen(cell_likes[i].text);
         if (len >= like && memcmp(text, cell_likes[i].text, like) == 0) {
@@ -38,7 +42,7 @@ static size_t cell_like(const char *text, size_t len, char *plain)
         }
     }
     *plain = len > 0 ? text[0] : '\0';
-    return len > 0 && (uint8_t)text[0] < 0x80 ? 1 : 0;
+    return 0;
 }
 
 /* Of one space at the front, 0: there is none. */

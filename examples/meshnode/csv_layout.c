@@ -172,12 +172,30 @@ static bool layout_fits(const struct layout_record *header, const struct layout_
            row->filled <= header->filled + 1;
 }
 
+/* If the first record ends with the second, ignoring spaces: the length of the rest. Else -1. */
+static ptrdiff_t layout_prefix(const struct layout_record *first, const struct layout_record *next)
+{
+    size_t at = first->len;
+    for (size_t i = next->len; i > 0; i--) {
+        while (at > 0 && first->text[at - 1] == ' ') {
+            at--;
+        }
+        if (next->text[i - 1] != ' ' && (at == 0 || first->text[--at] != next->text[i - 1])) {
+            return -1;
+        }
+    }
+    return (ptrdiff_t)at;
+}
+
 /* Both have the wanted names: is the first only a title that mentions them? */
 static bool layout_supersedes(const struct layout_record *first, const struct layout_record *next)
 {
-    const bool quotes_it = first->comment && first->len > next->len &&
-                           memcmp(first->text + first->len - next->len, next->text, next->len) == 0;
-    return !layout_fits(first, next) || (first->spaced && !next->spaced) || quotes_it;
+    const ptrdiff_t prefix = layout_prefix(first, next);
+    if (prefix == 0) {
+        return false; /* The header is repeated. */
+    }
+    const bool remark = first->comment && (prefix > 0 || (first->len > 1 && first->text[1] == ' '));
+    return remark || !layout_fits(first, next) || (first->spaced && !next->spaced);
 }
 
 static void layout_consider(struct layout_trial *trial, const struct layout_record *record)
@@ -308,16 +326,21 @@ static void layout_try_all(const struct byte_reader *in, const struct csv_wanted
 {
     const struct byte_reader ahead = byte_ahead(in);
     const char one[] = {wanted->separator != '\0' ? wanted->separator : layout_named(&ahead), '\0'};
-    const char *separators = one[0] != '\0' ? one : ",;\t|";
+    const char *separators = one[0] != '\0' ? one : wanted->tabs ? "\t,;|" : ",;\t|";
     *best = layout_try(in, wanted, separators[0]);
     *widest = *best;
     for (size_t i = 1; separators[i] != '\0'; i++) {
+        if (memchr(ahead.chunk, separators[i], ahead.len) == NULL) {
+            continue;
+        }
         const struct layout_trial trial = layout_try(in, wanted, separators[i]);
         const bool earlier = trial.header.line < best->header.line;
         /* A settled header of several columns is not given up for a row that looks like one. */
         const bool stands =
             best->settled && best->header.filled > 1 && trial.header.line > best->header.line;
-        if (!stands && (trial.rank > best->rank || (trial.rank == best->rank && earlier))) {
+        /* One column shows no separator, so it cannot speak for another than the usual one. */
+        if (!stands && trial.header.count > 1 &&
+            (trial.rank > best->rank || (trial.rank == best->rank && earlier))) {
             *best = trial;
         }
         if (trial.table_size > widest->table_size) {

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "held.h"
 #include "import.h"
@@ -130,10 +131,12 @@ static const char *table_header(struct table *table, struct byte_reader *bytes,
                                 struct csv_layout *layout)
 {
     struct import *import = table->import;
+    const char *dot = strrchr(import->ctx->args.argv[2], '.');
     const struct csv_wanted wanted = {
         .names = {import->key != NULL ? import->key : table_roles[TABLE_KEY],
                   import->key != NULL ? NULL : table_roles[TABLE_VALUE]},
         .comments = table->comments,
+        .tabs = dot != NULL && (strcasecmp(dot, ".tsv") == 0 || strcasecmp(dot, ".tab") == 0),
         .separator = table->style.separator};
     const char *wrong = NULL;
     while (bytes->line <= table->skip_lines && byte_peek(bytes) != BYTES_END) {

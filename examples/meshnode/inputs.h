@@ -90,6 +90,7 @@ struct csv_wanted {
     const char *names[2];        /* Columns that the header has; the second may be NULL. */
     const char *const *comments; /* As in struct csv_reader. */
     char separator;              /* The only one to try, or 0. */
+    bool tabs;                   /* The name of the file suggests tabs rather than commas. */
 };
 enum csv_header {
     CSV_HEADER_FOUND,

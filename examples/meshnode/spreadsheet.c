@@ -3,9 +3,9 @@
  * Texts that a spreadsheet would take for a formula, a number, a date or a truth value. In a table
  * for spreadsheets each of them is the formula that gives exactly this text: ="007".
  *
- * A spreadsheet may split on another character than the file's separator. It then ignores the quotes
- * around a field, and starts a cell after each comma, semicolon, tab or line break within it. So no
- * formula sign may follow one of those: a;=b is written as ="a;"&"=b".
+ * A spreadsheet may split on another character than the file's separator. It then ignores the
+ * quotes around a field, and starts a cell after each comma, semicolon, tab or line break in it.
+ * So no formula sign may follow one of those: a;=b is written as ="a;"&"=b".
  */
 #include <ctype.h>
 #include <stdint.h>

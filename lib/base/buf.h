@@ -143,8 +143,8 @@ bool msy_bytes_equal(meshsync_bytes a, meshsync_bytes b);
 /* True for well-formed UTF-8 without surrogates and overlong forms. */
 bool msy_utf8_valid(meshsync_bytes bytes);
 /* Copies text so that it is safe on a terminal: control characters (C0, C1, DEL, bidirectional
- * formatting, line and paragraph separators) become \u001B, bytes that are not UTF-8 \x9B. What does
- * not fit into size bytes, at least 1, is cut between characters. */
+ * formatting, line and paragraph separators) become \u001B, bytes that are not UTF-8 \x9B. What
+ * does not fit into size bytes, at least 1, is cut between characters. */
 void msy_text_escape(const char *text, char *out, size_t size);
 
 /* CRC32C (Castagnoli), with hardware support if the processor has it. Begin with 0. */

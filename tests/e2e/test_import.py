@@ -28,6 +28,9 @@ TABLES = (
     ("the same above semicolons", "ID\n" + TABLE.replace(",", ";") + "b;2\n" * 50,
      ("--replace",), ROWS),
     ("comment that quotes the header", "# columns: n,id\nn,id\n1,a\n2,b\n", (), ROWS),
+    ("the same without a space", "#n,id\nn,id\n1,a\n2,b\n", (), ROWS),
+    ("comment that names the key", "# sorted by n,id\n" + TABLE, (), ROWS),
+    ("header repeated without spaces", "id, n\na, 1\nid,n\nb,2\n", (), ROWS),
     ("header that starts with #", "# title\n#n,id\n1,a\n", (), {"a": {"#n": "1", "id": "a"}}),
     ("column named #", "#,id\n1,id\n", (), {"id": {"#": "1", "id": "id"}}),
     ("key named with its #", "# title\n#id,n\na,1\n", (), "the columns are '#id', 'n'"),
@@ -51,6 +54,7 @@ TABLES = (
     ("line numbers count what is skipped", "x\ny\n" + TABLE + "c\n", ("--skip-lines", "2"),
      "line 6"),
     ("comment in a code page", b"# one\n# M\xfcller\n" + TABLE.encode(), (), "line 2: the byte"),
+    ("one column with commas", "id\nAda, Bob\n", (), "--separator"),
     ("inches", 'id,n\na,24" or 27" screen\n', (), item('24" or 27" screen')),
     ("inches between tabs", 'id\tn\na\t24"\n', (), item('24"')),
     ("two quotes stay two", 'id,n\na,x""y\n', (), item('x""y')),
@@ -71,6 +75,8 @@ def test(checks):
                             ("--key", "id"), rows)
         for what, data, options, wanted in TABLES:
             files.check(what, place.write("x.csv", data), ("--key", "id", *options), wanted)
+        files.check("one column of a .tsv", place.write("x.tsv", "Title\nid\na, b\n"),
+                    ("--key", "id"), {"a, b": {"id": "a, b"}})
         for option in (("--skip-lines", "1"), ("--comment", "#")):
             files.check(f"{option} with jsonl", place.write("x.jsonl", "{}"), option, "with csv")
         for line, says in (("// rows", "no comments"), ('{"key":"a","value":NaN}', "no NaN")):

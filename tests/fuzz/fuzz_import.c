@@ -3,8 +3,8 @@
  * Files that meshnode imports, and lines of a transaction: no bytes make the readers of CSV, JSON
  * and JSON lines, or the code that makes writes of their rows, go wrong; what a reader of CSV took
  * is the same after being written and read again, and so is JSON. A header that was found has
- * the wanted columns; a text for a spreadsheet comes back and starts no formula; escaped text has no
- * control character. The first byte says which, the second how many bytes come at a time.
+ * the wanted columns; a text for a spreadsheet comes back and starts no formula; escaped text has
+ * no control character. The first byte says which, the second how many bytes come at a time.
  */
 #include <stdlib.h>
 #include <string.h>
