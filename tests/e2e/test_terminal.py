@@ -83,9 +83,10 @@ def cases(world):
         "wait": [quiet(SPACE)],
         "digest": [quiet(SPACE)],
         "verify": [Case(SPACE)],
-        "backup": [quiet("backup")],
-        "bundle create": [quiet(SPACE, "bundle")],
-        "bundle request": [quiet(SPACE, "request")],
+        "backup": [quiet("backup"), quiet("-", raw=True)],
+        "bundle create": [quiet(SPACE, "bundle"), quiet(SPACE, "-", raw=True),
+                          quiet(SPACE, "/dev/stdout", raw=True)],
+        "bundle request": [quiet(SPACE, "request"), quiet(SPACE, "-", raw=True)],
         "bundle apply": [quiet(world["bundle"]), quiet(world["stranger"])],
         "restore": [quiet("backup")],
         "put": [Case(SPACE, COUNTERS, EVIL, EVIL), quiet(SPACE, VALUES, EVIL, "v", "--if-absent")],
@@ -205,7 +206,7 @@ def run_cases(checks, node, table, terminal, as_json):
             what = f"{name} #{number} ({os.path.basename(node.folder)})"
             answer = (on_terminal if terminal else command)(node.folder, *words, data=case.data,
                                                             cwd=cwd)
-            raw = case.raw and (not as_json or name == "export")
+            raw = case.raw and (not as_json or name not in ("get", "mget"))
             check_safe(checks, what, answer.err + ("" if raw and not terminal else answer.out), raw)
             checks.that(0 <= answer.code <= 5, f"{what} ends normally", answer)
             if case.shows and not as_json:
