@@ -148,7 +148,7 @@ static void peer_print(struct cli_context *ctx, const meshsync_peer_info *info)
         io_printf(&ctx->io, "  lag %" PRIu64, info->lag_changes);
     }
     io_printf(&ctx->io, "  behind %" PRIu64, info->behind_changes);
-    if (info->state == MESHSYNC_PEER_REFUSED && info->refusals == 0) {
+    if (info->state == MESHSYNC_PEER_LIVE && info->spaces == 0) {
         io_printf(&ctx->io, "  %s", info->last_error_text);
     } else if (info->state != MESHSYNC_PEER_REFUSED && info->last_error != MESHSYNC_OK) {
         io_printf(&ctx->io, "  last error: %s",

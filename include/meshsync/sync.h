@@ -123,9 +123,9 @@ typedef enum meshsync_peer_state {
     MESHSYNC_PEER_DIALING = 1,  /**< Connecting. */
     MESHSYNC_PEER_GREETING = 2, /**< Handshake. */
     MESHSYNC_PEER_SYNCING = 3,  /**< In session, fetching. */
-    MESHSYNC_PEER_LIVE = 4,     /**< In session, nothing left to fetch, and at least one space is
-                                     synced in both directions. */
-    MESHSYNC_PEER_REFUSED = 5   /**< In session, but no space is synced in both directions: see
+    MESHSYNC_PEER_LIVE = 4,     /**< In session, nothing left to fetch. If there is no common space,
+                                     last_error_text says so. */
+    MESHSYNC_PEER_REFUSED = 5   /**< In session, but every common space has a refusal: see
                                      meshsync_peer_refusal_at(). Programs built against a release
                                      before 0.3 get MESHSYNC_PEER_SYNCING instead. */
 } meshsync_peer_state;
@@ -146,7 +146,7 @@ typedef struct meshsync_peer_info {
     int32_t state;                            /**< enum meshsync_peer_state. */
     int32_t outbound;                         /**< 1: this node dialled the peer. */
     meshsync_status last_error;               /**< Why the last attempt or session ended, or
-                                                   MESHSYNC_E_REFUSED for a refused peer. */
+                                                   MESHSYNC_E_REFUSED if no space is synced. */
     int32_t has_id;                           /**< 1: id is known. */
     uint8_t id[MESHSYNC_NODE_ID_BYTES];       /**< Its node id. */
     char address[MESHSYNC_ADDRESS_BYTES_MAX]; /**< The peer's address, zero-terminated. */

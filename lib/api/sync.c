@@ -108,12 +108,13 @@ meshsync_status meshsync_peer_at(meshsync_node *node, uint32_t index, meshsync_p
     memset(&full, 0, sizeof full);
     full.size = sizeof full;
     status = msy_network_peer_at(node->network, index, &full);
-    if (status == MESHSYNC_OK && full.state == MESHSYNC_PEER_REFUSED) {
+    if (status == MESHSYNC_OK && full.state >= MESHSYNC_PEER_LIVE && full.spaces == 0) {
         meshsync_refusal first = {.message = "no space in common"};
         (void)sync_refusal_at(node, full.id, 0, &first); /* Without one the message stays. */
         full.last_error = MESHSYNC_E_REFUSED;
         memcpy(full.last_error_text, first.message, sizeof full.last_error_text);
-        if (info->size <= offsetof(meshsync_peer_info, refusals)) {
+        if (full.state == MESHSYNC_PEER_REFUSED &&
+            info->size <= offsetof(meshsync_peer_info, refusals)) {
             full.state = MESHSYNC_PEER_SYNCING; /* The caller may index a table with the state. */
         }
     }

@@ -26,7 +26,11 @@ static int32_t show_state(const struct msy_mesh_link *link)
     if (msy_channels_open(link)) {
         return MESHSYNC_PEER_LIVE;
     }
-    return undecided ? MESHSYNC_PEER_SYNCING : MESHSYNC_PEER_REFUSED;
+    if (undecided) {
+        return MESHSYNC_PEER_SYNCING;
+    }
+    /* Without a common space nobody is refused, and released programs expect this state. */
+    return link->channels_count == 0 ? MESHSYNC_PEER_LIVE : MESHSYNC_PEER_REFUSED;
 }
 
 static void show_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
