@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shows that a device refuses its own writes only for a removal that it has verified, and only for
- * as long as that removal holds. */
+ * as long as that removal holds, and that it is sent nothing written after the removal. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,7 +14,7 @@
 
 enum { SETTLE_MS = 20000, CHANGE_BYTES_MAX = 4096 };
 
-/* A change with its length in front, as a peer delivers it. */
+/* Changes, each with its length in front, as a peer delivers them. */
 struct delivery {
     uint8_t bytes[CHANGE_BYTES_MAX];
     size_t len;
@@ -55,24 +55,29 @@ static void begin(void)
     club_link_groups(BIT_D, BIT_ALL, false);
 }
 
-/* Writes a removal in a new epoch, after a change that D lacks, and returns the removal. */
-static struct delivery remove_device(uint32_t by, uint32_t about)
+static void append_last_change(uint32_t node, struct delivery *delivery)
 {
-    struct delivery delivery;
     struct msy_store_txn *txn = NULL;
     struct msy_record record;
     uint64_t lsn = 0;
+    assert_int_equal(msy_store_begin(club->nodes[node]->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_history_last_lsn(txn, &lsn), MESHSYNC_OK);
+    assert_int_equal(msy_history_record(txn, lsn, &record), MESHSYNC_OK);
+    assert_true(delivery->len + 4 + record.change.len <= sizeof delivery->bytes);
+    msy_put_be32(delivery->bytes + delivery->len, (uint32_t)record.change.len);
+    memcpy(delivery->bytes + delivery->len + 4, record.change.data, record.change.len);
+    delivery->len += 4 + record.change.len;
+    msy_store_abort(txn);
+}
+
+/* Writes a removal in a new epoch, after a change that D lacks, and returns the removal. */
+static struct delivery remove_device(uint32_t by, uint32_t about)
+{
+    struct delivery delivery = {.len = 0};
     restart(by);
     club_put(by, "secret");
     club_decide(by, about, OUT, OTHERS);
-    assert_int_equal(msy_store_begin(club->nodes[by]->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_history_last_lsn(txn, &lsn), MESHSYNC_OK);
-    assert_int_equal(msy_history_record(txn, lsn, &record), MESHSYNC_OK);
-    delivery.len = 4 + record.change.len;
-    assert_true(delivery.len <= sizeof delivery.bytes);
-    msy_put_be32(delivery.bytes, (uint32_t)record.change.len);
-    memcpy(delivery.bytes + 4, record.change.data, record.change.len);
-    msy_store_abort(txn);
+    append_last_change(by, &delivery);
     return delivery;
 }
 
@@ -167,6 +172,35 @@ static void test_a_report_only_warns(void **state)
     meshsync_sim_free(club);
 }
 
+/* B is in session with D when it receives D's removal, a value and another decision at once. */
+static void test_nothing_after_a_removal_is_pushed(void **state)
+{
+    (void)state;
+    begin();
+    struct delivery all = {.len = 0};
+    club_link_groups(BIT_B, BIT_ALL, false);
+    club_link_groups(BIT_B, BIT_D, true);
+    restart(D); /* In a new session it has not asked B to stop pushing the changes of F. */
+    club_put(B, "in session");
+    club_run(2 * MINUTE_MS);
+    assert_true(club_has(D, "in session"));
+    club_decide(F, D, OUT, OTHERS);
+    append_last_change(F, &all);
+    club_put(F, "secret");
+    append_last_change(F, &all);
+    club_decide(F, C, MSY_ACTION_READ, OTHERS);
+    append_last_change(F, &all);
+    struct msy_replica_event event = {.type = MSY_REPLICA_CHANGES,
+                                      .space = club->nodes[B]->space,
+                                      .bytes = msy_bytes(all.bytes, all.len)};
+    assert_int_equal(msy_sim_writer_now(club->nodes[B], &event, NULL, NULL), MESHSYNC_OK);
+    club_run(SETTLE_MS);
+    assert_true(club_has(B, "secret"));
+    assert_false(club_has(D, "secret"));
+    assert_int_equal(club_try_put(D, "late", "late"), MESHSYNC_E_REFUSED);
+    meshsync_sim_free(club);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -175,6 +209,7 @@ int main(void)
         cmocka_unit_test(test_an_altered_removal_has_no_effect),
         cmocka_unit_test(test_a_removal_ends_with_the_rank_of_its_signer),
         cmocka_unit_test(test_a_report_only_warns),
+        cmocka_unit_test(test_nothing_after_a_removal_is_pushed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

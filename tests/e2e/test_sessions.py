@@ -1,0 +1,251 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Shows on running nodes that a refusal is reported with its reason on both sides, that it ends
+without a restart when the facts change, and that a joining node serves no removed device."""
+
+import sys
+import threading
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+
+from support import Checks, Place, converged, until
+
+SECONDS = 25
+QUICK = ("--timeout", "0.05")
+
+
+class Scene:
+    """A founder with the space "s", and helpers that count their checks."""
+
+    lock = threading.Lock()
+
+    def __init__(self, checks, place, name):
+        self.checks, self.place, self.name = checks, place, name
+        self.founder = place.node("founder")
+        self.do(self.founder, "space", "create", "s")
+        self.do(self.founder, "collection", "s", "c", "--type", "register")
+
+    def that(self, holds, what, detail=""):
+        with self.lock:
+            return self.checks.that(holds, f"{self.name}: {what}", detail)
+
+    def do(self, node, *words):
+        answer = node.json(*words)
+        self.that(answer.code == 0, " ".join(words[:2]), answer)
+        return answer.one()
+
+    def ticket(self, *options, by=None):
+        return self.do(by or self.founder, "space", "invite", "s", *options)["ticket"]
+
+    def join(self, name, ticket):
+        node = self.place.node(name)
+        self.do(node, "space", "join", ticket)
+        return node
+
+    def carry(self, source, target):
+        path = self.place.path(f"bundle-{self.checks.passed}-{id(source)}-{id(target)}")
+        self.do(source, "bundle", "create", "s", path)
+        self.do(target, "bundle", "apply", path)
+
+    def member(self, name, *options, by=None):
+        node = self.join(name, self.ticket(*options, by=by))
+        self.carry(node, by or self.founder)
+        self.carry(by or self.founder, node)
+        return node
+
+    def start(self, node, *peers):
+        self.that(node.start(peers=[peer.address() for peer in peers]), "a node starts")
+
+    def id(self, node):
+        return self.do(node, "id")["id"]
+
+    def refuses(self, node, direction, reason):
+        """Waits until `peers` shows the refusal, for a peer that is not shown as live."""
+        def shown():
+            return any((one["space"], one["direction"], one["reason"]) == ("s", direction, reason)
+                       for peer in node.json("peers").lines() if peer["state"] == "refused"
+                       for one in peer.get("refusals", []))
+        self.that(until(shown, SECONDS), f"peers shows {direction} {reason}", node.run("peers").out)
+
+    def knows(self, node, reason):
+        def known():
+            return node.json("status").one()["spaces"][0].get("refusal", {}).get("reason")
+        self.that(until(lambda: known() == reason, SECONDS), f"status says {reason}", known())
+
+    def says(self, node, code, text, *words):
+        answer = node.run(*words)
+        self.that(answer.code == code and text in answer.out + answer.err,
+                  f"{words[0]} says {text!r}", answer)
+
+    def explains(self, node, reason, text):
+        """The device gives the reason in status, waits and writes, also after a restart."""
+        self.knows(node, reason)
+        self.says(node, 0, text, "status")
+        self.says(node, 1, text, "wait", "s", "--peers", "1", *QUICK)
+        self.do(node, "collection", "s", "own", "--type", "register")
+        self.says(node, 1, text, "put", "s", "own", "k", "v", "--ack", "1", *QUICK)
+        node.kill()
+        self.says(node, 0, text, "status")
+        self.says(node, 0, text, "put", "s", "own", "k", "w")
+        self.says(node, 1, text, "sync", *QUICK)
+
+    def syncs(self, *nodes):
+        self.that(converged(nodes, "s", SECONDS), "the nodes converge",
+                  [node.run("peers").out for node in nodes])
+        for node in nodes:
+            self.knows(node, None)
+
+
+def hub_admitted_later(scene, *options):
+    """An edge reaches a new hub whose ticket it does not know."""
+    edge = scene.member("edge")
+    hub = scene.join("hub", scene.ticket(*options))
+    scene.start(hub)
+    scene.start(edge, hub)
+    scene.refuses(edge, "here", "ticket-unknown")
+    scene.refuses(hub, "by-peer", "ticket-unknown")
+    scene.refuses(edge, "by-peer", "still-joining")
+    scene.says(edge, 0, 'refuses the peer in "s": its ticket is unknown', "peers")
+    scene.do(edge, "put", "s", "c", "k", "v")
+    scene.start(scene.founder, hub)
+    scene.syncs(scene.founder, hub, edge)
+
+
+def hub_with_a_limited_ticket(scene):
+    hub_admitted_later(scene, "--uses", "1")
+
+
+def guest_brings_the_record_of_its_ticket(scene):
+    """Only the guest can tell the member of the ticket."""
+    member = scene.member("member")
+    guest = scene.join("guest", scene.ticket("--uses", "1"))
+    scene.carry(scene.founder, guest)
+    scene.knows(guest, "pending")
+    scene.do(member, "put", "s", "c", "k", "v")
+    scene.start(member)
+    scene.start(guest, member)
+    scene.that(until(lambda: guest.run("get", "s", "c", "k").code == 0, SECONDS), "it is served")
+
+
+def ticket_becomes_known(scene):
+    member = scene.member("member")
+    guest = scene.join("guest", scene.ticket())
+    scene.knows(guest, "not-synced")
+    scene.start(member)
+    scene.start(guest, member)
+    scene.explains(guest, "ticket-unknown", "its ticket is unknown")
+    scene.start(guest, member)
+    scene.refuses(member, "here", "ticket-unknown")
+    scene.carry(scene.founder, member)
+    scene.syncs(member, guest)
+
+
+def used_up_ticket(scene):
+    ticket = scene.ticket("--uses", "1")
+    scene.carry(scene.join("first", ticket), scene.founder)
+    second = scene.join("second", ticket)
+    scene.start(scene.founder)
+    scene.start(second, scene.founder)
+    scene.refuses(scene.founder, "here", "ticket-used-up")
+    scene.explains(second, "ticket-used-up", "its ticket is used up")
+    follow_the_advice(scene, second)
+
+
+def follow_the_advice(scene, guest):
+    scene.start(guest, scene.founder)
+    scene.do(guest, "space", "leave", "s")
+    scene.do(guest, "space", "join", scene.ticket())
+    scene.syncs(scene.founder, guest)
+
+
+def withdrawn_ticket(scene):
+    ticket = scene.ticket()
+    listed = scene.do(scene.founder, "space", "invite", "s", "--list")
+    scene.do(scene.founder, "space", "invite", "s", "--withdraw", listed["id"])
+    guest = scene.join("guest", ticket)
+    scene.start(scene.founder)
+    scene.start(guest, scene.founder)
+    scene.explains(guest, "ticket-withdrawn", "its ticket was withdrawn")
+    follow_the_advice(scene, guest)
+
+
+def expired_ticket(scene):
+    guest = scene.join("guest", scene.ticket("--expires", "2s"))
+    scene.start(scene.founder)
+    until(lambda: not scene.founder.json("space", "invite", "s", "--list").one()["open"], SECONDS)
+    scene.start(guest, scene.founder)
+    scene.explains(guest, "ticket-expired", "its ticket has expired")
+    follow_the_advice(scene, guest)
+
+
+def inviter_was_removed(scene):
+    inviter = scene.member("inviter")
+    guest = scene.join("guest", scene.ticket(by=inviter))
+    scene.carry(inviter, scene.founder)
+    scene.do(scene.founder, "access", "revoke", "s", scene.id(inviter))
+    scene.start(scene.founder)
+    scene.start(guest, scene.founder)
+    scene.explains(guest, "inviter", "may not invite")
+
+
+def joining_node_and_removed_device(scene):
+    removed = scene.member("removed", "--uses", "1")
+    scene.do(scene.founder, "access", "revoke", "s", scene.id(removed))
+    scene.do(scene.founder, "put", "s", "c", "secret", "v")
+    newcomer = scene.join("newcomer", scene.ticket("--uses", "1"))
+    scene.carry(scene.founder, newcomer)
+    scene.start(newcomer)
+    scene.start(removed, newcomer)
+    scene.refuses(newcomer, "here", "removed")
+    scene.knows(removed, "removed")
+    scene.says(removed, 5, "was removed from", "put", "s", "c", "k", "v")
+    scene.that(removed.run("get", "s", "c", "secret").code == 1, "the removed device gets nothing")
+    scene.start(scene.founder, newcomer)
+    scene.do(scene.founder, "access", "grant", "s", scene.id(removed), "member")
+    scene.syncs(scene.founder, newcomer, removed)
+
+
+def metered_newcomer(scene):
+    """The newcomer can verify the member only by what that member sends it."""
+    member = scene.member("member")
+    guest = scene.join("guest", scene.ticket(by=member))
+    scene.start(member)
+    scene.do(guest, "sync", "--peer", member.address())
+    scene.that(converged((member, guest), "s", 1), "one round syncs both")
+
+
+def no_common_space(scene):
+    stranger = scene.place.node("stranger")
+    scene.do(stranger, "space", "create", "other")
+    scene.start(scene.founder)
+    scene.start(stranger, scene.founder)
+    scene.that(until(lambda: "no space in common" in stranger.run("peers").out, SECONDS),
+               "peers says why")
+    scene.that(stranger.json("peers").one()["error"]["message"] == "no space in common", "in JSON")
+
+
+STORIES = (expired_ticket, hub_admitted_later, hub_with_a_limited_ticket,
+           guest_brings_the_record_of_its_ticket, ticket_becomes_known, used_up_ticket,
+           withdrawn_ticket, inviter_was_removed, joining_node_and_removed_device, metered_newcomer,
+           no_common_space)
+
+
+def main():
+    checks = Checks()
+
+    def play(story):
+        with Place("sessions") as place:
+            scene = Scene(checks, place, story.__name__)
+            try:
+                story(scene)
+            except (KeyError, IndexError):
+                scene.that(False, "the scenario ends", traceback.format_exc())
+
+    chosen = [story for story in STORIES if story.__name__ in sys.argv[1:] or not sys.argv[1:]]
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(play, chosen))
+    return checks.end()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
