@@ -15,12 +15,19 @@ struct guests {
     uint32_t space;
     uint8_t bit;   /* Of the set. */
     uint32_t root; /* The device that the set is relative to. */
+    bool keeps;    /* A granted role keeps a device out of the set. */
     bool *ignored; /* For each record; owned. */
 };
 
 static bool guests_in(const struct guests *at, uint32_t device)
 {
     return (at->judge->answers[device].sets & at->bit) != 0;
+}
+
+static bool guests_granted(struct msy_judge *judge, uint32_t device)
+{
+    return judge->answers[device].now.member &&
+           msy_fold_why(judge->fold, device).decided != MSY_FOLD_NONE;
 }
 
 /* Evaluates the rules without the ignored records, and adds the members that drop out. */
@@ -57,7 +64,8 @@ static void guests_add_invited(struct guests *at)
                 continue;
             }
             const uint32_t made = judge->tickets[judge->records[device->joined - 1].subject].made;
-            if (made != 0 && guests_in(at, msy_judge_author(judge, made - 1))) {
+            if (made != 0 && guests_in(at, msy_judge_author(judge, made - 1)) &&
+                !(at->keeps && guests_granted(judge, i))) {
                 device->sets |= at->bit;
                 added = true;
             }
@@ -65,21 +73,33 @@ static void guests_add_invited(struct guests *at)
     }
 }
 
-/* Invitations are ignored like decisions: a thief can sign its own for the key of a used ticket. */
-static meshsync_status guests_find_dependent(struct guests *at)
+/* Applies both rules until the set is stable, then drops the devices that are not members.
+ * Invitations are ignored like decisions: a thief can sign its own for the key of a used ticket. */
+static meshsync_status guests_close(struct guests *at)
 {
     struct msy_judge *judge = at->judge;
     meshsync_status status = MESHSYNC_OK;
-    judge->answers[at->root].sets |= at->bit;
     for (bool added = true; added && status == MESHSYNC_OK;) {
         guests_add_invited(at);
         for (uint32_t i = 0; i < judge->gather.records_count; i++) {
-            at->ignored[i] = guests_in(at, msy_judge_author(judge, i));
+            at->ignored[i] = at->ignored[i] || guests_in(at, msy_judge_author(judge, i));
         }
         added = false;
         status = guests_add_dropped(at, &added);
     }
-    judge->answers[at->root].sets &= (uint8_t)~at->bit;
+    for (uint32_t i = 0; i < judge->devices_count; i++) {
+        if (!judge->answers[i].now.member) {
+            judge->answers[i].sets &= (uint8_t)~at->bit;
+        }
+    }
+    return status;
+}
+
+static meshsync_status guests_find_dependent(struct guests *at)
+{
+    at->judge->answers[at->root].sets |= at->bit;
+    meshsync_status status = guests_close(at);
+    at->judge->answers[at->root].sets &= (uint8_t)~at->bit;
     return status;
 }
 
@@ -187,15 +207,19 @@ static meshsync_status guests_find_late(struct guests *at, bool own)
         const uint32_t device = msy_judge_author(judge, i);
         if (withdrawn == 0 || judge->records[withdrawn - 1].counted ||
             (own && msy_judge_author(judge, withdrawn - 1) != at->root) ||
-            (judge->answers[device].now.member &&
-             msy_fold_why(judge->fold, device).decided != MSY_FOLD_NONE)) {
+            guests_granted(judge, device)) {
             continue; /* A grant accepts the device, and with it the device's own guests. */
         }
         status = record->compared ? MESHSYNC_OK : guests_compare(at, key);
         at->ignored[i] = record->late;
         any = any || record->late;
+        /* It was revoked on arrival, but others may have admitted the guests of its tickets. */
+        if (record->late && !judge->answers[device].now.member && judge->answers[device].steady) {
+            judge->answers[device].sets |= at->bit;
+        }
     }
-    return status == MESHSYNC_OK && any ? guests_add_dropped(at, &any) : status;
+    at->keeps = true;
+    return status == MESHSYNC_OK && any ? guests_close(at) : status;
 }
 
 /* ---- Guests of a joining device ---- */

@@ -355,6 +355,23 @@ static void test_an_administrator_revokes_a_late_guest(void **state)
     assert_true(access_of(F, X).rights == ALL && has(F, "late"));
 }
 
+/* The unaware B admits Z with a ticket of the late X. The founder has revoked X by then. */
+static void test_a_late_guest_brings_nobody_in(void **state)
+{
+    struct ticket ticket;
+    (void)state;
+    withdraw_unaware(F, &ticket);
+    carry(X, F);
+    invite(X, 1, ALL, &ticket);
+    join(Z, &ticket);
+    carry(X, B);
+    carry(Z, B);
+    forge_admission(B, Z, &ticket);
+    assert_int_equal(access_of(B, Z).rights, ALL);
+    carry(B, F);
+    assert_int_equal(members(F), 1u << F | 1u << A | 1u << B | 1u << Y);
+}
+
 static void test_a_late_guest_with_a_role_stays(void **state)
 {
     struct ticket ticket;
@@ -441,6 +458,7 @@ int main(void)
         TEST(test_a_second_admission_removes_no_honest_member),
         TEST(test_a_forged_invitation_keeps_no_guest),
         TEST(test_an_administrator_revokes_a_late_guest),
+        TEST(test_a_late_guest_brings_nobody_in),
         TEST(test_a_late_guest_with_a_role_stays),
         TEST(test_a_member_marks_a_late_guest),
         TEST(test_a_joining_device_invites),

@@ -1,0 +1,181 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Shows what meshnode says about guests and open tickets when a device is removed, what happens to
+a guest on a ticket that has ended, and that a device can invite before its first sync."""
+
+import json
+import os
+import pathlib
+import time
+
+from support import Place, converged, main, until
+
+
+class Mesh:
+    """A founder with a space "s" and a register "r". Nodes exchange bundles."""
+
+    def __init__(self, place, checks, name):
+        self.place, self.checks, self.name = place, checks, name
+        self.founder = place.node(f"{name}-founder")
+        self.key = self.founder.json("space", "create", "s").one()["recovery_key"]
+        self.founder.run("collection", "s", "r", "--type", "register")
+
+    def join(self, name, ticket, through=None):
+        node = self.place.node(f"{self.name}-{name}")
+        self.checks.equal(node.run("space", "join", ticket).code, 0, f"{name} joins")
+        if through is not None:
+            self.carry(node, through)
+            self.carry(through, node)
+        return node
+
+    def carry(self, source, target):
+        file = self.place.path("bundle")
+        source.run("bundle", "create", "s", file)
+        answer = target.run("bundle", "apply", file)
+        os.remove(file)
+        return answer
+
+
+def id_of(node):
+    return node.json("id").one()["id"]
+
+
+def invite(node, *options):
+    """A new ticket, and the id of its invitation."""
+    before = invitations(node)
+    text = node.json("space", "invite", "s", *options).one()["ticket"]
+    (new,) = invitations(node).keys() - before.keys()
+    return text, new
+
+
+def invitations(node):
+    return {line["id"]: line for line in node.json("space", "invite", "s", "--list").lines()}
+
+
+def open_tickets(node):
+    return {name for name, line in invitations(node).items() if line["open"]}
+
+
+def access(node, device):
+    return next(line for line in node.json("access", "s").lines() if line["id"] == device)
+
+
+def warned(answer):
+    """The tickets in the JSON warnings, each with the removed device that used it."""
+    warnings = [json.loads(line)["warning"] for line in answer.err.splitlines()]
+    return {one["ticket"]["id"]: one["used_by"] for one in warnings if "ticket" in one}
+
+
+def revoking(mesh):
+    checks, founder = mesh.checks, mesh.founder
+    shared, shared_id = invite(founder)
+    _, limited_id = invite(founder, "--uses", 2)
+    anna = mesh.join("anna", invite(founder, "--uses", 1)[0], founder)
+    ben = mesh.join("ben", shared, founder)
+    ben_id = id_of(ben)
+    _, annas_id = invite(anna)
+    guest = id_of(mesh.join("guest", invite(ben)[0], ben))
+    mesh.carry(anna, founder)
+    founder.run("access", "grant", "s", ben_id, "admin")
+    mesh.carry(founder, ben)
+    puppet = "ab" * 32
+    ben.run("access", "grant", "s", puppet, "member")
+    mesh.carry(ben, founder)
+
+    revoke = ("access", "revoke", "s", ben_id, "--with-invited")
+    before = open_tickets(founder)
+    text = founder.run(*revoke, "--dry-run", "--withdraw-tickets")
+    for line in (f"{puppet[:16]} would be removed from 's': admitted by {ben_id[:16]}",
+                 f"{guest[:16]} would be removed from 's': invited by {ben_id[:16]}",
+                 f"ticket {shared_id[:16]} would be withdrawn"):
+        checks.that(line in text.out.splitlines(), line, text)
+    checks.that(f"on {id_of(anna)[:16]}, run" in text.err, "who can withdraw Anna's ticket", text)
+    dry = founder.json(*revoke, "--dry-run")
+    checks.equal({line["id"]: (line.get("invited_by"), line.get("admitted_by"))
+                  for line in dry.lines()},
+                 {ben_id: (None, None), guest: (ben_id, None), puppet: (None, ben_id)}, "who goes")
+    checks.equal(warned(dry), {shared_id: ben_id, limited_id: None, annas_id: None},
+                 "open tickets are named, but not used ones or Ben's")
+    checks.equal(open_tickets(founder), before, "a dry run withdraws nothing")
+    refused = anna.run("access", "revoke", "s", id_of(founder), "--dry-run")
+    checks.that(refused.code == 5 and "outranks" in refused.err, "a dry run needs rank", refused)
+
+    done = founder.json(*revoke, "--withdraw-tickets")
+    checks.equal({line["ticket"] for line in done.lines() if line.get("withdrawn")},
+                 {shared_id, limited_id}, "the founder's tickets are withdrawn")
+    checks.equal((set(warned(done)), open_tickets(founder)), ({annas_id}, {annas_id}),
+                 "Anna's ticket stays open")
+    checks.equal([access(founder, one)["reason"] for one in (ben_id, guest, puppet)],
+                 ["removed"] * 3, "Ben and his guests are removed")
+    checks.equal(founder.run("access", "revoke", "s", ben_id, "--dry-run").code, 1,
+                 "a dry run for a removed device fails like the real command")
+
+    _, spare_id = invite(founder)
+    replaced = founder.json("access", "replace", "s", id_of(anna), "cd" * 32)
+    checks.equal(set(warned(replaced)), {spare_id}, "replace names open tickets")
+    recovered = founder.json("access", "recover", "s", "cd" * 32, "--withdraw-tickets",
+                             data=mesh.key)
+    checks.equal(recovered.lines()[1:], [{"ticket": spare_id, "withdrawn": True}],
+                 "recover withdraws them")
+
+
+def ended_tickets(mesh):
+    checks, founder = mesh.checks, mesh.founder
+    brief = founder.json("space", "invite", "s", "--expires", 3).one()["ticket"]
+    expired = mesh.join("expired", brief)
+    (expires_ms,) = (line["expires_ms"] for line in invitations(founder).values())
+    anna = mesh.join("anna", invite(founder, "--uses", 1)[0], founder)
+
+    def late_guest(name, maker):
+        ticket, ticket_id = invite(maker)
+        late = mesh.join(name, ticket)
+        maker.run("space", "invite", "s", "--withdraw", ticket_id)
+        answer = mesh.carry(late, maker)
+        checks.that("withdrawn ticket" in answer.err, f"an alarm about {name}", answer)
+        return id_of(late)
+
+    checks.equal(access(founder, late_guest("revoked", founder))["reason"], "removed",
+                 "an administrator's node revokes the guest")
+    marked = late_guest("marked", anna)
+    mesh.carry(anna, founder)
+    checks.equal(access(founder, marked).get("withdrawn_ticket"), True, "a member's is marked")
+    checks.that("withdrawn ticket" in founder.run("access", "s").out, "also in the text")
+
+    until(lambda: time.time() * 1000 > expires_ms + 1, 5)
+    answer = mesh.carry(expired, founder)
+    checks.that("expired" in answer.err, "an alarm about the expired ticket", answer)
+    checks.equal(access(founder, id_of(expired))["reason"], "invited", "which revokes nobody")
+
+
+def before_the_first_sync(mesh):
+    """Carl only ever dials Ben, who meets the founder later."""
+    checks, founder = mesh.checks, mesh.founder
+    founder.run("put", "s", "r", "founder", "1")
+    ben = mesh.join("ben", invite(founder)[0])
+    checks.that(ben.start(), "Ben runs")
+    ticket = invite(ben)[0]
+    other = mesh.place.node("other")
+    other.run("space", "create", "s")
+    checks.that(other.run("space", "join", ticket).code != 0, "a join under a taken name fails")
+    addresses = pathlib.Path(other.folder, "addresses.txt")
+    checks.that(not addresses.exists() or ben.address() not in addresses.read_text(),
+                "and leaves no peer behind")
+    carl = mesh.join("carl", ticket)
+    carl.run("collection", "s", "r", "--type", "register")
+    carl.run("put", "s", "r", "carl", "1")
+    checks.that(carl.start(extra=("--exchange", "none")), "Carl runs")
+    checks.that(until(lambda: ben.run("get", "s", "r", "carl").code == 0, 20),
+                "Ben reads what his guest wrote")
+    checks.that(founder.start(peers=(ben.address(),), extra=("--exchange", "none")), "founder runs")
+    checks.that(converged((founder, ben, carl), "s"), "all three converge")
+    checks.equal(carl.run("scan", "s", "r").out, "carl\t1\nfounder\t1\n", "on both values")
+
+
+def test(checks):
+    with Place("admission") as place:
+        for part in (revoking, ended_tickets, before_the_first_sync):
+            part(Mesh(place, checks, part.__name__))
+
+
+if __name__ == "__main__":
+    main(test)
