@@ -37,11 +37,11 @@ typedef struct meshsync_undo_selection {
 /** What was done, or with dry_run would be. A key, an element and a field are a path each. */
 typedef struct meshsync_undo_report {
     size_t size;       /**< sizeof, set by the caller. */
-    uint64_t changes;  /**< Changes that were selected. */
+    uint64_t changes;  /**< Selected changes with data in the collection and prefix. */
     uint64_t changed;  /**< Paths where something was taken away or brought back. */
     uint64_t restored; /**< Of these: paths where something came back. */
     uint64_t left;     /**< Paths that were left as they are, because newer writes stand. */
-    uint64_t lost;     /**< Paths where something cannot come back. */
+    uint64_t lost;     /**< Paths whose earlier value was erased or has expired. */
     uint64_t added;    /**< Of those changed: counters that had been removed, and got their numbers
                             back by adding them. If another node undoes the same before the two
                             meet, they are added twice; undoing it once more mends that. */
@@ -53,10 +53,10 @@ typedef struct meshsync_undo_report {
  * Take changes back everywhere: work out here what their paths would hold without them, and commit
  * the difference. Other nodes get an ordinary change, also those of earlier versions.
  *
- * What the changes put goes, and what only they had removed or replaced comes back. A newer write
- * stays, and so does a removal by somebody who had seen the changes. Collections, members and
- * invitations are left alone. The commits say in their lineage, in the note "undo", what they
- * undid; they can be undone like any other.
+ * The result is a replay of the changes that are still in effect, so newer writes and deletes stay.
+ * Erased values never come back. Collections, members and invitations are left alone. The commits
+ * say in their lineage, in the note "undo", what they undid. Undoing them switches the changes on
+ * again.
  *
  * A large undo is several commits, so readers can see a part of it. When it fails, what was
  * committed stays; call it again, and it goes on.
@@ -65,11 +65,13 @@ typedef struct meshsync_undo_report {
  *
  * @retval MESHSYNC_OK           Also when there was nothing to do.
  * @retval MESHSYNC_E_INVALID    The selection is empty or contradicts itself, or a version or a
- *                               time has none of the forms.
+ *                               time is malformed or from before the space existed.
  * @retval MESHSYNC_E_NOT_FOUND  No such collection, or a change that is not at this node.
  * @retval MESHSYNC_E_FORGOTTEN  This node has compacted the space since, so that what a change had
  *                               replaced may be gone. Nothing was written; @p error says from when
  *                               on changes can be taken back.
+ * @retval MESHSYNC_E_REFUSED    A delete guard refuses the removals, also in a dry run, and nothing
+ *                               was written: set mass. Or this device lacks a right.
  * @retval MESHSYNC_E_LIMIT      What belongs to one path does not fit in one commit.
  * @retval MESHSYNC_E_CONFLICT   Other writers were faster at one path, again and again.
  * @threads Any. Blocks on the disk, for a time that grows with the paths that the changes touched.

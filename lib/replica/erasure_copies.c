@@ -3,6 +3,7 @@
 
 #include "replica/commit.h"
 #include "replica/common.h"
+#include "replica/confirm.h"
 #include "replica/intent.h"
 #include "replica/judging.h"
 #include "replica/standing.h"
@@ -264,6 +265,19 @@ static meshsync_status copies_run(struct copies *at)
     return status;
 }
 
+/* Judges the new commits. A follow-up erasure asks for its checkpoint at once, because a node that
+ * only applies a bundle has no tick. */
+static meshsync_status copies_settle(const struct copies *at)
+{
+    uint64_t end = at->replica->lsn_last + 1;
+    meshsync_status status = msy_standing_end(at->replica);
+    if (status == MESHSYNC_OK && (at->powers & MSY_POWER_POLICY) != 0) {
+        status = msy_confirm_limit(at->replica, at->space, 1, &end);
+        status = status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
+    }
+    return status == MESHSYNC_OK ? msy_standing_end(at->replica) : status;
+}
+
 meshsync_status msy_erasure_copies(struct msy_replica *replica, struct msy_space_state *space)
 {
     struct copies at = {.replica = replica, .space = space, .powers = MSY_POWERS_ALL};
@@ -284,5 +298,5 @@ meshsync_status msy_erasure_copies(struct msy_replica *replica, struct msy_space
     space->copies_lsn = status == MESHSYNC_OK ? 0 : space->copies_lsn;
     /* A later batch tries again when the damage is repaired. */
     status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
-    return status == MESHSYNC_OK && replica->lsn_last != last ? msy_standing_end(replica) : status;
+    return status == MESHSYNC_OK && replica->lsn_last != last ? copies_settle(&at) : status;
 }
