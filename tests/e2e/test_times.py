@@ -135,7 +135,7 @@ def test(checks):
             node.run("mset", "s", "m", "k", "f", value)
             if value == "old":  # Some forms have no fraction, so a second has to begin.
                 seconds = int(time.time() + 0.01) + 1
-                time.sleep(seconds + 0.01 - time.time())
+                time.sleep(max(0, seconds + 0.01 - time.time()))
         versions(checks, node, time_uses, seconds)
         durations(checks, node, duration_uses)
         expiry(checks, node)
