@@ -386,6 +386,60 @@ static void test_a_large_one(void **state)
     assert_int_equal(undo(one->space, &all).commits, 0);
 }
 
+/* The record of an undo needs the delete right. Restoring a value does not. */
+static void test_without_the_delete_right(void **state)
+{
+    char folders[2][API_PATH_BYTES_MAX];
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    meshsync_node *nodes[2];
+    meshsync_space *spaces[2];
+    meshsync_error error = {0};
+    meshsync_txn *txn = NULL;
+    meshsync_token token;
+    const meshsync_grant grant = {
+        .size = sizeof grant, .device = id, .rights = MESHSYNC_ACTION_READ | MESHSYNC_ACTION_WRITE};
+    (void)state;
+    api_pair(folders, nodes, spaces);
+    API_OK(meshsync_node_id(nodes[1], id));
+    API_OK(meshsync_access_grant(spaces[0], &grant, &error));
+    api_put(spaces[0], "bread", "3");
+    begin(spaces[0], &txn);
+    api_put_in(txn, "bread", "30");
+    commit(txn, version);
+    API_OK(meshsync_token_parse(version, &token, &error));
+    API_OK(meshsync_wait(spaces[1], &token, 0, API_WAIT_MS, &error));
+    const meshsync_undo_report report = undo_commit(spaces[1], version);
+    assert_int_equal(report.restored, 1);
+    API_OK(meshsync_wait(spaces[0], &report.version, 0, API_WAIT_MS, &error));
+    expect(spaces[0], "bread", "3");
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(meshsync_node_close(nodes[i]), MESHSYNC_OK);
+        api_remove(folders[i]);
+    }
+}
+
+/* Its record stays, but the values that it restored do not outlive their overwriting. */
+static void test_an_undo_is_compacted(void **state)
+{
+    struct one *one = *state;
+    static const uint8_t large[1 << 16];
+    const meshsync_value value = meshsync_value_bytes(large, sizeof large);
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    meshsync_txn *txn = NULL;
+    API_OK(meshsync_put(one->space, "r", meshsync_bytes_of("k"), &value, NULL, &error));
+    begin(one->space, &txn);
+    api_put_in(txn, "k", "wrong");
+    commit(txn, version);
+    assert_int_equal(undo_commit(one->space, version).restored, 1);
+    api_put(one->space, "k", "last");
+    API_OK(meshsync_space_compact(one->space, NULL, &report, &error));
+    assert_int_equal(report.trimmed, 1);
+    expect(one->space, "k", "last");
+}
+
 static void refuse(meshsync_space *space, meshsync_status expected,
                    const meshsync_undo_selection *selection, const char *words)
 {
@@ -440,9 +494,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_back_to_a_version, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_sets_and_maps, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_a_large_one, one_open, one_close),
+        cmocka_unit_test_setup_teardown(test_an_undo_is_compacted, one_open, one_close),
         cmocka_unit_test_setup_teardown(test_refuses, one_open, one_close),
     };
-    const int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    const struct CMUnitTest rights[] = {cmocka_unit_test(test_without_the_delete_right)};
+    const int failed =
+        cmocka_run_group_tests(tests, NULL, NULL) + cmocka_run_group_tests(rights, NULL, NULL);
     api_space_version = 1; /* There counters are taken back in another way. */
     return failed + cmocka_run_group_tests(tests, NULL, NULL);
 }
