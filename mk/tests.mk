@@ -52,6 +52,7 @@ TESTS := \
     tests/sim/test_absence.c \
     tests/sim/test_ahead.c \
     tests/sim/test_app.c \
+    tests/sim/test_arguments.c \
     tests/sim/test_checkpoints.c \
     tests/sim/test_crossings.c \
     tests/sim/test_clocks.c \
@@ -75,11 +76,13 @@ TESTS := \
     tests/sim/test_sim.c \
     tests/sim/test_starved.c \
     tests/sim/test_storm.c \
+    tests/sim/test_undo_erased.c \
+    tests/sim/test_undo_model.c \
     tests/sim/test_undone.c \
     tests/sim/test_upgrade.c \
     tests/unit/api/test_access.c \
     tests/unit/api/test_admission.c \
-    tests/unit/api/test_admission.c \
+    tests/unit/api/test_arguments.c \
     tests/unit/api/test_arrays.c \
     tests/unit/api/test_backup.c \
     tests/unit/api/test_bundle.c \

@@ -17,6 +17,7 @@ from typing import Any
 
 from . import _times
 from ._errors import Invalid
+from ._escape import escaped
 from ._values import to_us
 
 U32_MAX = 2**32 - 1
@@ -44,7 +45,7 @@ def warn(message: str) -> None:
     level = 1
     while frame is not None and frame.f_globals.get("__name__", "").partition(".")[0] in _LIBRARIES:
         frame, level = frame.f_back, level + 1
-    warnings.warn(message, ArgumentWarning, stacklevel=level)
+    warnings.warn(escaped(message), ArgumentWarning, stacklevel=level)
 
 
 def flag(name: str, value: Any) -> bool:
