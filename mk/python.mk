@@ -28,21 +28,22 @@ python-released: python meshnode
 	@MESHSYNC_BUILD=$(abspath $(O)) $(PYTHON_TESTED) tests/compat/old_programs.py 0.2 python
 
 # What comes from the package index. Debian's torch needs a numpy before 2, and so the others; Feast
-# needs a later one, and has an environment of its own with the newest of all.
+# needs a later one, and has an environment of its own with the newest of all. Compiling their
+# bytecode would take minutes, and the tests import few of the modules.
 PYTHON_VENV := $(O)/venv
 $(PYTHON_VENV)/tools:
 	@$(PYTHON_TESTED) -m venv --system-site-packages $(PYTHON_VENV)
 	@$(PYTHON_VENV)/bin/pip install -q setuptools wheel auditwheel patchelf && touch $@
 $(PYTHON_VENV)/packages: $(PYTHON_VENV)/tools
 	@sh mk/deps.sh python
-	@$(PYTHON_VENV)/bin/pip install -q mypy ruff tqdm lmdb 'numpy<2' 'pandas<3' 'pyarrow<19' \
-	    polars fsspec mlflow-skinny openlineage-python && \
+	@$(PYTHON_VENV)/bin/pip install -q --no-compile mypy ruff tqdm lmdb 'numpy<2' 'pandas<3' \
+	    'pyarrow<19' polars fsspec mlflow-skinny openlineage-python && \
 	    $(PYTHON_VENV)/bin/pip install -q --no-deps torchdata && touch $@
 PYTHON_VENV_NEW := $(O)/venv-new
 $(PYTHON_VENV_NEW)/packages:
 	@$(PYTHON_TESTED) -m venv $(PYTHON_VENV_NEW)
-	@$(PYTHON_VENV_NEW)/bin/pip install -q pytest feast fsspec mlflow-skinny openlineage-python \
-	    pandas polars pyarrow && touch $@
+	@$(PYTHON_VENV_NEW)/bin/pip install -q --no-compile pytest feast fsspec mlflow-skinny \
+	    openlineage-python pandas polars pyarrow && touch $@
 
 # A wheel that has the libraries inside, for machines without a compiler.
 wheel: python meshnode $(PYTHON_VENV)/tools
@@ -54,7 +55,7 @@ wheel: python meshnode $(PYTHON_VENV)/tools
 	@rm -rf $(O)/wheel/plain && ls $(O)/wheel/*.whl
 
 # Types, rules, and all tests on the installed wheel, where no compiler is in PATH. None is skipped.
-PYTHON_TEST_WHEEL = PYTHONDONTWRITEBYTECODE=1 MESHSYNC_WITH_ALL=1 MESHSYNC_ROWS=300_000 \
+PYTHON_TEST_WHEEL = MESHSYNC_WITH_ALL=1 MESHSYNC_ROWS=300_000 \
     MESHSYNC_EXAMPLES=100 python -m pytest -q -p no:cacheprovider
 PYTHON_INSTALL_WHEEL = install -q --no-index --force-reinstall --no-deps $(O)/wheel/*.whl
 python-campaign: wheel $(PYTHON_VENV)/packages $(PYTHON_VENV_NEW)/packages

@@ -13,6 +13,7 @@ CORE = "base clock wire secure store log state replica peer presence sync mesh c
 COVERAGE_LINES_MIN = 96.0
 COVERAGE_BRANCHES_MIN = 85.2
 
+RELEASES = ("0.2", "0.1")
 # The seed of every plan but a soak. Nothing in CI depends on the date or on the machine's speed.
 SEED = 20260301
 
@@ -27,8 +28,8 @@ TRIES = {
     "laws/test_schedules": 160, "laws/test_spent": 47, "laws/test_undo": 70,
     "sim/test_checkpoints": 3, "sim/test_expiry": 12, "sim/test_forgotten": 4,
     "sim/test_histories": 22, "sim/test_malicious": 7, "sim/test_meetings": 14,
-    "sim/test_removal": 3, "sim/test_rulings": 2, "sim/test_sim": 3, "sim/test_upgrade": 2,
-    "unit/sync/test_compare_since": 12, "unit/sync/test_forgetful": 7,
+    "sim/test_removal": 3, "sim/test_rulings": 2, "sim/test_sim": 3, "sim/test_undo_model": 60,
+    "sim/test_upgrade": 2, "unit/sync/test_compare_since": 12, "unit/sync/test_forgetful": 7,
 }
 # Programs that choose their fault injection points by the seed.
 STRIDED = ("fault/test_alloc_api", "fault/test_kill_syscalls", "fault/test_mesh_fails",
@@ -238,17 +239,23 @@ def end_to_end(context):
             for path in sorted(glob.glob("tests/e2e/test_*.py"))]
 
 
+def compat(script, *arguments):
+    return Job(" ".join(("compat", script, *arguments)),
+               [sys.executable, f"tests/compat/{script}.py", *arguments], 900,
+               environment_of("plain", PYTHONDONTWRITEBYTECODE=1))
+
+
+def undo_with_releases(context):
+    """Uses the binaries that compatibility() has built, so it belongs in a later stage."""
+    del context
+    return [compat("undo_with_release", release) for release in RELEASES]
+
+
 def compatibility(context):
     """Programs and nodes of each release against the current code."""
-    def job(script, *arguments):
-        return Job(" ".join(("compat", script, *arguments)),
-                   [sys.executable, f"tests/compat/{script}.py", *arguments], 900,
-                   environment_of("plain", PYTHONDONTWRITEBYTECODE=1))
-
-    releases = ("0.2", "0.1")
-    return [*(job("mixed_mesh", release) for release in releases),
-            *(job("old_programs", release, part)
-              for part in ("cli", "examples") for release in releases),
+    return [*(compat("mixed_mesh", release) for release in RELEASES),
+            *(compat("old_programs", release, part)
+              for part in ("cli", "examples") for release in RELEASES),
             Job("compat old_programs 0.2 python", context.make_argv("plain", "python-released"),
                 600, environment_of("plain", PYTHONDONTWRITEBYTECODE=1))]
 
@@ -290,7 +297,7 @@ def rules(context):
             [sys.executable, "tests/abi/abi.py", "--lib", lib]),
         Job("consumer outside the tree", [sys.executable, "tests/abi/consumer.py",
                                           *context.make_argv("plain")]),
-        Job("compat interface", [sys.executable, "-B", "tests/compat/interface.py"]),
+        compat("interface"),
         Job("docs", [sys.executable, "tests/docs/docs.py"]),
         Job("the API as data", [sys.executable, "bindings/generate.py", "--check"]),
         Job("second reader of the change format", [sys.executable, "tests/docs/second.py"]),
@@ -459,7 +466,7 @@ PLANS = {
                                     build_tsan_sample)),
                      Stage("sanitizers, long tests, lint",
                            together(as_root, tests("plain", SIM_LONG, 900, effort=1, **CHECK),
-                                    deep_tests, swarm(4, 900),
+                                    deep_tests, swarm(4, 900), undo_with_releases,
                                     lambda context: tsan_tests(context, TSAN_SAMPLE),
                                     without(ASAN_TESTS.jobs, SIM_LONG), fuzz_replay,
                                     lint(ANALYSED_SHARE), valgrind_sample, bench_small))),
