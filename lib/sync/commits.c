@@ -185,6 +185,13 @@ void msy_sync_committed(struct msy_mesh *mesh, const struct msy_mesh_event *even
         if (txn != NULL) {
             msy_roll_look(mesh, txn, space);
         }
+        bool member = false;
+        if (txn != NULL && space->joining &&
+            mesh->ports.is_member(mesh->ports.user, txn, space->number, mesh->device, &member) ==
+                MESHSYNC_OK &&
+            member) {
+            msy_want_admitted(mesh, space);
+        }
         msy_want_settle(mesh, space);
         msy_fetch_parts_came(mesh, space);
         msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);

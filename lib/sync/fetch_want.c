@@ -723,6 +723,16 @@ void msy_want_settle(struct msy_mesh *mesh, struct msy_mesh_space *space)
     }
 }
 
+void msy_want_admitted(struct msy_mesh *mesh, const struct msy_mesh_space *space)
+{
+    uint32_t at = 0;
+    struct msy_mesh_link *link = NULL;
+    struct msy_channel *channel = NULL;
+    while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
+        channel->fetch->synced = false;
+    }
+}
+
 bool msy_want_is_through(const struct msy_channel *channel)
 {
     return channel->fetch->synced;

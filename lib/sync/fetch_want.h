@@ -50,5 +50,8 @@ bool msy_want_is_through(const struct msy_channel *channel);
 bool msy_want_owes(const struct msy_mesh_space *space);
 /* Is nothing of the space wanted, or at the replica? */
 bool msy_want_is_idle(const struct msy_mesh_space *space);
+/* This device was just admitted. The next msy_want_settle() reports SYNCED again, because waits for
+ * the first data ignore a SYNCED from before the admission. */
+void msy_want_admitted(struct msy_mesh *mesh, const struct msy_mesh_space *space);
 
 #endif

@@ -35,3 +35,11 @@ def test_a_used_up_ticket_is_explained(tmp_path, caplog):
         assert peer["state"] == "refused"
         assert [(one["space"], one["direction"], one["reason"]) for one in peer["refusals"]] == [
             ("lab", "by-peer", "ticket-used-up")]
+
+
+def test_a_wait_ends_when_the_admission_follows_the_data(tmp_path):
+    with ms.open(tmp_path / "one", listen="127.0.0.1:0") as one:
+        space = one.space("lab")
+        for number in range(6):
+            with ms.open(tmp_path / f"guest{number}") as guest:
+                assert guest.join(space.invite(uses=1), wait=20).refusal() is None
