@@ -13,9 +13,7 @@
 #include "log/log.h"
 #include "state/cut.h"
 #include "state/request.h"
-
-/* The note in the lineage of an undo's changes, which says what they undid. */
-#define MSY_UNDO_NOTE "undo"
+#include "state/undo_note.h"
 
 /* Which changes are taken back. All that is set must hold. */
 struct msy_undo_choice {
@@ -122,10 +120,5 @@ void msy_undo_done(struct msy_undo *undo);
 void msy_undo_again(struct msy_undo *undo);
 /* Starts over at the first step, after a pass that only counted. */
 void msy_undo_rewind(struct msy_undo *undo);
-/* Finds the note MSY_UNDO_NOTE in the lineage of a change. */
-bool msy_undo_note(meshsync_bytes meta, meshsync_bytes *text);
-/* The same for the change at an LSN. note->data NULL: it is no undo in this space. */
-meshsync_status msy_undo_note_at(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                 struct msy_change_header *scratch, meshsync_bytes *note);
 
 #endif
