@@ -81,7 +81,7 @@ $(O)/obj/lib/%.o: lib/%.c $(O)/flags
 	@mkdir -p $(@D)
 	$(call say,CC)$(if $(filter $<,$(FAST_SOURCES)),$(COMPILE),$(COMPILE_SMALL)) \
 	    $(if $(filter lib/base/call.c,$<),$(CALL_CFLAGS)) \
-	    -ffunction-sections $(LIB_STACK) -Iinclude -Ilib $(DEP_CFLAGS) $(DEPFLAGS) -c $< -o $@
+	    $(LIB_CFLAGS) $(LIB_STACK) -Iinclude -Ilib $(DEP_CFLAGS) $(DEPFLAGS) -c $< -o $@
 
 $(O)/obj/examples/%.o: examples/%.c $(O)/flags
 	@mkdir -p $(@D)
@@ -115,7 +115,8 @@ $(O)/%.a:
 
 $(O)/$(SHARED_FILE): $(LIB_OBJECTS) lib/api/meshsync.map
 	$(call say,LD)$(LINK) -shared -Wl,-soname,$(SONAME) -Wl,--version-script=lib/api/meshsync.map \
-	    -Wl,-z,defs -Wl,--as-needed -Wl,--gc-sections -o $@ $(LIB_OBJECTS) $(DEP_LIBS)
+	    -Wl,-z,defs -Wl,--as-needed -Wl,--gc-sections -Wl,-Bsymbolic-functions \
+	    -o $@ $(LIB_OBJECTS) $(DEP_LIBS)
 $(SHARED): $(O)/$(SHARED_FILE)
 	@ln -sf $(SHARED_FILE) $(O)/$(SONAME)
 	@ln -sf $(SONAME) $@

@@ -44,6 +44,8 @@ LIB_STACK = $(STACK_$(CC_KIND))
 else
 MSY_CFLAGS += -Wno-null-dereference
 endif
+# These let the linker drop what only tests and the simulator use.
+LIB_CFLAGS := -ffunction-sections -fdata-sections
 # Exceptions end at the calls of the application's functions: see lib/base/call.h.
 CALL_CFLAGS := -fno-exceptions -fno-unwind-tables -fno-asynchronous-unwind-tables \
     -fno-optimize-sibling-calls -fno-lto
@@ -59,7 +61,8 @@ COMPILE_CXX = $(CXX) -std=c++17 -pthread $(CXX_WARNINGS) $(FLAVOUR_CFLAGS_$(FLAV
 
 COMPILE = $(CC) $(MSY_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 # The same for size instead of speed; whoever asks for another level than -O2 gets that everywhere.
-COMPILE_SMALL = $(patsubst -O2,-Os,$(COMPILE))
+# A frame pointer saves more in the unwind tables than it costs in code.
+COMPILE_SMALL = $(patsubst -O2,$(CC_SMALLEST) -fno-omit-frame-pointer,$(COMPILE))
 # Tests spend their time in the library, and compile in half the time this way.
 COMPILE_TEST = $(patsubst -g,-g1,$(patsubst -O2,-O1,$(COMPILE)))
 LINK = $(CC) $(MSY_LDFLAGS) $(CFLAGS) $(LDFLAGS)

@@ -96,11 +96,18 @@ if [ -n "$upnp" ] && $pkg_config --exists 'miniupnpc >= 2.1' 2>/dev/null; then
     gateways="$gateways $($pkg_config --cflags miniupnpc) -DMSY_UPNP_SONAME=$upnp"
 fi
 
+# gcc knows -Oz from version 12 on.
+smallest=-Os
+if $cc -Oz -fsyntax-only -xc /dev/null 2>/dev/null; then
+    smallest=-Oz
+fi
+
 core="libuv lmdb $msgpack libsodium libzstd"
 # shellcheck disable=SC2086
 cat <<END
 CONFIG_KEY := $(echo "$cc $pkg_config" | tr ' ' '_')
 CC_KIND := $kind
+CC_SMALLEST := $smallest
 MSGPACK_PC := $msgpack
 UV_PRIVATE_PC := $uv_private
 DEP_CFLAGS := $(cflags_of $core)$gateways
