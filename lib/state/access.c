@@ -627,22 +627,36 @@ meshsync_status msy_access_totals(struct msy_store_txn *txn, uint32_t space, msy
     return status;
 }
 
-meshsync_status msy_access_author(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                  uint8_t device[32], uint64_t *at_ms)
+/* A separate function, because a header takes most of the stack that one frame may use. */
+static meshsync_status access_origin(struct msy_store_txn *txn, uint64_t lsn,
+                                     struct msy_actor *actor, uint64_t *hlc)
 {
     struct msy_record record;
     struct msy_change_header header;
-    struct msy_epoch epoch;
     meshsync_status status = msy_history_record(txn, lsn, &record);
     if (status == MESHSYNC_OK) {
         status = msy_store_suspect(txn, lsn, msy_control_header(&record, &header));
     }
     if (status == MESHSYNC_OK) {
-        status = msy_history_epoch(txn, space, &header.actor, &epoch);
+        *actor = header.actor;
+        *hlc = header.hlc;
     }
+    return status;
+}
+
+meshsync_status msy_access_author(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                  uint8_t device[32], uint64_t *at_ms)
+{
+    struct msy_actor actor;
+    uint64_t hlc = 0;
+    meshsync_status status = access_origin(txn, lsn, &actor, &hlc);
     if (status == MESHSYNC_OK) {
-        memcpy(device, epoch.device, sizeof epoch.device);
-        *at_ms = header.hlc >> 16;
+        struct msy_epoch epoch;
+        status = msy_history_epoch(txn, space, &actor, &epoch);
+        if (status == MESHSYNC_OK) {
+            memcpy(device, epoch.device, sizeof epoch.device);
+            *at_ms = hlc >> 16;
+        }
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
