@@ -18,7 +18,8 @@ PUBLIC_HEADERS := $(sort $(wildcard include/meshsync/*.h include/meshsync/*.hpp)
 
 # Where ops spend their time: each of these has at least one in 200 of the instructions of a row of
 # bench/profile.py, or reads timed values, or holds up a simulated node. Others are made small.
-FAST_SOURCES := $(wildcard lib/base/*.c lib/clock/*.c) \
+FAST_SOURCES := $(wildcard lib/clock/*.c) \
+    $(addprefix lib/base/,alloc.c array.c buf.c bytes.c call.c crc32c.c entropy.c owner.c path.c) \
     $(addprefix lib/api/,check.c read.c txn.c) \
     lib/node/handle.c \
     $(addprefix lib/state/,ended.c leaf.c merge.c request.c view.c walk.c) \
@@ -115,7 +116,7 @@ $(O)/%.a:
 
 $(O)/$(SHARED_FILE): $(LIB_OBJECTS) lib/api/meshsync.map
 	$(call say,LD)$(LINK) -shared -Wl,-soname,$(SONAME) -Wl,--version-script=lib/api/meshsync.map \
-	    -Wl,-z,defs -Wl,--as-needed -Wl,--gc-sections -Wl,-Bsymbolic-functions \
+	    -Wl,-z,defs -Wl,--as-needed -Wl,--gc-sections -Wl,-Bsymbolic-functions $(LD_PACKED) \
 	    -o $@ $(LIB_OBJECTS) $(DEP_LIBS)
 $(SHARED): $(O)/$(SHARED_FILE)
 	@ln -sf $(SHARED_FILE) $(O)/$(SONAME)

@@ -101,6 +101,10 @@ smallest=-Os
 if $cc -Oz -fsyntax-only -xc /dev/null 2>/dev/null; then
     smallest=-Oz
 fi
+# Packed relocations need glibc 2.36 and binutils 2.38.
+packed=-Wl,-z,pack-relative-relocs
+printf '#include <features.h>\n#if __GLIBC_PREREQ(2, 36)\nint main(void) { return 0; }\n#endif\n' |
+    $cc -xc - $packed -Wl,--fatal-warnings -o /dev/null 2>/dev/null || packed=
 
 core="libuv lmdb $msgpack libsodium libzstd"
 # shellcheck disable=SC2086
@@ -108,6 +112,7 @@ cat <<END
 CONFIG_KEY := $(echo "$cc $pkg_config" | tr ' ' '_')
 CC_KIND := $kind
 CC_SMALLEST := $smallest
+LD_PACKED := $packed
 MSGPACK_PC := $msgpack
 UV_PRIVATE_PC := $uv_private
 DEP_CFLAGS := $(cflags_of $core)$gateways

@@ -17,6 +17,8 @@
 #define WHOLE_NEW_NAME "lock.new"
 
 enum { WHOLE_BLOCK_BYTES = 4096, WHOLE_SECTOR_BYTES = 512 };
+
+const uint8_t msy_disk_zeros[MSY_DISK_ZEROS_BYTES];
 /* LMDB's default number of readers, the bytes of each, and room for the table's head. */
 enum { WHOLE_READERS = 126, WHOLE_READER_BYTES = 64, WHOLE_HEAD_BYTES = 512 };
 
@@ -59,10 +61,9 @@ static bool disk_is_refusal(int result)
 /* Reserves room by writing zeros, which works everywhere. */
 static int disk_write(int fd, uint64_t bytes)
 {
-    static const uint8_t zeros[WHOLE_BLOCK_BYTES];
-    for (uint64_t at = 0; at < bytes; at += sizeof zeros) {
-        ssize_t wrote = pwrite(fd, zeros, sizeof zeros, (off_t)at);
-        if (wrote != (ssize_t)sizeof zeros) {
+    for (uint64_t at = 0; at < bytes; at += sizeof msy_disk_zeros) {
+        ssize_t wrote = pwrite(fd, msy_disk_zeros, sizeof msy_disk_zeros, (off_t)at);
+        if (wrote != (ssize_t)sizeof msy_disk_zeros) {
             return wrote < 0 ? errno : ENOSPC;
         }
     }

@@ -9,6 +9,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* One block of zeros, for filling files. */
+enum { MSY_DISK_ZEROS_BYTES = 4096 };
+extern const uint8_t msy_disk_zeros[MSY_DISK_ZEROS_BYTES];
+
 /* True if the file is on btrfs, which needs new room for every write unless this is turned off. */
 bool msy_disk_copies(int fd);
 /* Makes btrfs write an empty file in place from now on. If this fails, the file only needs more

@@ -28,7 +28,7 @@ enum journal_kind { JOURNAL_PUT = 1, JOURNAL_DEL = 2, JOURNAL_APPEND = 3 };
 /* The file grows by this many blocks at a time. */
 enum { JOURNAL_GROW_BLOCKS = 64 };
 
-static const uint8_t journal_zeros[MSY_JOURNAL_BLOCK_BYTES];
+_Static_assert(sizeof msy_disk_zeros == MSY_JOURNAL_BLOCK_BYTES, "blocks are filled from it");
 
 static uint64_t journal_blocks(uint64_t bytes)
 {
@@ -66,10 +66,10 @@ static bool journal_grow(struct msy_journal *journal, uint64_t bytes)
     union {
         const uint8_t *read;
         void *any;
-    } zeros = {.read = journal_zeros};
+    } zeros = {.read = msy_disk_zeros};
     struct iovec blocks[JOURNAL_GROW_BLOCKS];
     for (int i = 0; i < JOURNAL_GROW_BLOCKS; i++) {
-        blocks[i] = (struct iovec){zeros.any, sizeof journal_zeros};
+        blocks[i] = (struct iovec){zeros.any, sizeof msy_disk_zeros};
     }
     while (journal->file_bytes < bytes) {
         ssize_t wrote =
@@ -174,8 +174,8 @@ meshsync_status msy_journal_write(struct msy_journal *journal)
         return MESHSYNC_OK;
     }
     /* Overwrite the record with zeros, so that it cannot take effect after a crash. */
-    return journal_put(journal, journal_zeros, sizeof journal_zeros) ? MESHSYNC_E_RESOURCE
-                                                                     : MESHSYNC_E_IO;
+    return journal_put(journal, msy_disk_zeros, sizeof msy_disk_zeros) ? MESHSYNC_E_RESOURCE
+                                                                       : MESHSYNC_E_IO;
 }
 
 void msy_journal_trim(struct msy_journal *journal)

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/buf.h"
+#include "store/disk.h"
 #include "store/lmdb_store.h"
 
 void msy_lmdb_root_keep(const struct msy_lmdb_txn *txn, struct msy_lmdb_root *kept)
@@ -101,12 +102,11 @@ int msy_lmdb_look_again(struct msy_lmdb_store *store)
 
 int msy_lmdb_root_why(const struct msy_lmdb_root *kept, int result)
 {
-    static const uint8_t page[4096];
     struct stat file;
     if (result != EIO || kept->len == 0 || fstat(kept->fd, &file) != 0) {
         return result;
     }
-    ssize_t wrote = pwrite(kept->fd, page, sizeof page, file.st_size);
+    ssize_t wrote = pwrite(kept->fd, msy_disk_zeros, sizeof msy_disk_zeros, file.st_size);
     int errno_value = errno;
     /* If this fails, the extra page does no harm. */
     (void)!ftruncate(kept->fd, file.st_size);
@@ -114,7 +114,7 @@ int msy_lmdb_root_why(const struct msy_lmdb_root *kept, int result)
         return errno_value == ENOSPC || errno_value == EDQUOT || errno_value == EFBIG ? errno_value
                                                                                       : EIO;
     }
-    return wrote < (ssize_t)sizeof page ? ENOSPC : EIO;
+    return wrote < (ssize_t)sizeof msy_disk_zeros ? ENOSPC : EIO;
 }
 
 uint64_t msy_lmdb_txn_id(const struct msy_store_txn *txn)
