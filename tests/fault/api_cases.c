@@ -683,7 +683,15 @@ static meshsync_status case_peer_at(struct api_world *world)
 {
     meshsync_peer_info info = {.size = sizeof info};
     world->deep = true;
-    meshsync_status status = meshsync_peer_at(world->nodes[0], 0, &info);
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    meshsync_status status = meshsync_space_refusal(world->spaces[0], &refusal, &world->error);
+    if (status == MESHSYNC_OK) {
+        assert_string_equal(meshsync_refusal_name(refusal.reason), "none");
+        status = meshsync_peer_at(world->nodes[0], 0, &info);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_peer_refusal_at(world->nodes[0], info.id, 0, &refusal);
+    }
     return status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
@@ -863,7 +871,8 @@ const struct api_case api_cases[] = {
      case_bundle},
     {"meshsync_peer_add meshsync_peer_remove", case_peers},
     {"meshsync_peer_add", case_dial},
-    {"meshsync_peer_at", case_peer_at},
+    {"meshsync_peer_at meshsync_peer_refusal_at meshsync_space_refusal meshsync_refusal_name",
+     case_peer_at},
     {"meshsync_member_at", case_member_at},
     {"meshsync_wait", case_sync},
     {"meshsync_wait_peer", case_wait_peer},
