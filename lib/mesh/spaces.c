@@ -576,9 +576,9 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
     if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE) {
         status = spaces_judge(mesh, txn, link, channel, space, false);
     }
-    /* A joining node serves nobody until it has caught up, and its ticket may expire meanwhile. */
-    if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE &&
-        (!open.grant || (space->joining && !msy_channel_is(channel, MSY_WAY_OUT)))) {
+    /* A joining node may serve nobody until it has caught up, and its ticket may expire meanwhile.
+     * So the peer gets its member record first. */
+    if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE && (!open.grant || space->joining)) {
         status = msy_introduce_send(mesh, txn, link, channel, space);
     }
     if (status == MESHSYNC_OK && (!open.grant || msy_refusals_noted(txn, space))) {
