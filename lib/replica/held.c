@@ -8,6 +8,7 @@
 
 #include <stdio.h>
 
+#include "base/date.h"
 #include "base/error.h"
 #include "replica/common.h"
 
@@ -29,33 +30,14 @@ uint64_t msy_held_until(struct msy_replica *replica, uint32_t space, const struc
     return held != NULL && held->seq <= tip->seq ? held->until_ms : 0;
 }
 
-enum { HELD_DATE_BYTES = 40 };
-
-/* Unix time in words: 2026-05-01T07:30:00Z. */
-static void held_date(uint64_t unix_ms, char text[HELD_DATE_BYTES])
-{
-    enum { DAYS_400_YEARS = 146097, DAYS_TO_MARCH_0 = 719468 };
-    const uint64_t seconds = unix_ms / 1000;
-    const uint64_t day = seconds / 86400 + DAYS_TO_MARCH_0; /* Years that begin in March. */
-    const uint64_t of_era = day % DAYS_400_YEARS;
-    const uint64_t year = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
-    const uint64_t of_year = of_era - (365 * year + year / 4 - year / 100);
-    const uint64_t month = (5 * of_year + 2) / 153;
-    (void)snprintf(text, HELD_DATE_BYTES, "%04u-%02u-%02uT%02u:%02u:%02uZ",
-                   (unsigned)((year + day / DAYS_400_YEARS * 400 + (month > 9 ? 1 : 0)) % 10000),
-                   (unsigned)(month > 9 ? month - 9 : month + 3),
-                   (unsigned)(of_year - (153 * month + 2) / 5 + 1), (unsigned)(seconds / 3600 % 24),
-                   (unsigned)(seconds / 60 % 60), (unsigned)(seconds % 60));
-}
-
 /* Once for each chain: whose it is, and until when. */
 static void held_name(struct msy_replica *replica, const struct msy_held *held,
                       struct msy_replica_effect *effect)
 {
-    char date[HELD_DATE_BYTES];
+    char date[MSY_DATE_TEXT_BYTES];
     uint8_t device[32];
     if (msy_replica_device(replica, held->space, &held->actor, device) == MESHSYNC_OK) {
-        held_date(held->until_ms, date);
+        (void)msy_date_format(held->until_ms - held->until_ms % 1000, date);
         (void)msy_fail(&effect->error, MESHSYNC_E_CLOCK,
                        "changes of device %02x%02x%02x%02x are held until %s: its clock was ahead",
                        device[0], device[1], device[2], device[3], date);

@@ -3,12 +3,13 @@
 
 #include <stdio.h>
 
+#include "base/date.h"
 #include "base/error.h"
 #include "secure/claim.h"
 #include "state/device_name.h"
 #include "state/ruling.h"
 
-enum { REFUSAL_ROW_BYTES = 1 + 32 + 8 + 16 + 8 + 8, REFUSAL_DAY_MS = 86400000 };
+enum { REFUSAL_ROW_BYTES = 1 + 32 + 8 + 16 + 8 + 8 };
 
 const char *msy_refusal_text(int32_t reason)
 {
@@ -154,22 +155,14 @@ bool msy_refusal_outranks(const struct msy_access *signer, const struct msy_acce
 
 /* ---- This device ---- */
 
-/* The day is one of the Gregorian calendar (after Howard Hinnant, days_to_civil). */
 void msy_refusal_by(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
                     uint64_t at_ms, char text[MSY_REFUSAL_BY_BYTES])
 {
     char name[MSY_DEVICE_WORDS_BYTES];
-    const uint64_t days = at_ms / REFUSAL_DAY_MS + 719468;
-    const uint64_t era = days / 146097;
-    const uint64_t of_era = days % 146097;
-    const uint64_t year = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
-    const uint64_t of_year = of_era - (365 * year + year / 4 - year / 100);
-    const uint64_t month = (5 * of_year + 2) / 153; /* From March. */
-    const uint64_t shown = month < 10 ? month + 3 : month - 9;
-    (void)snprintf(text, MSY_REFUSAL_BY_BYTES, " by %s on %04u-%02u-%02u",
+    char date[MSY_DATE_TEXT_BYTES];
+    (void)snprintf(text, MSY_REFUSAL_BY_BYTES, " by %s on %.10s",
                    msy_device_words(txn, space, device, name),
-                   (unsigned)(year + era * 400 + (shown <= 2 ? 1 : 0)), (unsigned)shown,
-                   (unsigned)(of_year - (153 * month + 2) / 5 + 1));
+                   msy_date_format(at_ms - at_ms % MSY_DAY_MS, date));
 }
 
 struct refusal_self {
