@@ -51,7 +51,14 @@ static int write_check(struct write_run *run, meshsync_status status)
         return CLI_EXIT_DONE;
     }
     meshsync_space_info info = {.size = sizeof info};
+    meshsync_refusal refusal = {.size = sizeof refusal};
     meshsync_error error;
+    if (status == MESHSYNC_E_NOT_FOUND &&
+        meshsync_space_refusal(run->space, &refusal, &error) == MESHSYNC_OK &&
+        refusal.reason > MESHSYNC_REFUSAL_NOT_SYNCED) {
+        return cli_fail(run->ctx, status, "there is no collection '%s' here, and %s",
+                        run->collection, refusal.message);
+    }
     if (status == MESHSYNC_E_NOT_FOUND &&
         meshsync_space_get_info(run->space, &info, &error) == MESHSYNC_OK && info.joined == 0) {
         return cli_fail(run->ctx, status,

@@ -82,6 +82,7 @@ class Scene:
         self.knows(node, reason)
         self.says(node, 0, text, "status")
         self.says(node, 1, text, "wait", "s", "--peers", "1", *QUICK)
+        self.says(node, 1, text, "put", "s", "c", "k", "v")
         self.do(node, "collection", "s", "own", "--type", "register")
         self.says(node, 1, text, "put", "s", "own", "k", "v", "--ack", "1", *QUICK)
         node.kill()
