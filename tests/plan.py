@@ -373,7 +373,8 @@ def tsan_tests(context, prefixes=("",)):
                 "fault/test_pages", "conform/test_store_upgrade", "fault/test_situations",
                 "fault/test_load", "fault/test_shrink", "unit/api/test_place")
     single = tuple("tsan " + prefix for prefix in SINGLE_THREADED)
-    return [job for job in tests("tsan", prefixes, 1200, tsan_wrapper(), effort=0.2, **LESS)(context)
+    jobs = tests("tsan", prefixes, 1200, tsan_wrapper(), effort=0.2, **LESS)(context)
+    return [job for job in jobs
             if not job.name.endswith(left_out) and not job.name.startswith(single)]
 
 

@@ -3,7 +3,7 @@
 """Runs the randomized tests with new seeds, in rounds: simulated meshes, the laws, fault injection,
 kills of the real binary, the Python model and the fuzzers. With two hours or more it first runs in
 full everything that a campaign only samples. It stops when the hours are over or on a signal, and
-exits with 1 if anything failed. A seed that finds a bug becomes a case of the test that found it."""
+exits with 1 if anything failed. A seed that finds a bug becomes a fixed case of its test."""
 
 import argparse
 import os

@@ -226,8 +226,8 @@ meshsync_peer_refusal_at(meshsync_node *node, const uint8_t peer[MESHSYNC_NODE_I
  * that time out give the same message.
  *
  * Commits fail with MESHSYNC_E_REFUSED once the device has verified its removal, or has lost the
- * membership that its ticket gave it. In all other cases they succeed, the first one logs a warning,
- * and they reach other devices once this one is admitted.
+ * membership that its ticket gave it. In all other cases they succeed, the first one logs a
+ * warning, and they reach other devices once this one is admitted.
  *
  * @threads Any. Reads the store.
  * @since 0.3

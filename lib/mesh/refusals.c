@@ -71,7 +71,7 @@ bool msy_refusals_noted(struct msy_store_txn *txn, const struct msy_mesh_space *
     meshsync_bytes row;
     return msy_store_get(txn, MSY_TABLE_SPACES,
                          msy_key_space(key, space->number, MSY_SPACE_ROW_REFUSAL),
-                         &row) == MESHSYNC_OK;
+                         &row) != MESHSYNC_E_NOT_FOUND;
 }
 
 /* Is the peer's reason about this device, rather than about what the peer itself lacks? */

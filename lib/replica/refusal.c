@@ -22,12 +22,15 @@ static meshsync_status refusal_store(struct msy_replica *replica, struct msy_spa
     struct msy_refusal_note old;
     meshsync_refusal now = {.size = sizeof now};
     meshsync_status status = msy_refusal_read(replica->txn, space->number, &old);
+    const bool damaged = status == MESHSYNC_E_STORE_CORRUPT; /* The new note replaces it. */
+    status = damaged ? MESHSYNC_OK : status;
     if (status == MESHSYNC_OK && old.seq != 0) {
         status = msy_refusal_now(replica, space, &now);
     }
     const bool proven =
         now.reason == MESHSYNC_REFUSAL_REMOVED && now.direction == MESHSYNC_REFUSED_HERE;
-    const bool same = old.reason == note->reason && old.basis == note->basis && old.seq == 0;
+    const bool same =
+        !damaged && old.reason == note->reason && old.basis == note->basis && old.seq == 0;
     if (status != MESHSYNC_OK || proven || (same && note->seq == 0)) {
         return status;
     }

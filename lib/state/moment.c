@@ -43,13 +43,12 @@ static meshsync_status moment_genesis(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
 }
 
-static meshsync_status moment_too_early(meshsync_status status, uint64_t ms, uint64_t created_ms,
-                                        meshsync_error *error)
+static meshsync_status moment_too_early(uint64_t ms, uint64_t created_ms, meshsync_error *error)
 {
     char given[MSY_DATE_TEXT_BYTES];
     char created[MSY_DATE_TEXT_BYTES];
     return msy_fail(
-        error, status, "%s is before the space was created at %s: %s",
+        error, MESHSYNC_E_INVALID, "%s is before the space was created at %s: %s",
         msy_date_format(ms - ms % 1000, given), msy_date_format(created_ms, created),
         ms < MOMENT_SECONDS_MAX
             ? "\"time:\" takes Unix milliseconds, not seconds"
@@ -64,7 +63,7 @@ meshsync_status msy_moment_check_bound(struct msy_store_txn *txn, uint32_t space
     /* The first day of 1970 is a deliberate "from the start", as in time:0. */
     const bool suspect = strict || (ms > MSY_DAY_MS && ms < MOMENT_SECONDS_MAX);
     return status == MESHSYNC_OK && suspect && ms + MSY_DAY_MS < genesis.ms
-               ? moment_too_early(MESHSYNC_E_INVALID, ms, genesis.ms, error)
+               ? moment_too_early(ms, genesis.ms, error)
                : status;
 }
 
@@ -139,18 +138,16 @@ static meshsync_status moment_check(struct msy_store_txn *txn, uint32_t space, u
     struct moment_genesis genesis;
     uint32_t number = space - 1;
     meshsync_status status = moment_genesis(txn, space, &genesis, error);
-    if (status != MESHSYNC_OK || genesis.lsn == 0) {
+    if (status != MESHSYNC_OK) {
         return status;
     }
     if (ms < genesis.ms) {
-        status = msy_since_check(txn, space, MSY_FLOORS_ANY, lsn, NULL);
-        /* If the founder's clock was ahead, later changes can have earlier timestamps. */
-        if (status == MESHSYNC_OK && lsn >= genesis.lsn) {
-            return status;
-        }
-        /* Release 0.2 already refused this time in a compacted space, so that status stays. */
-        return moment_too_early(status == MESHSYNC_OK ? MESHSYNC_E_INVALID : status, ms, genesis.ms,
-                                error);
+        /* A compacted space reports from when it has history. And if the founder's clock was ahead,
+         * later changes can have earlier timestamps. */
+        status = msy_since_check(txn, space, MSY_FLOORS_ANY, lsn, error);
+        return status != MESHSYNC_OK || lsn >= genesis.lsn
+                   ? status
+                   : moment_too_early(ms, genesis.ms, error);
     }
     status = msy_history_next_space(txn, &number, &row);
     const uint64_t created_lsn = row.created_lsn;

@@ -117,8 +117,7 @@ meshsync_status msy_refusal_read(struct msy_store_txn *txn, uint32_t space,
         note->seq = msy_get_be64(row.data + 57);
         note->at_ms = msy_get_be64(row.data + 65);
     }
-    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
-                                                                                : status;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_refusal_write(struct msy_store_txn *txn, uint32_t space,

@@ -26,7 +26,7 @@ struct msy_refusal_note {
     uint64_t at_ms;
 };
 
-/* A missing or damaged row gives an empty note. */
+/* A missing row gives an empty note. */
 meshsync_status msy_refusal_read(struct msy_store_txn *txn, uint32_t space,
                                  struct msy_refusal_note *note);
 /* An empty note deletes the row. */

@@ -38,7 +38,7 @@ def wrong_tags():
 
 
 def lost_lines(release):
-    """Accepting a new interface must not hide a break. Structs may grow, since they carry a size."""
+    """Accepting a new interface must not hide a break. Structs carry a size, so they may grow."""
     for golden in ("symbols", "status", "layout"):
         current = set(read(f"{ROOT}/tests/abi/{golden}.golden").splitlines())
         for line in read(f"{source_tree(release)}/tests/abi/{golden}.golden").splitlines():

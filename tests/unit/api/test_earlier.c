@@ -90,9 +90,7 @@ static void test_versions(void **state)
     API_FAILS(MESHSYNC_E_FORGOTTEN, meshsync_snapshot_open_at(one->space, old, &snapshot, &error));
     API_FAILS(MESHSYNC_E_FORGOTTEN, meshsync_diff_open(one->space, old, NULL, NULL, &diff, &error));
     API_FAILS(MESHSYNC_E_FORGOTTEN, meshsync_tag_create(one->space, "t", old, NULL, NULL, &error));
-    API_FAILS(MESHSYNC_E_INVALID,
-              meshsync_snapshot_open_at(one->space, "2020-01-01", &snapshot, &error));
-    assert_int_equal(meshsync_snapshot_open_at(one->space, old, &snapshot, &error),
+    assert_int_equal(meshsync_snapshot_open_at(one->space, "2020-01-01", &snapshot, &error),
                      MESHSYNC_E_FORGOTTEN);
     /* The time that the words name is a version that can be read. */
     const char *named = strstr(error.message, "only from ");
@@ -176,7 +174,7 @@ static void test_tags_at_newcomers(void **state)
     API_OK(meshsync_tag_check(space, "v1", &report, &error));
     assert_memory_equal(report.digest, report.expected, sizeof report.digest);
     API_FAILS(MESHSYNC_E_FORGOTTEN, meshsync_snapshot_open_at(space, old, &snapshot, &error));
-    API_FAILS(MESHSYNC_E_INVALID,
+    API_FAILS(MESHSYNC_E_FORGOTTEN,
               meshsync_snapshot_open_at(space, "2020-01-01", &snapshot, &error));
     assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
     api_remove(folder);
