@@ -89,7 +89,10 @@ static int files_open_input(struct cli_context *ctx, const char *name)
     if (process->in_fd < 0 || fstat(process->in_fd, &about) != 0) {
         return files_fail(ctx, name, errno);
     }
-    return S_ISDIR(about.st_mode) ? files_is_directory(ctx, MESHSYNC_E_IO, name) : CLI_EXIT_DONE;
+    /* Each command keeps the exit code that it has had for a directory since 0.1. */
+    const meshsync_status status =
+        ctx->command->handler == cmd_import ? MESHSYNC_E_INVALID : MESHSYNC_E_IO;
+    return S_ISDIR(about.st_mode) ? files_is_directory(ctx, status, name) : CLI_EXIT_DONE;
 }
 
 static int files_refuse_terminal(struct cli_context *ctx, const char *name, int fd)

@@ -159,6 +159,8 @@ COMMANDS = {
             "decimal": Option(",", ".", "!", data="key;value;type\nk1;1,234;float\n"),
             "skip-lines": Option("2", "1", "some", data="key,value\nk2,x\nkey,value\nk1,x\n"),
             "comment": Option("#", "%", data="key,value\n#k2,x\n%k3,x\nk1,x\n"),
+            "quote": Option("none", "double", "single", data='key,value\nk1,"x"\n'),
+            "short-rows": Option(data="key,value\nk1\n"),
             "spreadsheet": Option(data='key,value\nk1,"=""007"""\n'),
             "replace": Option(data="key,value\nk1,x\nk1,y\n"),
             "list": Option("a", "b", "c", base="import s r - --format json --key id",
