@@ -22,6 +22,7 @@ struct copies {
     uint8_t *marks;               /* One for each of its ops. */
     struct msy_vector vector;     /* Of the CLEAR at hand. */
     struct msy_request request;
+    bool erased; /* The space has an erasure. */
 };
 
 static meshsync_status copies_covered(const struct copies *at, const struct msy_ref *ref, bool *is)
@@ -213,7 +214,8 @@ static meshsync_status copies_reach(struct copies *at, uint64_t *from)
     struct msy_store_txn *txn = at->replica->txn;
     struct msy_erased erased;
     meshsync_status status = msy_erased_init(&erased, at->replica->alloc, txn, at->space->number);
-    *from = erased.next != 0 ? at->space->copies_lsn : UINT64_MAX;
+    at->erased = erased.next != 0;
+    *from = at->erased ? at->space->copies_lsn : UINT64_MAX;
     while (status == MESHSYNC_OK && erased.next >= at->space->copies_lsn) {
         struct msy_back_said said = {.kind = MSY_OP_ERASE};
         uint64_t unseen = UINT64_MAX;
@@ -297,6 +299,7 @@ meshsync_status msy_erasure_copies(struct msy_replica *replica, struct msy_space
     msy_back_fini(&at.own);
     space->copies_lsn = status == MESHSYNC_OK ? 0 : space->copies_lsn;
     /* A later batch tries again when the damage is repaired. */
-    status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+    const bool repairs = at.erased || msy_store_doubted(replica->store) == space->number;
+    status = status == MESHSYNC_E_STORE_CORRUPT && repairs ? MESHSYNC_OK : status;
     return status == MESHSYNC_OK && replica->lsn_last != last ? copies_settle(&at) : status;
 }

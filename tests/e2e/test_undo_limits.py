@@ -91,6 +91,19 @@ def reader(checks, place):
     checks.that(answer.code == 5 and "may not write" in answer.err, "a reader is refused", answer)
 
 
+def unsynced(checks, place):
+    """A device that has not synced yet does not know when the space was created."""
+    founder, node = create(place, "inviter"), place.node("unsynced")
+    node.run("space", "join", "-", data=founder.run("space", "invite", "s").out)
+    node.run("collection", "s", "c", "--type", "register")
+    node.run("put", "s", "c", "bread", "3")
+    for words in (("undo", "s", "--to"), ("scan", "s", "c", "--at"), ("tag", "s", "v1", "--at")):
+        answer = node.run(*words, "time:1700000000")
+        checks.that(answer.code != 0 and "came to the space later" in answer.err,
+                    f"{words[0]} refuses a time before the device joined", answer)
+    checks.equal(node.run("get", "s", "c", "bread").out.strip(), "3", "the local write stays")
+
+
 def test(checks):
     with Place("undo-limits") as place:
         erased(checks, place, "early", undo_first=True)
@@ -98,6 +111,7 @@ def test(checks):
         erased(checks, place, "unprivileged", undo_first=False, role="writer")
         guard(checks, place)
         reader(checks, place)
+        unsynced(checks, place)
 
 
 if __name__ == "__main__":
