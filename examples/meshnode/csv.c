@@ -3,8 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "held.h"
 #include "inputs.h"
 
+const char csv_too_wide[] = "the record has more than 524,288 fields, which is the limit";
 static const char csv_too_long[] = "the field is longer than 32 MiB, or memory ran out";
 
 void csv_reader_init(struct csv_reader *reader, struct byte_reader *in, char separator)
@@ -17,17 +19,17 @@ void csv_reader_fini(struct csv_reader *reader)
     for (size_t i = 0; i < reader->fields_cap; i++) {
         text_fini(&reader->fields[i]);
     }
-    free(reader->fields);
+    held_free(reader->fields, reader->fields_cap * sizeof *reader->fields);
     reader->fields = NULL;
 }
 
-/* The next field of the record, empty; NULL: no memory, or too many. */
+/* The next field of the record, empty; NULL: no memory. */
 static struct text *csv_field(struct csv_reader *reader)
 {
     if (reader->fields_count == reader->fields_cap) {
         size_t cap = reader->fields_cap == 0 ? 16 : reader->fields_cap * 2;
         struct text *fields =
-            cap <= CSV_FIELDS_MAX ? realloc(reader->fields, cap * sizeof *fields) : NULL;
+            held_resize(reader->fields, reader->fields_cap * sizeof *fields, cap * sizeof *fields);
         if (fields == NULL) {
             return NULL;
         }
@@ -67,12 +69,14 @@ static const char *csv_quoted(struct csv_reader *reader, struct text *field, boo
     do {
         const int byte = byte_take(reader->in);
         if (byte == BYTES_END) {
-            return "the file ends inside a quoted field";
+            return "the file ends inside a quoted field; if quotes are ordinary text, add --quote "
+                   "none";
         }
         if (!text_push(field, (char)byte)) {
             return csv_too_long;
         }
         open = open != (byte == '"');
+        reader->multiline = reader->multiline || byte == '\n' || byte == '\r';
         *plain = *plain && !csv_at_end(reader, byte);
     } while (open || byte_peek(reader->in) == '"');
     return NULL;
@@ -96,7 +100,7 @@ static const char *csv_read_field(struct csv_reader *reader, struct text *field)
             return csv_too_long;
         }
     }
-    if (byte_peek(reader->in) != '"') {
+    if (reader->literal || byte_peek(reader->in) != '"') {
         return csv_rest(reader, field);
     }
     const size_t opening = field->len;
@@ -115,16 +119,22 @@ static const char *csv_read_field(struct csv_reader *reader, struct text *field)
      * may be a badly quoted one instead, except between tabs, where most writers never quote. */
     return plain && (reader->separator == '\t' || field->data[field->len - 1] != '"')
                ? NULL
-               : "text follows a closing quote; write a quote inside a quoted field as \"\"";
+               : "text follows a closing quote; write a quote inside a quoted field as \"\", or "
+                 "add --quote none if quotes are ordinary text";
 }
 
 static int csv_record(struct csv_reader *reader, const char **wrong)
 {
     reader->fields_count = 0;
+    reader->multiline = false;
     for (;;) {
+        if (reader->fields_count == CSV_FIELDS_MAX) {
+            *wrong = csv_too_wide;
+            return -1;
+        }
         struct text *field = csv_field(reader);
         if (field == NULL) {
-            *wrong = "the record has more than 4,096 fields, or memory ran out";
+            *wrong = HELD_WORDS;
             return -1;
         }
         if (reader->spaced && reader->fields_count > 1 && byte_peek(reader->in) == ' ') {
@@ -177,6 +187,16 @@ bool csv_blank(const struct csv_reader *reader, size_t from)
     for (size_t i = from; i < reader->fields_count; i++) {
         if (reader->fields[i].len > 0 &&
             !cell_is(reader->fields[i].data, reader->fields[i].len, "")) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool csv_pad(struct csv_reader *reader, size_t count)
+{
+    while (reader->fields_count < count) {
+        if (csv_field(reader) == NULL) {
             return false;
         }
     }

@@ -2,14 +2,16 @@
 /*
  * Finds the header of a table and its separator. The header names the columns that the import needs
  * and fits the record below it; everything above it is a title. Where the lines above could be a
- * table themselves, the result is "ambiguous" and the user decides.
+ * table themselves, or a line below could be the header as well, the user decides.
  */
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "inputs.h"
 
 enum {
+    LAYOUT_NEAR_ROWS = 8, /* Records below a header within which weak signs of another one count. */
     LAYOUT_SURE_ROWS = 40,   /* Records below a header after which no better one is expected. */
     LAYOUT_TABLE_ROWS = 1000 /* Consecutive records of one width that cannot all be titles. */
 };
@@ -19,15 +21,20 @@ struct layout_record {
     const uint8_t *text; /* As written, without the line ending; points into the buffer. */
     size_t len;
     uint64_t line;
-    uint64_t above; /* Records before it. */
-    size_t count;   /* Fields. */
-    size_t filled;  /* Fields that are not blank. */
-    size_t used;    /* Fields up to the last of those. */
-    bool names;     /* It has all wanted columns. */
-    bool spaced;    /* A space follows every separator, as in prose. */
-    bool comment;   /* It looks like a comment. */
-    bool excluded;  /* --comment says that it is one. */
-    bool gap;       /* A blank line is directly above it. */
+    uint64_t above;   /* Records before it. */
+    size_t count;     /* Fields. */
+    size_t filled;    /* Fields that are not blank. */
+    size_t used;      /* Fields up to the last of those. */
+    uint64_t numbers; /* Bit i % 64: field i is a number, date or time. */
+    uint64_t hash;    /* Of the fields that are not blank, ignoring case; only with names. */
+    int key;          /* Position of the first wanted column. */
+    bool names;       /* It has all wanted columns. */
+    bool exact;       /* The first of them is spelled as wanted, including its case. */
+    bool too_wide;    /* It has more than CSV_FIELDS_MAX fields. */
+    bool spaced;      /* A space follows every separator, as in prose. */
+    bool comment;     /* It looks like a comment. */
+    bool excluded;    /* --comment says that it is one. */
+    bool gap;         /* A blank line is directly above it. */
 };
 
 /* A pass over the buffered input with one separator. */
@@ -50,6 +57,7 @@ struct layout_trial {
     enum layout_rank rank;
     uint64_t below;             /* Records seen below the header, without comments. */
     bool settled;               /* More input would not change the header. */
+    bool pinned;                /* The user chose the header. */
     bool commented;             /* As in struct csv_layout. */
     uint64_t excluded_line;     /* Of an excluded record with the names, or 0. */
     struct layout_record table; /* Start of the largest run of records of one width. */
@@ -90,6 +98,36 @@ static void layout_scan_init(struct layout_scan *scan, const struct byte_reader 
 {
     *scan = (struct layout_scan){.wanted = wanted, .in = byte_ahead(in), .whole = in->ended};
     csv_reader_init(&scan->csv, &scan->in, separator);
+    scan->csv.literal = wanted->literal;
+}
+
+/* Digits and punctuation only. */
+static bool layout_is_number(const struct text *field)
+{
+    bool digit = false;
+    for (size_t i = 0; i < field->len; i++) {
+        const uint8_t byte = (uint8_t)field->data[i];
+        if (byte >= 0x80 || isalpha(byte) != 0) {
+            return false;
+        }
+        digit = digit || isdigit(byte) != 0;
+    }
+    return digit;
+}
+
+/* FNV-1a, equal for a header and its repetition in another case or with other quotes. */
+static uint64_t layout_hash(const struct csv_reader *csv)
+{
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+    for (size_t i = 0; i < csv->fields_count; i++) {
+        const char *text = csv->fields[i].data != NULL ? csv->fields[i].data : "";
+        const size_t len = cell_trim(&text, csv->fields[i].len);
+        for (size_t k = 0; len > 0 && k <= len; k++) {
+            const int byte = k < len ? tolower((uint8_t)text[k]) : 0;
+            hash = (hash ^ (uint64_t)byte) * UINT64_C(0x100000001b3);
+        }
+    }
+    return hash;
 }
 
 static void layout_measure(const struct layout_scan *scan, struct layout_record *record)
@@ -103,11 +141,18 @@ static void layout_measure(const struct layout_scan *scan, struct layout_record 
         if (field->len > 0 && !cell_is(field->data, field->len, "")) {
             record->filled++;
             record->used = i + 1;
+            record->numbers |= layout_is_number(field) ? UINT64_C(1) << (i % 64) : 0;
         }
         record->spaced = record->spaced && (i == 0 || (field->len > 0 && field->data[0] == ' '));
     }
-    record->names = csv_column(csv->fields, csv->fields_count, names[0]) >= 0 &&
+    record->key = csv_column(csv->fields, csv->fields_count, names[0]);
+    record->names = record->key >= 0 &&
                     (names[1] == NULL || csv_column(csv->fields, csv->fields_count, names[1]) >= 0);
+    if (record->names) {
+        const char *key = csv->fields[record->key].data;
+        record->exact = key != NULL && strstr(key, names[0]) != NULL;
+        record->hash = layout_hash(csv);
+    }
 }
 
 /* Reads the record that starts here. A comment or a malformed record counts as one line, so that a
@@ -135,6 +180,7 @@ static bool layout_read(struct layout_scan *scan, struct layout_record *record)
         return false;
     }
     layout_measure(scan, record);
+    record->too_wide = wrong == csv_too_wide;
     if (got < 0 || (record->comment && !record->names)) {
         scan->single_until = in->at > scan->single_until ? in->at : scan->single_until;
         in->at = line_end;
@@ -187,22 +233,37 @@ static ptrdiff_t layout_prefix(const struct layout_record *first, const struct l
     return (ptrdiff_t)at;
 }
 
-/* Both have the wanted names: is the first only a title that mentions them? */
+/* Is it written like a sentence, where the other record is not? */
+static bool layout_is_prose(const struct layout_record *record, const struct layout_record *other)
+{
+    return (record->comment && record->len > 1 && record->text[1] == ' ') ||
+           (record->spaced && !other->spaced);
+}
+
+/* Both have the wanted names: is the first certainly a title that mentions them? */
 static bool layout_supersedes(const struct layout_record *first, const struct layout_record *next)
 {
     const ptrdiff_t prefix = layout_prefix(first, next);
     if (prefix == 0) {
         return false; /* The header is repeated. */
     }
-    const bool remark = first->comment && (prefix > 0 || (first->len > 1 && first->text[1] == ' '));
-    return remark || !layout_fits(first, next) || (first->spaced && !next->spaced);
+    const bool quotes_header = first->comment && prefix > 0 &&
+                               isalnum(first->text[prefix - 1]) == 0 &&
+                               next->filled >= first->filled;
+    const bool wider = next->used > first->count || next->filled > first->filled + 1;
+    const bool remark = layout_is_prose(first, next) && next->numbers == 0 &&
+                        (next->key != first->key || next->count < first->count);
+    return quotes_header || wider || remark;
 }
 
-static void layout_consider(struct layout_trial *trial, const struct layout_record *record)
+static void layout_consider(struct layout_trial *trial, const struct layout_record *record,
+                            bool pinned)
 {
     const struct layout_record *header = &trial->header;
-    if (record->names && (trial->rank == RANK_NONE || layout_supersedes(header, record))) {
+    if (record->names &&
+        (trial->rank == RANK_NONE || (!trial->pinned && layout_supersedes(header, record)))) {
         trial->header = *record;
+        trial->pinned = pinned && record->above == 0;
         trial->rank = RANK_POSSIBLE;
         trial->below = 0;
         return;
@@ -234,7 +295,8 @@ static struct layout_trial layout_try(const struct byte_reader *in, const struct
     layout_scan_init(&scan, in, wanted, separator);
     while (!trial.settled && layout_next(&scan, &record)) {
         if (record.excluded) {
-            trial.excluded_line = record.names ? record.line : trial.excluded_line;
+            const bool chosen = wanted->pinned && trial.excluded_line == in->line;
+            trial.excluded_line = record.names && !chosen ? record.line : trial.excluded_line;
             continue;
         }
         /* Of several comments, only the last can be a header. */
@@ -252,7 +314,7 @@ static struct layout_trial layout_try(const struct byte_reader *in, const struct
             trial.table_size = size;
             trial.table_end_line = record.line;
         }
-        layout_consider(&trial, &record);
+        layout_consider(&trial, &record, wanted->pinned);
     }
     csv_reader_fini(&scan.csv);
     return trial;
@@ -281,6 +343,67 @@ static struct layout_record layout_rival(const struct byte_reader *in,
     csv_reader_fini(&scan.csv);
     rival.line = apart ? 0 : rival.line;
     return rival;
+}
+
+/* Is the record text above columns of numbers, or set apart from the lines above it? */
+static bool layout_heads_rows(const struct layout_scan *at, const struct layout_record *record,
+                              bool first)
+{
+    struct layout_scan scan;
+    struct layout_record row;
+    uint64_t numbers = record->numbers == 0 ? UINT64_MAX : 0;
+    bool apart = record->gap && (first || record->numbers == 0);
+    int rows = 0;
+    layout_scan_init(&scan, &at->in, at->wanted, at->csv.separator);
+    scan.whole = at->whole;
+    while (rows < LAYOUT_NEAR_ROWS && layout_next(&scan, &row)) {
+        apart = apart && (rows > 0 || !row.gap); /* Not in a double-spaced table. */
+        numbers &= row.numbers;
+        rows++;
+    }
+    csv_reader_fini(&scan.csv);
+    return apart || (rows > 1 && numbers != 0);
+}
+
+/* Both have the wanted names: does the first look like a title beside the second? */
+static bool layout_is_title(const struct layout_record *first, const struct layout_record *next)
+{
+    const bool label = first->filled == 2 && first->key > 0 && next->key != first->key;
+    return label || first->numbers != 0 || (next->exact && !first->exact) ||
+           next->count < first->count || layout_is_prose(first, next);
+}
+
+/* Looks below the header for a record that names the wanted columns too. Most are rows that happen
+ * to contain a column's name. True: *other may be the real header. Otherwise it is a row that
+ * resembles one, or its line is 0. */
+static bool layout_contested(const struct byte_reader *in, const struct csv_wanted *wanted,
+                             const struct layout_trial *trial, struct layout_record *other)
+{
+    const struct layout_record *header = &trial->header;
+    struct layout_record record;
+    struct layout_scan scan;
+    size_t used = header->used; /* The most of any record so far. */
+    bool contested = false;
+    *other = (struct layout_record){.line = 0};
+    layout_scan_init(&scan, in, wanted, trial->separator);
+    while (!trial->pinned && !contested && layout_next(&scan, &record)) {
+        if (record.line <= header->line || record.excluded) {
+            continue;
+        }
+        const uint64_t below = record.above - header->above;
+        const bool repeated = record.hash == header->hash && header->filled > 1;
+        if (record.names && !repeated) {
+            const bool text = record.numbers == 0 && record.filled == record.used;
+            const bool near = text && below <= LAYOUT_NEAR_ROWS;
+            contested = record.used > used || (near && layout_is_title(header, &record)) ||
+                        (below <= LAYOUT_SURE_ROWS && record.filled >= header->filled &&
+                         layout_heads_rows(&scan, &record, below == 1));
+            *other = contested || (near && other->line == 0) ? record : *other;
+        }
+        used = record.used > used ? record.used : used;
+    }
+    csv_reader_fini(&scan.csv);
+    return contested;
 }
 
 /* Lists the fields of a record for a message. */
@@ -363,6 +486,7 @@ static struct csv_layout layout_decide(const struct byte_reader *in,
     if (best->rank == RANK_NONE) {
         layout.header = widest->excluded_line != 0 ? CSV_HEADER_COMMENTED : CSV_HEADER_MISSING;
         layout.line = widest->excluded_line != 0 ? widest->excluded_line : widest->table.line;
+        layout.header = widest->table.too_wide ? CSV_HEADER_TOO_WIDE : layout.header;
         layout.separator = widest->separator;
         layout_columns(&layout, in, &widest->table, widest->separator);
         return layout;
@@ -378,7 +502,13 @@ static struct csv_layout layout_decide(const struct byte_reader *in,
         layout.header = CSV_HEADER_AMBIGUOUS;
         layout.other_line = rival.line;
         layout_columns(&layout, in, &rival, other->separator);
+        return layout;
     }
+    if (layout_contested(in, wanted, best, &rival)) {
+        layout.header = CSV_HEADER_CONTESTED;
+        layout_columns(&layout, in, &rival, best->separator);
+    }
+    layout.other_line = rival.line;
     return layout;
 }
 
@@ -394,7 +524,11 @@ struct csv_layout csv_layout_find(struct byte_reader *in, const struct csv_wante
         const bool table = widest.table_rows >= LAYOUT_TABLE_ROWS && widest.table.count > 1 &&
                            !widest.table.spaced;
         if (best.settled || table || in->ended || want >= CSV_TITLES_BYTES_MAX) {
-            return layout_decide(in, wanted, &best, &widest);
+            struct csv_layout layout = layout_decide(in, wanted, &best, &widest);
+            if (layout.header == CSV_HEADER_MISSING && !table && !in->ended) {
+                layout.header = CSV_HEADER_TOO_FAR;
+            }
+            return layout;
         }
     }
 }

@@ -63,7 +63,6 @@ static int import_commit(struct import *import, int32_t ack)
     }
     const meshsync_commit_options options = {
         .size = sizeof options,
-        .timeout_ms = import->ack.timeout_ms,
         .ack = ack,
         .mass = cli_given(&import->ctx->args, CLI_OPT_MASS) ? 1 : 0};
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -218,6 +217,7 @@ static int import_json(struct import *import)
         code = import_fail(import, MESHSYNC_E_INVALID, wrong);
     }
     import->marked = bytes.source.marked;
+    import->list_unused = items.list != NULL && !items.list_found;
     item_reader_fini(&items);
     byte_reader_fini(&bytes);
     return code;
@@ -320,6 +320,10 @@ static int import_check(struct cli_context *ctx, const char *format)
         strcmp(format, "csv") != 0) {
         return cli_usage(ctx, "--skip-lines and --comment go with csv, and this is %s", format);
     }
+    if ((cli_given(args, CLI_OPT_QUOTE) || cli_given(args, CLI_OPT_SHORT_ROWS)) &&
+        strcmp(format, "csv") != 0) {
+        return cli_usage(ctx, "--quote and --short-rows go with csv, and this is %s", format);
+    }
     if (cli_given(args, CLI_OPT_LIST) && strcmp(format, "json") != 0) {
         return cli_usage(ctx, "--list goes with json, and this is %s", format);
     }
@@ -347,6 +351,22 @@ static void import_warn(const struct import *import)
     }
     if (import->marked && import->encoding != NULL) {
         cli_warn(ctx, "--encoding has no effect: the first bytes of the file show its encoding");
+    }
+    if (import->list_unused) {
+        cli_warn(ctx, "--list has no effect: the file is one array, not an object with lists");
+    }
+    if (import->header_like_line != 0) {
+        cli_warn(ctx,
+                 "line %" PRIu64 " resembles a header but was imported as a row; if it is the "
+                 "header, import the file with --skip-lines %" PRIu64,
+                 import->header_like_line, import->header_like_line - 1);
+    }
+    if (import->merged_line != 0) {
+        cli_warn(ctx,
+                 "line %" PRIu64
+                 ": lines that look like rows were imported as one quoted field; --quote none "
+                 "reads them as rows, --quote double confirms the field",
+                 import->merged_line);
     }
     if (import->commented_rows > 0) {
         cli_warn(

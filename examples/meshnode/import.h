@@ -20,13 +20,16 @@ struct import {
     uint64_t line_committed;   /* Everything up to this line is committed. */
     uint64_t line;             /* Of the row at hand. */
     uint64_t rows, txns, bytes;
-    uint64_t replaced;       /* Rows that took the place of others, with --replace. */
-    uint64_t titles;         /* Records above the names of the columns, or with these again. */
-    uint64_t commented_rows; /* Rows that look like comments, below a header with comments. */
-    bool marked;             /* The input shows its own encoding. */
-    bool untyped;            /* A table without a type column: every field is text. */
-    bool progress_open;      /* The terminal shows a progress line without its newline. */
-    bool sums;               /* The last row looks like sums of the others. */
+    uint64_t replaced;         /* Rows that took the place of others, with --replace. */
+    uint64_t titles;           /* Records above the names of the columns, or with these again. */
+    uint64_t commented_rows;   /* Rows that look like comments, below a header with comments. */
+    uint64_t header_like_line; /* Of a row that resembles a header, or 0. */
+    uint64_t merged_line;      /* Of the first quoted field whose lines look like rows, or 0. */
+    bool list_unused;          /* The JSON is an array, so --list had nothing to choose. */
+    bool marked;               /* The input shows its own encoding. */
+    bool untyped;              /* A table without a type column: every field is text. */
+    bool progress_open;        /* The terminal shows a progress line without its newline. */
+    bool sums;                 /* The last row looks like sums of the others. */
     char unread[CSV_COLUMNS_BYTES]; /* Columns that have no place in the collection. */
     uint64_t begin_ms, shown_ms;
 };

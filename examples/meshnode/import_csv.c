@@ -29,6 +29,9 @@ struct table {
     const char *comments[CLI_GIVEN_MAX + 1]; /* Of --comment, ended by NULL. */
     uint64_t skip_lines;
     uint64_t header_line;
+    bool short_rows;                                      /* Rows may omit their last fields. */
+    bool quote_given;                                     /* The user has said what quotes mean. */
+    bool literal;                                         /* They are ordinary characters. */
     bool commented;                                       /* There are comments above the header. */
     char words[2 * CELL_WORDS_BYTES + CSV_COLUMNS_BYTES]; /* Room for what is wrong. */
 };
@@ -42,29 +45,75 @@ static void table_fini(struct table *table)
     csv_reader_fini(&table->csv);
 }
 
+/* Appends the name of a column; seen holds the earlier ones. An error message on failure. */
+static const char *table_name(struct table *table, const struct text *field, json_t *seen)
+{
+    const char *text = field->data != NULL ? field->data : "";
+    const size_t len = cell_trim(&text, field->len);
+    char *name = strndup(text, len);
+    if (name == NULL) {
+        return "out of memory";
+    }
+    table->names[table->count++] = name;
+    if (len > 0 && json_object_get(seen, name) != NULL) {
+        (void)snprintf(table->words, sizeof table->words,
+                       "the header names a column twice: '%.64s'", name);
+        return table->words;
+    }
+    return json_put(seen, name, json_null()) ? NULL : "out of memory";
+}
+
 /* Takes the names of the record at hand. Words on failure. */
 static const char *table_names(struct table *table)
 {
     const struct csv_reader *csv = &table->csv;
+    json_t *seen = json_object();
     table->names = calloc(csv->fields_count, sizeof *table->names);
-    if (table->names == NULL) {
-        return "out of memory";
+    const char *wrong = seen == NULL || table->names == NULL ? "out of memory" : NULL;
+    for (size_t i = 0; wrong == NULL && i < csv->fields_count; i++) {
+        wrong = table_name(table, &csv->fields[i], seen);
+    }
+    json_decref(seen);
+    return wrong;
+}
+
+/* A stray quote at the start of a field merges all rows up to the next one. Tab-separated files
+ * often have no quoting, so such a record is refused there, unless export wrote the table.
+ * Elsewhere it is valid RFC 4180 and gets a warning. An error message, or NULL. */
+static const char *table_check_quotes(struct table *table)
+{
+    const struct csv_reader *csv = &table->csv;
+    size_t fields = 0; /* Of the current line, if quotes were text. */
+    size_t lines = 0;
+    size_t full = 0;
+    size_t exact = 0;
+    if (table->quote_given || !csv->multiline) {
+        return NULL;
     }
     for (size_t i = 0; i < csv->fields_count; i++) {
-        const char *name = csv->fields[i].data != NULL ? csv->fields[i].data : "";
-        size_t len = cell_trim(&name, csv->fields[i].len);
-        table->names[i] = strndup(name, len);
-        if (table->names[i] == NULL) {
-            return "out of memory";
-        }
-        table->count++;
-        for (size_t k = 0; k < i && len > 0; k++) {
-            if (strcmp(table->names[i], table->names[k]) == 0) {
-                (void)snprintf(table->words, sizeof table->words,
-                               "the header names a column twice: '%.64s'", table->names[i]);
-                return table->words;
+        const struct text *field = &csv->fields[i];
+        const bool last = i + 1 == csv->fields_count;
+        fields++;
+        for (size_t k = 0; k < field->len + (last ? 1 : 0); k++) {
+            const char byte = k < field->len ? field->data[k] : '\n';
+            const bool empty = k > 0 && k < field->len &&
+                               (field->data[k - 1] == '\r' || field->data[k - 1] == '\n');
+            if (byte == csv->separator) {
+                fields++;
+            } else if ((byte == '\n' || byte == '\r') && !empty) {
+                lines++;
+                full += fields >= table->count || table->short_rows ? 1 : 0;
+                exact += fields == table->count ? 1 : 0;
+                fields = 1;
             }
         }
+    }
+    if (csv->separator == '\t' && table->roles[TABLE_TYPE] < 0 && full > 1) {
+        return "a field starts with a quote that closes on a later line, and those lines look like "
+               "rows: add --quote none if they are rows, or --quote double if they are one field";
+    }
+    if (exact == lines && table->import->merged_line == 0) {
+        table->import->merged_line = csv->line;
     }
     return NULL;
 }
@@ -110,10 +159,25 @@ static const char *table_no_header(struct table *table, const struct csv_layout 
                        "(line %" PRIu64 "): if it is the header, add --skip-lines %" PRIu64
                        " (or --comment TEXT); otherwise name one of those columns with --key",
                        layout->columns, layout->other_line, layout->line - 1);
+    } else if (layout->header == CSV_HEADER_CONTESTED) {
+        (void)snprintf(
+            table->words, sizeof table->words,
+            "this line may be the header, or a title above the columns %s in line %" PRIu64
+            ": add --skip-lines %" PRIu64 " if that is the header, or --skip-lines %" PRIu64
+            " if this is",
+            layout->columns, layout->other_line, layout->other_line - 1, layout->line - 1);
+    } else if (layout->header == CSV_HEADER_TOO_WIDE) {
+        return csv_too_wide;
+    } else if (layout->header == CSV_HEADER_TOO_FAR) {
+        (void)snprintf(table->words, sizeof table->words,
+                       "no header with the column '%.64s' ends within %d MiB, which is the limit "
+                       "of the search: "
+                       "check --key, or skip the lines above the header with --skip-lines N",
+                       key != NULL ? key : "key", CSV_TITLES_BYTES_MAX >> 20);
     } else if (layout->header == CSV_HEADER_COMMENTED) {
         (void)snprintf(table->words, sizeof table->words,
-                       "this line looks like the header, but --comment skips it: use --skip-lines "
-                       "%" PRIu64 " instead",
+                       "this line looks like the header, but --comment skips it: if it is, add "
+                       "--skip-lines %" PRIu64,
                        layout->line - 1);
     } else {
         (void)snprintf(table->words, sizeof table->words,
@@ -132,17 +196,23 @@ static const char *table_header(struct table *table, struct byte_reader *bytes,
 {
     struct import *import = table->import;
     const char *dot = strrchr(import->ctx->args.argv[2], '.');
-    const struct csv_wanted wanted = {
+    struct csv_wanted wanted = {
         .names = {import->key != NULL ? import->key : table_roles[TABLE_KEY],
                   import->key != NULL ? NULL : table_roles[TABLE_VALUE]},
         .comments = table->comments,
         .tabs = dot != NULL && (strcasecmp(dot, ".tsv") == 0 || strcasecmp(dot, ".tab") == 0),
+        .literal = table->literal,
+        .pinned = cli_given(&import->ctx->args, CLI_OPT_SKIP_LINES),
         .separator = table->style.separator};
     const char *wrong = NULL;
     while (bytes->line <= table->skip_lines && byte_peek(bytes) != BYTES_END) {
         byte_skip_line(bytes);
     }
     *layout = csv_layout_find(bytes, &wanted);
+    if (layout->header == CSV_HEADER_COMMENTED && wanted.pinned && layout->line == bytes->line) {
+        wanted.comments = NULL; /* The chosen header starts like the comments. */
+        *layout = csv_layout_find(bytes, &wanted);
+    }
     import->line = bytes->line;
     if (layout->header == CSV_HEADER_NO_MEMORY) {
         return HELD_WORDS;
@@ -156,11 +226,17 @@ static const char *table_header(struct table *table, struct byte_reader *bytes,
         byte_skip_line(bytes);
     }
     csv_reader_init(&table->csv, bytes, layout->separator);
-    table->csv.comments = table->comments;
+    table->csv.literal = table->literal;
+    table->csv.comments = wanted.comments;
     const int got = csv_reader_next(&table->csv, &wrong);
+    table->csv.comments = table->comments;
     import->line = table->csv.line;
     if (got < 0 || (got > 0 && table_find(table))) {
         return wrong;
+    }
+    if (layout->header == CSV_HEADER_TOO_FAR) {
+        layout->line = import->line;
+        return table_no_header(table, layout);
     }
     return table->skip_lines > 0 || table->comments[0] != NULL
                ? "a line that names the columns is missing: check --skip-lines and --comment"
@@ -180,7 +256,9 @@ static const char *table_begin(struct table *table, struct byte_reader *bytes)
     table->header_line = layout.line;
     table->commented = layout.commented;
     import->titles = layout.above;
+    import->header_like_line = layout.other_line;
     wrong = table_names(table);
+    wrong = wrong != NULL ? wrong : table_check_quotes(table);
     if (wrong == NULL && import->key == NULL) {
         table_unread(table);
     } else if (wrong == NULL) {
@@ -371,6 +449,7 @@ static bool table_repeats(const struct table *table)
 static const char *table_misfit(struct table *table, const char *mark)
 {
     const struct import *import = table->import;
+    const bool few = table->csv.fields_count < table->count && !table->short_rows;
     char remedy[160] = "";
     if (mark != NULL) {
         (void)snprintf(remedy, sizeof remedy, "; if it is a comment, add --comment '%s'", mark);
@@ -380,15 +459,19 @@ static const char *table_misfit(struct table *table, const char *mark)
                        "TEXT; if the separator is wrong, --separator C",
                        table->header_line);
     }
-    (void)snprintf(table->words, sizeof table->words, "the record has %zu fields, the header %zu%s",
-                   table->csv.fields_count, table->count, remedy);
+    (void)snprintf(
+        table->words, sizeof table->words, "the record has %zu fields, the header %zu%s%s%s",
+        table->csv.fields_count, table->count,
+        few ? "; if rows may omit their last fields, add --short-rows" : "",
+        table->csv.multiline ? "; if quotes are ordinary text, add --quote none" : "", remedy);
     return table->words;
 }
 
 static int table_record(struct table *table)
 {
     struct import *import = table->import;
-    const struct csv_reader *csv = &table->csv;
+    struct csv_reader *csv = &table->csv;
+    const bool few = csv->fields_count < table->count;
     const char *mark = csv_comment_mark(csv->fields[0].data, csv->fields[0].len);
     import->line = csv->line;
     if (csv_blank(csv, 0)) {
@@ -398,10 +481,15 @@ static int table_record(struct table *table)
         import->titles++;
         return CLI_EXIT_DONE;
     }
-    if (csv->fields_count < table->count || !csv_blank(csv, table->count)) {
+    if ((few && !table->short_rows) || csv->fields_count <= (size_t)table->key ||
+        !csv_blank(csv, table->count)) {
         return import_fail(import, MESHSYNC_E_INVALID, table_misfit(table, mark));
     }
-    import->commented_rows += table->commented && mark != NULL ? 1 : 0;
+    const char *wrong = table_check_quotes(table);
+    if (wrong != NULL || !csv_pad(csv, table->count)) {
+        return import_fail(import, MESHSYNC_E_INVALID, wrong != NULL ? wrong : HELD_WORDS);
+    }
+    import->commented_rows += (table->commented || few) && mark != NULL ? 1 : 0;
     json_t *row = json_object();
     (void)snprintf(table->words, sizeof table->words,
                    "a field is no valid base64url or dotted path");
@@ -439,7 +527,14 @@ static int table_options(struct table *table)
 {
     struct cli_context *ctx = table->import->ctx;
     const char *skip = cli_text(&ctx->args, CLI_OPT_SKIP_LINES);
+    const char *quote = cli_text(&ctx->args, CLI_OPT_QUOTE);
     const char *comment = NULL;
+    table->short_rows = cli_given(&ctx->args, CLI_OPT_SHORT_ROWS);
+    table->quote_given = quote != NULL;
+    table->literal = quote != NULL && strcmp(quote, "none") == 0;
+    if (quote != NULL && !table->literal && strcmp(quote, "double") != 0) {
+        return cli_usage(ctx, "--quote takes double or none, not '%s'", quote);
+    }
     if (skip != NULL && !parse_u64(skip, INT64_MAX, &table->skip_lines)) {
         return cli_usage(ctx, "--skip-lines takes a number of lines, not '%s'", skip);
     }

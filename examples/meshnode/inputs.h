@@ -51,12 +51,17 @@ struct csv_reader {
     struct byte_reader *in;
     char separator;
     bool spaced;                 /* A space after each separator belongs to it. */
+    bool literal;                /* Quotes are ordinary characters. */
     const char *const *comments; /* Prefixes of lines to skip, ended by NULL; or NULL. */
     struct text *fields; /* Owned, fields_cap of them; the first fields_count are of this record. */
     size_t fields_count, fields_cap;
-    uint64_t line; /* On which the record begins. */
+    uint64_t line;  /* On which the record begins. */
+    bool multiline; /* A quoted field of the record has a line break. */
 };
-enum { CSV_FIELDS_MAX = 4096, CSV_COLUMNS_BYTES = 256 };
+/* A value of MESHSYNC_VALUE_BYTES_MAX cannot hold more columns than this. */
+enum { CSV_FIELDS_MAX = 512 * 1024, CSV_COLUMNS_BYTES = 256 };
+/* The error for a record with more fields; it can be compared by address. */
+extern const char csv_too_wide[];
 void csv_reader_init(struct csv_reader *reader, struct byte_reader *in, char separator);
 void csv_reader_fini(struct csv_reader *reader);
 /* 1: a record; 0: the end; -1: wrong says why. Empty lines and comments are skipped. */
@@ -65,6 +70,8 @@ int csv_reader_next(struct csv_reader *reader, const char **wrong);
 bool csv_at_comment(const struct csv_reader *reader);
 /* Fields from this one on have nothing but spaces in them. */
 bool csv_blank(const struct csv_reader *reader, size_t from);
+/* Appends empty fields until the record has count of them. False: no memory. */
+bool csv_pad(struct csv_reader *reader, size_t count);
 /* Writes one field in quotes. */
 void csv_write_quoted(struct io *io, const char *data, size_t len);
 /* Writes one field, quoted where it must be between such separators. */
@@ -91,11 +98,16 @@ struct csv_wanted {
     const char *const *comments; /* As in struct csv_reader. */
     char separator;              /* The only one to try, or 0. */
     bool tabs;                   /* The name of the file suggests tabs rather than commas. */
+    bool literal;                /* As in struct csv_reader. */
+    bool pinned;                 /* The first record is the header if it has the names. */
 };
 enum csv_header {
-    CSV_HEADER_FOUND,
+    CSV_HEADER_FOUND,     /* other_line, unless 0, is a row that resembles a header. */
     CSV_HEADER_MISSING,   /* line and columns describe the likeliest header. */
     CSV_HEADER_AMBIGUOUS, /* line has the names, but may be a row below the header at other_line. */
+    CSV_HEADER_CONTESTED, /* line has the names, but may be a title above a header at other_line. */
+    CSV_HEADER_TOO_WIDE,  /* The likeliest header, at line, exceeds CSV_FIELDS_MAX. */
+    CSV_HEADER_TOO_FAR,   /* There is none within CSV_TITLES_BYTES_MAX. */
     CSV_HEADER_COMMENTED, /* Only line has the names, and it is one of the comments. */
     CSV_HEADER_NO_MEMORY
 };

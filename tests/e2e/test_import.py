@@ -3,12 +3,16 @@
 """Shows that import finds the header below any titles and comments, reads stray quotes, names the
 option that settles an ambiguous table, and refuses or reports options that cannot apply."""
 
+import os
+
 from support import Place, main
 from test_files import Files
 
 TABLE = "id,n\na,1\nb,2\n"
 ROWS = {"a": {"id": "a", "n": "1"}, "b": {"id": "b", "n": "2"}}
 COLUMN = {"a": {"id": "a"}, "b": {"id": "b"}}
+MERGED = 'id\tn\na\t"Weird Al\nb\t2\nc\t5"\n'
+WIDE = {**{f"c{i}": "1" for i in range(20000)}, "id": "a"}
 
 # Lines above a header, whatever its width.
 TITLES = ("Report\n", "Report\nSecond line\nThird line\n", "Report, draft\nBy Ada, Bob\n",
@@ -61,6 +65,62 @@ TABLES = (
     ("quotation first", 'id,n\na,"Big" screen\n', (), item('"Big" screen')),
     ("quotations between tabs", 'id\tn\na\t"x" or "y"\n', (), item('"x" or "y"')),
     ("badly quoted", 'id,n\na,"say "hi""\n', (), "closing quote"),
+    # A title that contains the key's name.
+    ("padded title with the name", "Id,Oslo,\n,,\nid,n,m\na,1,2\n", (), "--skip-lines 2 if that"),
+    ("the name alone, padded", "Id,\n" + TABLE, (), "--skip-lines 1 if that"),
+    ("label and number", "id,2024\nid,n\na,x\n", (), "--skip-lines 1 if that"),
+    ("label and name", "Sorted by,id\nid,n\na,x\n", (), "--skip-lines 0 if this"),
+    ("title in another case", "ID,Oslo\nid,n\na,x\n", (), "--skip-lines 1 if that"),
+    ("title above a gap", "id,Oslo\n\nid,n\na,x\n", (), "--skip-lines 2 if that"),
+    ("title above numbers", "id,Oslo\nBy,Ada\n" + TABLE, (), "--skip-lines 2 if that"),
+    ("title wider than the header", "By,id,rising\n" + TABLE, (), "--skip-lines 1 if that"),
+    ("long title block", "id,Oslo,\n" + "x,y,\n" * 60 + "id,n,m\n", (), "--skip-lines 61 if that"),
+    ("title above one column", "ID\nSubtitle\nid\na\n", (), "--skip-lines 2 if that"),
+    ("title, skipped", "Sorted by,id\n" + TABLE, ("--skip-lines", "1"), ROWS),
+    ("line 1, insisted on", "x,id\nid,a\n", ("--skip-lines", "0"), {"a": {"x": "id", "id": "a"}}),
+    # A row that contains it.
+    ("key that is the name", "id,n\nid,5\n", (), {"id": {"id": "id", "n": "5"}}),
+    ("the same with text", "id,n\nid,x\na,1\n", (), {"id": {"id": "id", "n": "x"}, **item("1")}),
+    ("value that is the name", "id,n\na,id\n", (), item("id")),
+    ("unnamed first column", ",id\n0,id\n", (), {"id": {"": "0", "id": "id"}}),
+    ("header repeated in quotes", 'id,n\na,1\n\n"ID","N"\nb,2\n', (), ROWS),
+    ("header like a comment", "# of items,id\n3,Id\n", (), {"Id": {"# of items": "3", "id": "Id"}}),
+    ("the same above text", "# of items,id\nthree,Id\n", (), "--skip-lines 0 if this"),
+    ("header like prose", "n, id\n1,id\n", (), {"id": {"n": "1", "id": "id"}}),
+    ("short row with the name", "id,n,m\nid,1\na,2\n", (), "--short-rows"),
+    # Quotes that would merge rows.
+    ("stray quotes between tabs", MERGED, (), "--quote none if"),
+    ("the same with CRLF", MERGED.replace("\n", "\r\n"), (), "--quote none if"),
+    ("the same in a middle column", 'id\tn\tm\na\t"x\t1\nb\t5"\t2\n', (), "--quote none if"),
+    ("the same in the header", 'id\t"n\na\t5"\nb\t2\n', (), "--quote none if"),
+    ("the same in short rows", 'id\tn\tm\na\t"x\nb\t5"\n', ("--short-rows",), "--quote none if"),
+    ("quotes as text", MERGED, ("--quote", "none"),
+     {**item('"Weird Al'), "b": ROWS["b"], "c": {"id": "c", "n": '5"'}}),
+    ("quotes as quotes", MERGED, ("--quote", "double"), item("Weird Al\nb\t2\nc\t5")),
+    ("two lines between tabs", 'id\tn\na\t"x\r\ny"\n', (), item("x\r\ny")),
+    ("quote that never closes", 'id\tn\na\t"x\nb\t2\n', (), "--quote none"),
+    ("quote that closes early", 'id\tn\na\t"x\nb\t5" disk\n', (), "--quote none"),
+    # Short rows.
+    ("short row", "id,n\na\n", (), "--short-rows"),
+    ("short rows, accepted", "id,n\nb,2\na\n", ("--short-rows",), {**ROWS, **item("")}),
+    ("short row without its key", "n,id\n1\n", ("--short-rows",), "1 fields"),
+    ("long row", "id,n\na,1,2\n", ("--short-rows",), "3 fields"),
+    ("comments that start like the header", "# x\n#n\tid\tm\n1\ta\n# end\n",
+     ("--short-rows", "--comment", "#", "--skip-lines", "1"),
+     {"a": {"#n": "1", "id": "a", "m": ""}}),
+    # Width.
+    ("wide header", "Title\n" + ",".join(WIDE) + "\n" + ",".join(WIDE.values()), (), {"a": WIDE}),
+    ("too wide", "x," * 524288 + "id\n", (), "more than 524,288 fields"),
+    ("skipped line in a code page", b"caf\xe9\n" + TABLE.encode(), ("--skip-lines", "1"),
+     "--encoding"),
+)
+
+# The name of a file, its text, options, and a part of the warning.
+WARNINGS = (
+    ("x.csv", "id,n\nid,x\na,y\n", (), "line 2 resembles a header"),
+    ("x.csv", MERGED.replace("\t", ","), (), "line 2: lines that look like rows"),
+    ("x.csv", "id,n\n# note\n", ("--short-rows",), "imported as data: 1"),
+    ("x.json", '[{"id":1}]', ("--list", "nope"), "--list has no effect"),
 )
 
 
@@ -77,10 +137,21 @@ def test(checks):
             files.check(what, place.write("x.csv", data), ("--key", "id", *options), wanted)
         files.check("one column of a .tsv", place.write("x.tsv", "Title\nid\na, b\n"),
                     ("--key", "id"), {"a, b": {"id": "a, b"}})
-        for option in (("--skip-lines", "1"), ("--comment", "#")):
+        for option in (("--skip-lines", "1"), ("--comment", "#"), ("--quote", "none"),
+                       ("--short-rows",)):
             files.check(f"{option} with jsonl", place.write("x.jsonl", "{}"), option, "with csv")
         for line, says in (("// rows", "no comments"), ('{"key":"a","value":NaN}', "no NaN")):
             files.check(line, place.write("x.jsonl", line), (), says)
+
+        files.check("export between tabs",
+                    place.write("x.tsv", 'key\tvalue\ttype\nk\t"a\tb\nc\td"\tstring\n'), (),
+                    {"k": "a\tb\nc\td"})
+        os.mkdir(place.path("folder.csv"))
+        files.check("a directory", place.path("folder.csv"), (), "is a directory")
+        for name, data, options, says in WARNINGS:
+            answer = node.run("import", "s", "values", place.write(name, data), "--key", "id",
+                              *options)
+            checks.that(answer.code == 0 and says in answer.err, f"warning for {data!r}", answer)
 
         file = place.write("x.csv", "# one\n\nTwo\nid,n\n#a,1\n")
         answer = node.run("import", "s", "values", file, "--key", "id", "--decimal", ",")
