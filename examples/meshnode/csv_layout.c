@@ -452,6 +452,7 @@ static void layout_try_all(const struct byte_reader *in, const struct csv_wanted
     const char *separators = one[0] != '\0' ? one : wanted->tabs ? "\t,;|" : ",;\t|";
     *best = layout_try(in, wanted, separators[0]);
     *widest = *best;
+    struct layout_trial excluded = *best; /* One in which only a comment has the names, if any. */
     for (size_t i = 1; separators[i] != '\0'; i++) {
         if (memchr(ahead.chunk, separators[i], ahead.len) == NULL) {
             continue;
@@ -462,13 +463,23 @@ static void layout_try_all(const struct byte_reader *in, const struct csv_wanted
         const bool stands =
             best->settled && best->header.filled > 1 && trial.header.line > best->header.line;
         /* One column shows no separator, so it cannot speak for another than the usual one. */
-        if (!stands && trial.header.count > 1 &&
-            (trial.rank > best->rank || (trial.rank == best->rank && earlier))) {
+        const bool better = trial.rank > best->rank || (trial.rank == best->rank && earlier);
+        const bool chosen = best->pinned && best->header.count > 1;
+        if (!stands && trial.header.count > 1 && (chosen == trial.pinned ? better : trial.pinned)) {
             *best = trial;
+        }
+        if (trial.rank == RANK_NONE && trial.excluded_line != 0) {
+            excluded = trial;
         }
         if (trial.table_size > widest->table_size) {
             *widest = trial;
         }
+    }
+    /* A header that --comment skips is likelier than a row split at the wrong separator. */
+    if (best->rank == RANK_MISFIT && !best->pinned && excluded.rank == RANK_NONE &&
+        excluded.excluded_line != 0) {
+        *best = excluded;
+        *widest = excluded;
     }
 }
 

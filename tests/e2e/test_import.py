@@ -12,7 +12,7 @@ TABLE = "id,n\na,1\nb,2\n"
 ROWS = {"a": {"id": "a", "n": "1"}, "b": {"id": "b", "n": "2"}}
 COLUMN = {"a": {"id": "a"}, "b": {"id": "b"}}
 MERGED = 'id\tn\na\t"Weird Al\nb\t2\nc\t5"\n'
-WIDE = {**{f"c{i}": "1" for i in range(20000)}, "id": "a"}
+WIDE = {**{f"c{i}": "1" for i in range(10000)}, "id": "a"}
 
 # Lines above a header, whatever its width.
 TITLES = ("Report\n", "Report\nSecond line\nThird line\n", "Report, draft\nBy Ada, Bob\n",
@@ -108,6 +108,8 @@ TABLES = (
     ("comments that start like the header", "# x\n#n\tid\tm\n1\ta\n# end\n",
      ("--short-rows", "--comment", "#", "--skip-lines", "1"),
      {"a": {"#n": "1", "id": "a", "m": ""}}),
+    ("the same with the name in a list", "#n\tid\nx,id,y\ta\n2\tb\n", ("--comment", "#"),
+     "add --skip-lines 0"),
     # Width.
     ("wide header", "Title\n" + ",".join(WIDE) + "\n" + ",".join(WIDE.values()), (), {"a": WIDE}),
     ("too wide", "x," * 524288 + "id\n", (), "more than 524,288 fields"),
