@@ -109,6 +109,10 @@ static void access_print(struct cli_context *ctx, const meshsync_access *access)
     if (access->name[0] != '\0') {
         io_printf(&ctx->io, "  (%s)", access->name);
     }
+    const char *why = strrchr(access->words, '"'); /* The explanation follows the space's name. */
+    if (access->reason == MESHSYNC_ACCESS_CLOSED && why != NULL && strncmp(why, "\": ", 3) == 0) {
+        io_printf(&ctx->io, "  [%s]", why + 3);
+    }
     if (access->withdrawn != 0) {
         io_text(&ctx->io, "  [withdrawn ticket: revoke it or grant it a role]");
     }

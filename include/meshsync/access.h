@@ -40,7 +40,7 @@ typedef enum meshsync_access_reason {
     MESHSYNC_ACCESS_DECIDED = 7,  /**< An administrator decided what it may do. */
     MESHSYNC_ACCESS_REMOVED = 8,  /**< An administrator removed it. */
     MESHSYNC_ACCESS_LET_IN = 9,   /**< A member let it in by a ticket for a number of devices. */
-    MESHSYNC_ACCESS_CLOSED = 10   /**< Whoever made its ticket may not invite any more. */
+    MESHSYNC_ACCESS_CLOSED = 10   /**< Its ticket has not admitted it; `words` says why. */
 } meshsync_access_reason;
 
 /** Bytes of the words in a meshsync_access, with their final zero. */
@@ -346,7 +346,8 @@ typedef struct meshsync_invite {
     uint64_t rights;                         /**< What these may do. */
     uint64_t own;                            /**< 1: for devices of the maker's own. */
     uint64_t open;                           /**< 1: it lets devices in. 0: it has ended, was used
-                                                  up, or its maker may no longer invite. */
+                                                  up, or its maker may not invite or could not
+                                                  when it made it. */
 } meshsync_invite;
 
 /**

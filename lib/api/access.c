@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "api/check.h"
+#include "state/refusal.h"
 #include "state/state.h"
 
 enum {
@@ -43,8 +44,31 @@ static const char *access_verbs(uint64_t rights, char *words, size_t size)
     return len > 0 ? words : "do nothing";
 }
 
-static void access_why(struct msy_store_txn *txn, uint32_t space, const meshsync_access *access,
-                       char *words, size_t size)
+/* Why a valid ticket has not admitted its holder, as an enum meshsync_refusal_reason. */
+static int32_t access_closed(struct msy_store_txn *txn, const meshsync_space *space,
+                             const uint8_t ticket[32])
+{
+    struct msy_judge *judge = NULL;
+    struct msy_ruling_invite invite;
+    int32_t reason = MESHSYNC_REFUSAL_PENDING;
+    if (msy_spaces_borrow_judge(space->node, txn, space->number, &judge) != MESHSYNC_OK ||
+        judge == NULL || msy_ruling_invite(txn, space->number, ticket, &invite) != MESHSYNC_OK) {
+        reason = MESHSYNC_REFUSAL_TICKET_UNKNOWN;
+    } else if (invite.withdrawn) {
+        reason = MESHSYNC_REFUSAL_TICKET_WITHDRAWN;
+    } else if (!msy_guests_authorized(judge, ticket)) {
+        reason = MESHSYNC_REFUSAL_INVITER;
+    } else if (invite.expires_ms != 0 && msy_node_unix_ms(space->node) > invite.expires_ms) {
+        reason = MESHSYNC_REFUSAL_TICKET_EXPIRED;
+    } else if (msy_judge_used(judge, ticket) >= invite.uses) {
+        reason = MESHSYNC_REFUSAL_TICKET_USED_UP;
+    }
+    msy_spaces_return_judge(space->node);
+    return reason;
+}
+
+static void access_why(struct msy_store_txn *txn, const meshsync_space *space,
+                       const meshsync_access *access, char *words, size_t size)
 {
     static const uint8_t nobody[MESHSYNC_NODE_ID_BYTES];
     static const char *const reasons[] = {
@@ -58,7 +82,6 @@ static void access_why(struct msy_store_txn *txn, uint32_t space, const meshsync
         [MESHSYNC_ACCESS_DECIDED] = "an administrator decided so",
         [MESHSYNC_ACCESS_REMOVED] = "an administrator removed it",
         [MESHSYNC_ACCESS_LET_IN] = "a member let it in",
-        [MESHSYNC_ACCESS_CLOSED] = "whoever made its ticket may not invite any more",
     };
     static const char *const decided[] = {
         [MESHSYNC_ACCESS_DECIDED] = "decided so",
@@ -68,15 +91,18 @@ static void access_why(struct msy_store_txn *txn, uint32_t space, const meshsync
     char who[MSY_DEVICE_WORDS_BYTES];
     if (access->reason == MESHSYNC_ACCESS_INVITED &&
         memcmp(access->inviter, nobody, sizeof nobody) != 0) {
-        (void)msy_device_words(txn, space, access->inviter, who);
+        (void)msy_device_words(txn, space->number, access->inviter, who);
         (void)snprintf(words, size, "it joined with a ticket of %s%s", who,
                        access->rights == ACCESS_ALL ? ", which gives all rights" : "");
         return;
     }
-    (void)snprintf(words, size, "%s", reasons[access->reason]);
+    (void)snprintf(words, size, "%s",
+                   access->reason == MESHSYNC_ACCESS_CLOSED
+                       ? msy_refusal_text(access_closed(txn, space, access->ticket))
+                       : reasons[access->reason]);
     if (access->decided_ms != 0 && access->reason >= MESHSYNC_ACCESS_DECIDED &&
         access->reason <= MESHSYNC_ACCESS_LET_IN) {
-        (void)msy_device_words(txn, space, access->author, who);
+        (void)msy_device_words(txn, space->number, access->author, who);
         (void)snprintf(words, size, "%s %s", who, decided[access->reason]);
     }
 }
@@ -86,14 +112,14 @@ static void access_say(struct msy_store_txn *txn, const meshsync_space *space,
                        const char *collection, uint64_t action, meshsync_access *access)
 {
     char device[MSY_DEVICE_WORDS_BYTES];
-    char why[MSY_DEVICE_WORDS_BYTES + 64];
+    char why[MSY_DEVICE_WORDS_BYTES + 96];
     char verbs[64];
     char where[MESHSYNC_NAME_BYTES_MAX + 16] = "in";
     const char *may = access->allowed != 0 || action == 0 ? "may" : "may not";
     const char *verb =
         action != 0 ? access_verb(action) : access_verbs(access->rights, verbs, sizeof verbs);
     (void)msy_device_words(txn, space->number, access->device, device);
-    access_why(txn, space->number, access, why, sizeof why);
+    access_why(txn, space, access, why, sizeof why);
     if (collection != NULL && action != MESHSYNC_ACTION_TAG && action != MESHSYNC_ACTION_INVITE) {
         (void)snprintf(where, sizeof where, "in \"%s\" of", collection);
     }

@@ -70,8 +70,12 @@ static meshsync_status invites_check(const meshsync_space *space, const struct i
     /* A joining device does not know its rights yet. If it lacks them, its ticket admits nobody. */
     if (!facts->row.joining &&
         (!facts->now.member || (!wish->own && (facts->now.actions & MSY_ACTION_INVITE) == 0))) {
-        return msy_fail(error, MESHSYNC_E_REFUSED, "this device may not invite others to \"%s\"",
-                        space->name);
+        meshsync_refusal refusal = {.size = sizeof refusal};
+        const bool out = !facts->now.member &&
+                         msy_wait_refusal(space->node, space->number, &refusal) == MESHSYNC_OK;
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "this device may not invite others to \"%s\": %s", space->name,
+                        out ? refusal.message : "ask an administrator for that right");
     }
     return MESHSYNC_OK;
 }
@@ -175,7 +179,8 @@ meshsync_status msy_invites_make(meshsync_space *space, const struct msy_invite_
 /* ---- Looking at them ---- */
 
 /* Counts the devices that an invitation admitted. *last_ms: the latest timestamp of their member
- * records; 0 for a limited ticket, whose guests do not depend on its end. */
+ * records; 0 for a limited ticket, whose guests do not depend on its end. invite->open becomes 0 if
+ * its maker lacks the invite right or lacked it then, and otherwise 1. */
 static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn *txn,
                                     meshsync_invite *invite, uint64_t *last_ms)
 {
@@ -183,6 +188,7 @@ static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn 
     struct msy_judge *judge = NULL;
     struct msy_judge *made = NULL;
     meshsync_status status = msy_spaces_borrow_judge(node, txn, space->number, &judge);
+    invite->open = judge == NULL || msy_guests_authorized(judge, invite->id);
     if (status == MESHSYNC_OK && judge == NULL) { /* Version 1 has no cached judge. */
         status = msy_judge_new(&node->alloc, txn, space->number, NULL, NULL, &made);
         judge = made;
@@ -222,16 +228,16 @@ static meshsync_status invites_show(meshsync_space *space, struct msy_store_txn 
     if (row.joining && maker.why != MSY_ACCESS_REMOVED &&
         memcmp(found.author, node->id, sizeof found.author) == 0) {
         maker.actions = MSY_ACTIONS_ALL; /* Not known yet, so the ticket may well admit. */
+        invite->open = 1;
     }
     msy_wipe(&row, sizeof row);
     invite->made_ms = found.made_ms;
     invite->expires_ms = found.expires_ms;
     invite->rights = found.actions & maker.actions;
     invite->own = found.own ? 1 : 0;
-    invite->open = !found.withdrawn &&
+    invite->open = invite->open != 0 && !found.withdrawn &&
                    (found.expires_ms == 0 || invites_now_ms(node) <= found.expires_ms) &&
-                   (found.uses == 0 || invite->used < found.uses) && maker.actions != 0 &&
-                   (found.own || (maker.actions & MSY_ACTION_INVITE) != 0);
+                   (found.uses == 0 || invite->used < found.uses) && maker.actions != 0;
     memcpy(invite->inviter, found.author, sizeof invite->inviter);
     return MESHSYNC_OK;
 }
@@ -303,7 +309,11 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
     }
     /* It is valid to the end of the millisecond that it names. A guest's clock may be ahead. */
     const uint64_t ago_ms = invites_now_ms(node) - 1;
-    const struct msy_invite_wish wish = {.expires_ms = last_ms > ago_ms ? last_ms : ago_ms,
+    /* A withdrawal is an invitation too. It must not admit the holders of one that was made without
+     * the invite right. */
+    const bool unauthorized = invite.open == 0 && (facts.now.actions & MSY_ACTION_INVITE) != 0;
+    const uint64_t end_ms = last_ms > ago_ms ? last_ms : ago_ms;
+    const struct msy_invite_wish wish = {.expires_ms = unauthorized ? found.made_ms - 1 : end_ms,
                                          .uses = found.uses,
                                          .actions = found.actions,
                                          .own = found.own};

@@ -74,22 +74,22 @@ static meshsync_status door_judge(struct msy_replica *replica, struct msy_space_
     const struct msy_ruling_invite *invite = &guest->invite;
     struct msy_access maker = {0};
     struct msy_access own = {0};
-    uint64_t used = 0;
+    bool open = false;
     bool same = true;
     meshsync_status status = msy_standing_now(replica, space, invite->author, &maker);
     if (status == MESHSYNC_OK) {
         status = msy_standing_now(replica, space, self, &own);
     }
     if (status == MESHSYNC_OK) {
-        used = msy_judge_used(msy_judging_latest(space), guest->key);
+        const struct msy_judge *judge = msy_judging_latest(space);
+        open = msy_guests_authorized(judge, guest->key) &&
+               msy_judge_used(judge, guest->key) < invite->uses;
     }
     if (status == MESHSYNC_OK && invite->own) {
         status = door_same_owner(replica, space->number, self, invite->author, &same);
     }
-    const bool maker_may =
-        maker.member && (invite->own || (maker.actions & MSY_ACTION_INVITE) != 0);
     const bool own_may = own.member && (invite->own || (own.actions & MSY_ACTION_INVITE) != 0);
-    guest->may = maker_may && own_may && same && used < invite->uses;
+    guest->may = open && own_may && same;
     guest->actions = invite->actions & maker.actions & own.actions;
     return status;
 }

@@ -37,7 +37,7 @@ enum msy_access_why {
     MSY_ACCESS_DECIDED = 7,  /* An administrator decided so. */
     MSY_ACCESS_REMOVED = 8,  /* An administrator put it out. */
     MSY_ACCESS_LET_IN = 9,   /* A member let it in. */
-    MSY_ACCESS_CLOSED = 10   /* The author of its invitation may not invite any more. */
+    MSY_ACCESS_CLOSED = 10   /* Its invitation was valid, but has not admitted it. */
 };
 
 struct msy_access {

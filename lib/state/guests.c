@@ -315,6 +315,12 @@ bool msy_guests_ticket(const struct msy_judge *judge, const uint8_t device[32],
     return true;
 }
 
+bool msy_guests_authorized(const struct msy_judge *judge, const uint8_t invite[32])
+{
+    const struct judge_ticket *ticket = msy_judge_ticket(judge, invite);
+    return ticket != NULL && ticket->made != 0 && msy_fold_opens(judge->fold, ticket->made - 1);
+}
+
 uint64_t msy_guests_count(const struct msy_judge *judge, const uint8_t invite[32],
                           uint64_t *last_ms)
 {

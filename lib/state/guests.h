@@ -41,6 +41,9 @@ struct msy_guests_ticket {
 /* False: the device has no member record. */
 bool msy_guests_ticket(const struct msy_judge *judge, const uint8_t device[32],
                        struct msy_guests_ticket *ticket);
+/* May the maker of an invitation invite, both now and when it made it? If not, the invitation
+ * admits nobody. A later grant does not apply to the changes that its author had already seen. */
+bool msy_guests_authorized(const struct msy_judge *judge, const uint8_t invite[32]);
 /* Counts the devices that joined last with an invitation. *last_ms: the latest timestamp of any
  * member record under it. */
 uint64_t msy_guests_count(const struct msy_judge *judge, const uint8_t invite[32],
