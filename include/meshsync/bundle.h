@@ -49,6 +49,8 @@ typedef struct meshsync_bundle_info {
  * @retval MESHSYNC_E_EXISTS         The file exists already.
  * @retval MESHSYNC_E_NOT_FOUND      The file @p base does not exist.
  * @retval MESHSYNC_E_INVALID        The base belongs to another space.
+ * @retval MESHSYNC_E_REFUSED        Another device made the base, and this node knows that it was
+ *                                   removed from the space.
  * @retval MESHSYNC_E_STORE_CORRUPT  The base is damaged or is not a bundle.
  * @retval MESHSYNC_E_STORE_VERSION  A newer version made the base.
  * @retval MESHSYNC_E_FORGOTTEN      The other node lacks changes that this one has forgotten

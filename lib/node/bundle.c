@@ -377,6 +377,28 @@ static meshsync_status bundle_fill(struct bundle *bundle, meshsync_space *space,
     return status;
 }
 
+/* A bundle with another device's base is meant for that device, which must not be a removed one. */
+static meshsync_status bundle_check_maker(const struct bundle *base, const meshsync_space *space)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_access access;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, base->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_spaces_may(space->node, txn, space->number, base->info.maker, &access);
+    msy_node_end_read(txn);
+    if (status != MESHSYNC_OK) {
+        return bundle_unreadable(base, status);
+    }
+    return access.why != MSY_ACCESS_REMOVED
+               ? MESHSYNC_OK
+               : msy_fail(base->error, MESHSYNC_E_REFUSED,
+                          "the base was made by %016llx, which was removed from \"%s\": use a "
+                          "member's request, or have an administrator grant that device a role",
+                          (unsigned long long)msy_get_be64(base->info.maker), space->name);
+}
+
 meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const char *base,
                                  enum msy_bundle_content content, meshsync_bundle_info *info,
                                  meshsync_error *error)
@@ -388,6 +410,10 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
     bundle_init(&bundle, &space->node->alloc, error);
     if (base != NULL) {
         status = bundle_base(&theirs, base, space);
+        if (status == MESHSYNC_OK &&
+            memcmp(theirs.info.maker, space->node->id, sizeof theirs.info.maker) != 0) {
+            status = bundle_check_maker(&theirs, space);
+        }
     }
     if (status == MESHSYNC_OK) {
         status = msy_file_create(&bundle.file, path, space->node->options.path, error);
