@@ -122,7 +122,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_invite(meshsync_s
 /**
  * Join a space with a ticket. This works offline: data arrives once the node reaches an address of
  * the ticket, or any other member. The node may write at once; other nodes accept its changes when
- * they know the invitation.
+ * they know the invitation. If the node is still joining and has been refused
+ * (meshsync_space_refusal()), a different ticket replaces the earlier one.
  *
  * @param[in] name  Name at this node; NULL: the name in the ticket.
  *
@@ -130,6 +131,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_invite(meshsync_s
  * @retval MESHSYNC_E_INVALID      The text is not a ticket, or the ticket has expired.
  * @retval MESHSYNC_E_UNSUPPORTED  A later version made the ticket.
  * @retval MESHSYNC_E_EXISTS       This node has the space, or another space of this name.
+ * @retval MESHSYNC_E_REFUSED      This node has the space and has lost its membership, which a new
+ *                                 ticket cannot restore.
  * @retval MESHSYNC_E_CLOCK        As for meshsync_txn_commit().
  * @threads Any. Blocks on the disk.
  * @since 0.1

@@ -7,6 +7,7 @@
 #include "replica/commit.h"
 #include "replica/common.h"
 #include "replica/erase.h"
+#include "replica/refusal.h"
 #include "replica/standing.h"
 #include "secure/ticket.h"
 #include "state/state.h"
@@ -240,15 +241,46 @@ static meshsync_status spaces_apply(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
-/* A space that was left comes back by a new ticket: the data is there already. Who was not yet let
- * in when it left applies once more: the invitation was wiped, and this one may be another. */
+/* Gets the reason for which this device is refused, unless it has already joined with this ticket. */
+static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_space_state *space,
+                                      const struct msy_ticket *ticket, int32_t *reason)
+{
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    struct msy_ruling ruling;
+    uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
+    msy_sign_public(invite, ticket->invite_seed);
+    msy_ruling_init(&ruling, replica->alloc);
+    meshsync_status status = msy_ruling_read(&ruling, replica->txn, space->number,
+                                             msy_identity_public(replica->identity));
+    if (status == MESHSYNC_OK && memcmp(ruling.invite, invite, sizeof invite) != 0) {
+        status = msy_refusal_now(replica, space, &refusal);
+    }
+    msy_ruling_fini(&ruling);
+    *reason = refusal.reason;
+    return status;
+}
+
+/* Joins a space whose data is here: one that was left, or one that refuses this device's earlier
+ * ticket. A device that was never admitted writes a member record for the new ticket. */
 static meshsync_status spaces_rejoin(struct msy_replica *replica,
                                      const struct msy_replica_event *event,
                                      struct msy_space_state *space)
 {
     struct msy_tip tip;
     memset(&tip, 0, sizeof tip);
-    if (!space->row.left) {
+    int32_t reason = MESHSYNC_REFUSAL_NONE;
+    meshsync_status status =
+        space->row.left ? MESHSYNC_OK : spaces_refused(replica, space, event->ticket, &reason);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (reason >= (space->row.joining ? MESHSYNC_REFUSAL_REMOVED : MESHSYNC_REFUSAL_INVITER)) {
+        return spaces_refuse(
+            replica, event->id, MESHSYNC_E_REFUSED,
+            "this device or its inviter has lost access, and a new ticket does not "
+            "restore it: ask an administrator to grant it a role");
+    }
+    if (!space->row.left && (!space->row.joining || reason <= MESHSYNC_REFUSAL_NOT_SYNCED)) {
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS, "this space is here already");
     }
     if (event->bytes.len > 0 && !msy_bytes_equal(event->bytes, msy_key_name(space->row.name))) {
@@ -261,7 +293,7 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
     if (space->row.joining) {
         memcpy(space->row.invite_seed, event->ticket->invite_seed, sizeof space->row.invite_seed);
     }
-    meshsync_status status = msy_replica_put_row(replica, space);
+    status = msy_replica_put_row(replica, space);
     if (status == MESHSYNC_OK && space->row.joining) {
         status = spaces_apply(replica, space, event->ticket, &tip);
     }

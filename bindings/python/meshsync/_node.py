@@ -248,7 +248,8 @@ class Node(_core.Node):
         return self.space(name, create=False), key
 
     def join(self, ticket: str, name: str | None = None, *, wait: float | None = None) -> Space:
-        """Joins a space with a ticket; one that this node has joined already is returned. With
+        """Joins a space with a ticket; one that this node has joined already is returned. A new
+        ticket replaces one that was refused, and raises Refused if this device was removed. With
         `wait`, returns when its data is here, and raises Timeout after so many seconds."""
         if wait is False:
             warn("wait=False is treated as None: pass a number of seconds, or None")
@@ -263,8 +264,10 @@ class Node(_core.Node):
             known = self._joined_with(ticket)  # A program that is started again joins again.
             if known is None:
                 raise
-            left = known.info()["left"]  # Joining again keeps the name that its data has.
-            space = self._space_of(None, 2, str(ticket)) if left else known
+            space = known
+            if name is not None:  # Joining again keeps the name that its data has.
+                with contextlib.suppress(Exists):
+                    space = self._space_of(None, 2, str(ticket))
         if name is not None and name != space.name:
             warn(f"name={name!r} has no effect: this node has already joined the space as "
                  f"{space.name!r}")
