@@ -68,7 +68,8 @@ struct msy_space_state {
     uint32_t number;
     struct msy_space_row_descriptor row;
     bool erased;
-    bool warned; /* A write has logged that this device is not admitted. */
+    bool admitted; /* It stopped joining since its permissions were last evaluated. */
+    bool warned;   /* A write has logged that this device is not admitted. */
     /* Our chain: the epoch of this opening, once it has begun. */
     bool has_epoch;
     bool has_own; /* own is set: our last change in the space, of this or an earlier epoch. */

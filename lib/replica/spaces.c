@@ -397,6 +397,7 @@ meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_
         return status;
     }
     space->row.joining = false;
+    space->admitted = true;
     msy_wipe(space->row.invite_seed, sizeof space->row.invite_seed);
     msy_replica_space_changed(replica, space);
     return msy_replica_put_row(replica, space);

@@ -460,10 +460,15 @@ static meshsync_status standing_look_all(struct standing_look *look, bool renewe
                                  MSY_GUESTS_EXPECTED, self);
     }
     if (status == MESHSYNC_OK && renewed) {
-        /* What standing_joins() accepted follows from no judge: check it all on admission. */
-        look->before = member && !was_member ? NULL : before;
+        /* What standing_joins() accepted follows from no judge: check it all on admission. That
+         * also meets stubs of changes that were excluded long ago, which are no loss. */
+        const bool all =
+            member && !was_member && (look->space->row.joining || look->space->admitted);
+        look->before = all ? NULL : before;
         status = standing_look_back(look);
         look->before = before;
+        look->lost = look->lost && !all;
+        look->space->admitted = false;
     }
     if (status == MESHSYNC_OK) {
         status = standing_look_new(look);

@@ -462,6 +462,15 @@ static void test_a_decision_ends_what_was_known_as_final(void **state)
     lab_end(&lab);
 }
 
+/* A removed device compacts changes that are excluded, and is then reinstated. */
+static void test_reinstatement_raises_no_alarm(void **state)
+{
+    (void)state;
+    left_out = FINAL_ALL;
+    assert_null(play(21260344));
+    lab_end(&lab);
+}
+
 static meshsync_status kept_at(uint32_t at, struct msy_cut *cut, bool trusts)
 {
     struct msy_store_txn *txn = NULL;
@@ -554,6 +563,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_all_end_equal), cmocka_unit_test(test_each_rule_is_needed),
         cmocka_unit_test(test_a_decision_ends_what_was_known_as_final),
+        cmocka_unit_test(test_reinstatement_raises_no_alarm),
         cmocka_unit_test(test_a_proof_of_a_cut_lasts_until_a_value_goes)};
     const struct CMUnitTest upgraded[] = {cmocka_unit_test(test_all_end_equal)};
     const struct CMUnitTest starved[] = {cmocka_unit_test(test_without_memory)};
