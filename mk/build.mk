@@ -136,7 +136,7 @@ $(BENCHES): $(O)/bench/%: $(O)/obj/bench/%.o $(O)/bench/libsupport.a $(SIM_STATI
 
 $(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK) -o $@ $^ $(CMOCKA_LIBS) $(JANSSON_LIBS) $(DEP_LIBS) -lm
+	$(call say,LD)$(LINK) $(LD_TESTS) -o $@ $^ $(CMOCKA_LIBS) $(JANSSON_LIBS) $(DEP_LIBS) -lm
 
 $(TEST_PROGRAMS_CXX): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
 	@mkdir -p $(@D)

@@ -105,6 +105,9 @@ fi
 packed=-Wl,-z,pack-relative-relocs
 printf '#include <features.h>\n#if __GLIBC_PREREQ(2, 36)\nint main(void) { return 0; }\n#endif\n' |
     $cc -xc - $packed -Wl,--fatal-warnings -o /dev/null 2>/dev/null || packed=
+# Linking some 200 test programs takes half the time with gold.
+fast_linker=-fuse-ld=gold
+$cc $fast_linker -Wl,--version >/dev/null 2>&1 || fast_linker=
 
 core="libuv lmdb $msgpack libsodium libzstd"
 # shellcheck disable=SC2086
@@ -113,6 +116,7 @@ CONFIG_KEY := $(echo "$cc $pkg_config" | tr ' ' '_')
 CC_KIND := $kind
 CC_SMALLEST := $smallest
 LD_PACKED := $packed
+LD_TESTS := $fast_linker
 MSGPACK_PC := $msgpack
 UV_PRIVATE_PC := $uv_private
 DEP_CFLAGS := $(cflags_of $core)$gateways

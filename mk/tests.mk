@@ -219,6 +219,7 @@ TEST_SUPPORT := \
     tests/laws/lab_open.c \
     tests/laws/model.c \
     tests/laws/model_undo.c \
+    tests/laws/removals.c \
     tests/laws/rules.c \
     tests/laws/schedule.c \
     tests/laws/show.c \

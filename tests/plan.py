@@ -45,7 +45,7 @@ CHECK = {"MESHSYNC_SCHEDULES": 10000, "MESHSYNC_SEEDS": 300, "MESHSYNC_STEPS": 3
 LESS = {"MESHSYNC_HISTORIES": 100, "MESHSYNC_ROUTES": 24, "MESHSYNC_HISTORY_SEEDS": 5,
         "MESHSYNC_MALICE_SEEDS": 3, "MESHSYNC_FORKS_SEEDS": 2, "MESHSYNC_STORE_FAILS": 100,
         "MESHSYNC_MEETINGS": 3, "MESHSYNC_READ_FAILS": 1, "MESHSYNC_REPAIRS": 20,
-        "MESHSYNC_SINCE": 4, "MESHSYNC_BEHIND": 1000, "MESHSYNC_MESH_FAILS_STRIDE": 45,
+        "MESHSYNC_SINCE": 4, "MESHSYNC_BEHIND": 1000, "MESHSYNC_MESH_FAILS_STRIDE": 25,
         "MESHSYNC_STRIDE": 25, "MESHSYNC_DAMAGES": 60, "MESHSYNC_POWER_STATES": 60,
         "MESHSYNC_KILL_STRIDE": 60, "MESHSYNC_STEPS": 2, "MESHSYNC_DECISIONS": 100,
         "MESHSYNC_EXPIRIES": 3, "MESHSYNC_SCHEDULES": 1500, "MESHSYNC_SEEDS": 60}
@@ -70,6 +70,9 @@ SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
 # A campaign runs a fixed sample under the slowest tools; a long soak runs everything.
 ANALYSED_SHARE = 12  # One file in this many goes through the static analysers.
 TSAN_SAMPLE = ("conform/test_store_threads", "unit/api/", "unit/node/")
+# These spend their time on bulk data, in the same threads as the others.
+TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_full",
+             "unit/api/test_guard", "unit/api/test_undo")
 VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/state/", "unit/wire/")
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
@@ -380,8 +383,12 @@ def tsan_tests(context, prefixes=("",)):
 
 def build_tsan_sample(context):
     programs = [path for path in context.lines_of("tsan", "test-list")
-                if name_of(path).startswith(TSAN_SAMPLE)]
+                if name_of(path).startswith(TSAN_SAMPLE) and not path.endswith(TSAN_LONG)]
     return build("tsan", *programs).jobs(context)
+
+
+def tsan_sample(context):
+    return [job for job in tsan_tests(context, TSAN_SAMPLE) if not job.name.endswith(TSAN_LONG)]
 
 
 def fuzz(context):
@@ -467,8 +474,7 @@ PLANS = {
                                     build_tsan_sample)),
                      Stage("sanitizers, long tests, lint",
                            together(as_root, tests("plain", SIM_LONG, 900, effort=1, **CHECK),
-                                    deep_tests, swarm(4, 900), undo_with_releases,
-                                    lambda context: tsan_tests(context, TSAN_SAMPLE),
+                                    deep_tests, swarm(4, 900), undo_with_releases, tsan_sample,
                                     without(ASAN_TESTS.jobs, SIM_LONG), fuzz_replay,
                                     lint(ANALYSED_SHARE), valgrind_sample, bench_small))),
     "tests": Plan(30, BUILD_PLAIN, Stage("tests", tests("plain"))),

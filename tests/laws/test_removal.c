@@ -17,12 +17,13 @@
 
 #include <cmocka.h>
 
+#include "laws/removals.h"
 #include "laws/rules.h"
 #include "log/history.h"
 #include "log/holes.h"
+#include "replica/common.h"
 #include "state/access.h"
 #include "state/decision.h"
-#include "state/refusal.h"
 #include "tries.h"
 #include "wire/msgpack_check.h"
 
@@ -49,7 +50,6 @@ static enum flavour flavour;
 static enum rule without;
 static bool asleep[LAB_REPLICAS_MAX];
 static struct model_set unseen[RULES_CHANGES_MAX]; /* What did not count where a change was made. */
-static struct model_set removals[DEVICES];         /* The decisions that remove each device. */
 static struct lab_replica backup; /* Its store, accepted changes and identity; store NULL: none. */
 static struct {
     uint64_t decisions, refused, holes, clones, forks, restored, lies;
@@ -129,55 +129,15 @@ static uint32_t device_at(uint32_t replica)
 
 static uint32_t version_at(uint32_t at)
 {
-    struct msy_store_txn *txn = NULL;
-    struct msy_space_row_descriptor row;
-    assert_int_equal(msy_store_begin(lab.replicas[at].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_access_row(txn, lab.replicas[at].space, &row), MESHSYNC_OK);
-    msy_store_abort(txn);
-    return row.version;
+    return msy_replica_space(lab.replicas[at].machine, lab.replicas[at].space)->row.version;
 }
 
-/* Does the replica report that its device was removed? */
-static bool reports_removal(uint32_t at)
-{
-    const struct lab_replica *replica = &lab.replicas[at];
-    const struct msy_join_claim self = {.device = msy_identity_public(replica->identity)};
-    meshsync_refusal refusal = {.size = sizeof refusal};
-    struct msy_store_txn *txn = NULL;
-    struct msy_judges judges;
-    msy_judges_init(&judges, &lab.alloc, NULL);
-    assert_int_equal(msy_store_begin(replica->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_refusal_own(&judges, txn, replica->space, &self, &refusal), MESHSYNC_OK);
-    msy_store_abort(txn);
-    msy_judges_fini(&judges);
-    return refusal.reason == MESHSYNC_REFUSAL_REMOVED;
-}
-
-/* Is there a removal of the replica's device that it has not applied, by a higher rank? */
-static bool removal_is_pending(uint32_t replica, uint32_t level)
-{
-    for (uint32_t i = 0; i < lab.model.count; i++) {
-        if (model_set_has(&removals[device_at(replica)], i) &&
-            !model_set_has(&lab.replicas[replica].accepted, i)) {
-            const struct msy_fold_answer signer =
-                rules_now(rules_device(&lab, lab.model.changes[i].device));
-            if (signer.member && signer.level < level) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-/* What the device of a replica may do there now. A device also stops writing once it has seen a
- * removal whose causes it still lacks. */
+/* What the device of a replica may do there now. */
 static struct msy_fold_answer may_at(uint32_t replica)
 {
     rules_make(&lab, &lab.replicas[replica].accepted, without);
     struct msy_fold_answer answer = rules_now(device_at(replica));
-    if (answer.member && removal_is_pending(replica, answer.level) && reports_removal(replica)) {
-        answer.member = false;
-    }
+    answer.member = answer.member && !removals_block(&lab, replica, answer.level);
     rules_end();
     return answer;
 }
@@ -227,9 +187,7 @@ static void decide(uint32_t replica, uint32_t device, int actions, uint32_t leve
         lab_control_try(&lab, &lab.replicas[replica], "access",
                         msy_bytes(msy_identity_public(lab.base[device].identity), 32), &array);
     assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_REFUSED);
-    for (uint32_t i = before; i < lab.model.count && actions == OUT; i++) {
-        model_set_put(&removals[device], i);
-    }
+    removals_note(device, before, actions == OUT ? lab.model.count : before);
     reached.decisions += status == MESHSYNC_OK ? 1 : 0;
     msy_buf_fini(&array);
     msy_buf_fini(&items);
@@ -549,7 +507,7 @@ static void begin(uint64_t seed)
     flavour = (enum flavour)(seed % FLAVOURS);
     lab_begin(&lab, seed, 3 + (uint32_t)(seed / FLAVOURS % 3));
     memset(asleep, 0, sizeof asleep);
-    memset(removals, 0, sizeof removals);
+    removals_reset();
     memset(unseen, 0, sizeof unseen);
     lab.forks = flavour == COPIES;
     if (lab.version == 1) {
