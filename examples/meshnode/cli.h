@@ -135,7 +135,8 @@ enum cli_flag {
     CLI_ANY_ARGS = 32, /* args_max does not count. */
     CLI_FILE_0 = 64,   /* The first argument is the name of a file. */
     CLI_FILE_1 = 128,  /* The second is. */
-    CLI_STAYS = 256    /* It may go on for as long as somebody likes. */
+    CLI_STAYS = 256,   /* It may go on for as long as somebody likes. */
+    CLI_PRINTS = 512   /* Its output is its result, not a report on what it did. */
 };
 
 struct cli_context;
@@ -155,16 +156,19 @@ struct cli_command {
 
 enum { CLI_GIVEN_MAX = 64 };
 
+struct cli_use {
+    enum cli_option option;
+    const char *text;  /* Its last argument, or NULL; points into words. */
+    const char *other; /* An earlier argument with a different meaning, or NULL. */
+};
+
 /* A parsed command line. */
 struct cli_args {
     char **argv; /* The words after the command, options taken out; owned. */
     int argc;
     int given_count;
-    struct {
-        enum cli_option option;
-        const char *text; /* Its argument, or NULL; points into words. */
-    } given[CLI_GIVEN_MAX];
-    cli_options repeated; /* Given again with the same meaning; given has the first use. */
+    struct cli_use given[CLI_GIVEN_MAX];
+    cli_options repeated; /* Given again without adding a value. */
     char *words;          /* Memory of all texts; owned. */
 };
 
@@ -173,13 +177,14 @@ struct cli_context {
     const struct cli_command *command;
     struct cli_args args;
     struct io io;
-    meshsync_node *node; /* NULL for local commands. */
-    const char *dir;     /* Data folder. */
-    char *warnings;      /* JSON lines that wait for the outcome, or NULL; see warn.c. */
-    uint64_t started_ms; /* Of the running node, monotonic; 0: no node runs. */
-    uint32_t absent;     /* Files that did not exist before a node was created; see creation.c. */
-    bool running;        /* node is on the network. */
-    bool created;        /* The node did not exist before this command. */
+    meshsync_node *node;   /* NULL for local commands. */
+    meshsync_space *space; /* The one that the handler has looked up, or NULL. */
+    const char *dir;       /* Data folder. */
+    char *warnings;        /* JSON lines that wait for the outcome, or NULL; see warn.c. */
+    uint64_t started_ms;   /* Of the running node, monotonic; 0: no node runs. */
+    uint32_t absent;       /* Files that did not exist before a node was created; see creation.c. */
+    bool running;          /* node is on the network. */
+    bool created;          /* The node did not exist before this command. */
     bool json;
 };
 
@@ -193,6 +198,10 @@ const struct cli_command *cli_find_to_run(int argc, char **argv, int *used);
 const struct cli_command *cli_command_at(size_t index); /* NULL past the last. */
 /* With which words a command that begins with this one goes on; "" when none does. */
 void cli_second_words(const char *word, char text[CLI_MESSAGE_BYTES_MAX]);
+/* Whether the command prints a secret that cannot be shown again. */
+bool cli_prints_secret(const struct cli_context *ctx);
+/* Whether the command is pointless if its output is lost. */
+bool cli_prints_result(const struct cli_context *ctx);
 
 /* parse.c */
 /* False with a message. args is to be released either way. */
@@ -210,10 +219,15 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
                size_t *len);
 /* Its long name, without the dashes. */
 const char *cli_option_name(enum cli_option option);
-/* Whether both paths exist and name the same file or directory. */
-bool cli_same_file(const char *a, const char *b);
+/* Whether it takes a value, and only one. */
+bool cli_option_is_single(enum cli_option option);
 void cli_help(const struct cli_command *command, struct io *io);
 void cli_help_all(struct io *io);
+
+/* repeats.c: whether both paths exist and name the same file or directory. */
+bool cli_same_file(const char *a, const char *b);
+/* repeats.c: whether two arguments of the option mean the same. */
+bool cli_same_value(enum cli_option option, const char *a, const char *b);
 
 /* rules.c: refuses options that contradict each other or cannot apply. Returns an exit code. */
 int cli_check(struct cli_context *ctx);

@@ -96,6 +96,28 @@ bool columns_good(const char *text)
     }
 }
 
+bool columns_include(const char *list, const char *part)
+{
+    const char *wanted = part;
+    for (;;) {
+        meshsync_field first;
+        meshsync_field second;
+        const size_t len = strcspn(list, ",");
+        const size_t wanted_len = strcspn(wanted, ",");
+        if (column_read(list, len, &first) && column_read(wanted, wanted_len, &second) &&
+            strcmp(first.name, second.name) == 0 && strcmp(first.type, second.type) == 0) {
+            if (wanted[wanted_len] == '\0') {
+                return true;
+            }
+            wanted += wanted_len + 1;
+        }
+        if (list[len] == '\0') {
+            return false;
+        }
+        list += len + 1;
+    }
+}
+
 /* The columns of a text that columns_good() accepts; the caller's to free. NULL: no memory. */
 static meshsync_field *columns_parse(const char *text, size_t *count)
 {

@@ -122,6 +122,10 @@ static int collection_read_schema(struct cli_context *ctx, meshsync_space *space
         return cli_usage(ctx, "only registers and maps have a choice of view: omit --view for a %s",
                          collection_type_name(plan->info.type));
     }
+    if (!values && plan->fields != NULL) {
+        cli_warn(ctx, "--fields is stored, but has no effect on a %s, which holds no rows",
+                 collection_type_name(plan->info.type));
+    }
     return CLI_EXIT_DONE;
 }
 
@@ -135,8 +139,15 @@ static int collection_read(struct cli_context *ctx, meshsync_space *space, const
         return cli_usage(ctx, "--priority takes critical, normal or bulk, not '%s'", text);
     }
     for (int i = 0; (text = cli_text_at(&ctx->args, CLI_OPT_FIELDS, i)) != NULL; i++) {
+        const char *before = i > 0 ? plan->fields : "";
+        const bool longer = i > 0 && columns_include(text, before);
+        const bool shorter = i > 0 && !longer && columns_include(before, text);
         char *joined = NULL;
-        if (asprintf(&joined, "%s%s%s", i > 0 ? plan->fields : "", i > 0 ? "," : "", text) < 0) {
+        if (longer || shorter) {
+            cli_warn(ctx, "--fields repeats columns, which has no further effect");
+        }
+        if (asprintf(&joined, "%s%s%s", longer ? "" : before,
+                     i == 0 || longer || shorter ? "" : ",", shorter ? "" : text) < 0) {
             return no_memory(ctx);
         }
         free(plan->fields);
@@ -223,7 +234,6 @@ static int collection_make(struct cli_context *ctx, meshsync_space *space, const
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    warn_if_not_admitted(ctx, space);
     if (!ctx->json) {
         io_printf(&ctx->io, "collection '%s': %s (%s), %s", name, collection_type_name(info.type),
                   collection_view_name(info.view), priority_name(info.priority));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tickets: made, listed, withdrawn. */
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -51,6 +52,47 @@ static int invite_read_wish(struct cli_context *ctx, meshsync_invite *wish)
     return CLI_EXIT_DONE;
 }
 
+/* XORs the ids of this device's invitations into id. */
+static void invite_mix_ids(struct cli_context *ctx, meshsync_space *space, uint8_t *id)
+{
+    uint8_t self[MESHSYNC_NODE_ID_BYTES];
+    meshsync_invite invite = {.size = sizeof invite};
+    const meshsync_status status = meshsync_node_id(ctx->node, self);
+    while (status == MESHSYNC_OK && meshsync_invite_next(space, &invite, NULL) == MESHSYNC_OK) {
+        const bool own = memcmp(invite.inviter, self, sizeof self) == 0;
+        for (size_t i = 0; own && i < sizeof invite.id; i++) {
+            id[i] ^= invite.id[i];
+        }
+    }
+}
+
+/* The library does not return the id of a new invitation: it is the difference between the lists
+ * before and after. If a list could not be read, id matches no invitation. */
+static meshsync_status invite_create(struct cli_context *ctx, meshsync_space *space,
+                                     const meshsync_invite *wish, char *text, uint8_t *id,
+                                     meshsync_error *error)
+{
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Against other clients. */
+    (void)pthread_mutex_lock(&lock);
+    invite_mix_ids(ctx, space, id);
+    const meshsync_status status = meshsync_invite_create(space, wish, text, error);
+    invite_mix_ids(ctx, space, id);
+    (void)pthread_mutex_unlock(&lock);
+    return status;
+}
+
+static int invite_roll_back(struct cli_context *ctx, meshsync_space *space, const uint8_t *id)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    return meshsync_invite_withdraw(space, id, &error) == MESHSYNC_OK
+               ? cli_fail(ctx, MESHSYNC_E_IO,
+                          "the ticket could not be printed, so it was withdrawn")
+               : cli_fail(ctx, MESHSYNC_E_IO,
+                          "the ticket could not be printed and is lost, but its invitation stays "
+                          "open: %s",
+                          error.message);
+}
+
 static int invite_make(struct cli_context *ctx, meshsync_space *space)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -63,12 +105,13 @@ static int invite_make(struct cli_context *ctx, meshsync_space *space)
     if (text == NULL) {
         return no_memory(ctx);
     }
-    meshsync_status status = meshsync_invite_create(space, &wish, text, &error);
+    uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
+    meshsync_status status = invite_create(ctx, space, &wish, text, id, &error);
     code = status == MESHSYNC_OK ? invite_print_text(ctx, "ticket", text)
                                  : cli_error(ctx, status, &error);
     explicit_bzero(text, MESHSYNC_TICKET_TEXT_BYTES_MAX); /* A secret. */
     free(text);
-    return code;
+    return code == CLI_EXIT_DONE && !io_deliver(&ctx->io) ? invite_roll_back(ctx, space, id) : code;
 }
 
 /* ---- Listing them ---- */

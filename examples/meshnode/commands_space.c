@@ -81,6 +81,24 @@ static int space_answer(struct cli_context *ctx, meshsync_space *space, const ch
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
+/* The recovery key did not reach the user. changes: of the space when it was new. */
+static int space_roll_back(struct cli_context *ctx, meshsync_space *space, const char *name,
+                           uint64_t changes)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    /* Another client of a running node may have written to it meanwhile. */
+    if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.changes == changes &&
+        meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, NULL) == MESHSYNC_OK) {
+        return cli_fail(ctx, MESHSYNC_E_IO,
+                        "the recovery key could not be printed, so space '%s' was not created",
+                        name);
+    }
+    return cli_fail(ctx, MESHSYNC_E_IO,
+                    "space '%s' was created and is kept, but its recovery key could not be printed "
+                    "and is lost; 'meshnode space leave %s --erase' removes the space",
+                    name, name);
+}
+
 int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -98,11 +116,18 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
     if (status == MESHSYNC_E_EXISTS) {
         return cli_fail(ctx, status, "there is a space '%s' here already", argv[0]);
     }
-    int code = status == MESHSYNC_OK ? space_answer(ctx, space, "created", key)
-                                     : cli_error(ctx, status, &error);
+    meshsync_space_info info = {.size = sizeof info};
+    int code =
+        status == MESHSYNC_OK ? space_get_info(ctx, space, &info) : cli_error(ctx, status, &error);
+    if (code == CLI_EXIT_DONE) {
+        code = space_answer(ctx, space, "created", key);
+    }
     if (code == CLI_EXIT_DONE && !ctx->json && plan.version == 2 && plan.compactable == 0) {
         io_text(&ctx->io, "\nThe space keeps all history, for good. One that is created with "
                           "--compactable can forget.\n");
+    }
+    if (code == CLI_EXIT_DONE && key[0] != '\0' && !io_deliver(&ctx->io)) {
+        code = space_roll_back(ctx, space, argv[0], info.changes);
     }
     explicit_bzero(key, sizeof key); /* A secret. */
     return code;

@@ -4,7 +4,6 @@
 
 #include "commands.h"
 #include "helpers.h"
-#include "refusals.h"
 
 static bool tag_set_text(json_t *line, const char *name, const char *text)
 {
@@ -115,7 +114,6 @@ static int tag_write(struct cli_context *ctx, meshsync_space *space, const char 
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
-    warn_if_not_admitted(ctx, space);
     if (!ctx->json) {
         return CLI_EXIT_DONE;
     }

@@ -7,6 +7,8 @@
  *           'I' bytes of standard input, as often as needed; 'E' its end.
  *   node:   'O' standard output, 'X' standard error, 'D' a backup or bundle, as they come;
  *           'R' u8 exit code, the last; or 'B', empty and alone: too many commands run already.
+ * With CONTROL_CONFIRMS the client sends 'E' only once it has written the first 'O', and shuts down
+ * its sending side if it could not: the node then rolls back the secret that it printed.
  * A client that goes away ends its command.
  */
 #ifndef MESHNODE_CONTROL_H
@@ -28,7 +30,7 @@ enum control_type {
     CONTROL_BUSY = 'B'
 };
 
-enum control_flag { CONTROL_ERR_TTY = 1, CONTROL_OUT_TTY = 2 };
+enum control_flag { CONTROL_ERR_TTY = 1, CONTROL_OUT_TTY = 2, CONTROL_CONFIRMS = 4 };
 
 enum {
     CONTROL_VERSION = 1,

@@ -21,6 +21,7 @@ struct control_client {
     char *part; /* Of the input, CONTROL_PART_BYTES_MAX bytes; owned. */
     int code;   /* The result, once done. */
     bool done;
+    bool confirms; /* The node waits to hear whether its output was written. */
 };
 
 enum { CLIENT_IN_BYTES = CONTROL_HEAD_BYTES + CONTROL_PART_BYTES_MAX };
@@ -82,12 +83,29 @@ static bool client_send(struct control_client *client)
     return true;
 }
 
+static bool client_output(struct control_client *client, const uint8_t *data, size_t len)
+{
+    struct io *io = &client->ctx->io;
+    io->broken = io->broken || !io->ops->write(io->self, IO_OUT, data, len);
+    if (client->confirms) {
+        client->confirms = false;
+        return io->broken ? shutdown(client->fd, SHUT_WR) == 0
+                          : client_push(client, CONTROL_INPUT_END, NULL, 0);
+    }
+    /* A command that changes something runs to its end, so that its outcome is known. */
+    if (io->broken && cli_prints_result(client->ctx)) {
+        client->done = true;
+        client->code = CLI_EXIT_STORE;
+    }
+    return true;
+}
+
 static bool client_frame(struct control_client *client, uint8_t type, const uint8_t *data,
                          size_t len)
 {
     struct io *io = &client->ctx->io;
     switch ((enum control_type)type) {
-    case CONTROL_OUT: return io->ops->write(io->self, IO_OUT, data, len);
+    case CONTROL_OUT: return client_output(client, data, len);
     case CONTROL_ERR: return io->ops->write(io->self, IO_ERR, data, len);
     case CONTROL_DATA:
         if (!io->ops->write(io->self, IO_DATA, data, len)) {
@@ -156,13 +174,15 @@ static bool client_request(struct control_client *client)
     if (good) {
         frame[0] = CONTROL_VERSION;
         frame[1] = (char)((ctx->io.err_is_tty ? CONTROL_ERR_TTY : 0) |
-                          (ctx->io.out_is_tty ? CONTROL_OUT_TTY : 0));
+                          (ctx->io.out_is_tty ? CONTROL_OUT_TTY : 0) |
+                          (client->confirms ? CONTROL_CONFIRMS : 0));
         memcpy(frame + 2, words, len);
         good = client_push(client, CONTROL_ARGS, frame, len + 2);
     }
     free(frame);
     free(words);
-    return good && (client->in_fd >= 0 || client_push(client, CONTROL_INPUT_END, NULL, 0));
+    return good && (client->in_fd >= 0 || client->confirms ||
+                    client_push(client, CONTROL_INPUT_END, NULL, 0));
 }
 
 static bool client_turn(struct control_client *client)
@@ -189,7 +209,8 @@ static bool client_turn(struct control_client *client)
 
 int control_ask(struct cli_context *ctx, int fd, int in_fd)
 {
-    struct control_client client = {.ctx = ctx, .fd = fd, .in_fd = in_fd};
+    struct control_client client = {
+        .ctx = ctx, .fd = fd, .in_fd = in_fd, .confirms = cli_prints_secret(ctx)};
     client.in = malloc(CLIENT_IN_BYTES);
     client.part = malloc(CONTROL_PART_BYTES_MAX);
     bool good = client.in != NULL && client.part != NULL && client_request(&client);

@@ -192,6 +192,7 @@ static int session_run(struct control_session *session, struct cli_context *ctx,
     int used = 0;
     ctx->io.err_is_tty = (request->flags & CONTROL_ERR_TTY) != 0;
     ctx->io.out_is_tty = (request->flags & CONTROL_OUT_TTY) != 0;
+    ctx->io.confirms = (request->flags & CONTROL_CONFIRMS) != 0;
     ctx->node = server->node;
     ctx->dir = server->dir;
     ctx->started_ms = server->started_ms;

@@ -22,13 +22,54 @@ int read_seconds(struct cli_context *ctx, const char *name, const char *text, ui
                : cli_usage(ctx, "%s: %s", name, error.message);
 }
 
+/* Whether a number also reads as a date near the present: YYYYMMDD, or YYYYDDD. */
+static bool looks_like_date(const char *text, uint64_t now_ms)
+{
+    const size_t len = strlen(text);
+    const uint64_t this_year = 1970 + now_ms / UINT64_C(31557600000);
+    uint64_t number = 0;
+    if ((len != 7 && len != 8) || !parse_u64(text, UINT64_MAX, &number)) {
+        return false;
+    }
+    const uint64_t year = number / (len == 8 ? 10000 : 1000);
+    const uint64_t month = len == 8 ? number / 100 % 100 : 1;
+    const uint64_t day = number % (len == 8 ? 100 : 1000);
+    return year + 10 >= this_year && year <= this_year + 100 && month >= 1 && month <= 12 &&
+           day >= 1 && day <= (len == 8 ? 31 : 366);
+}
+
+/* Whether the text starts with a YYYY-MM-DD that is not in the calendar. */
+static bool starts_with_missing_date(const char *text)
+{
+    static const char form[] = "0000-00-00";
+    char date[sizeof form] = "";
+    uint64_t ms = 0;
+    for (size_t i = 0; i < sizeof form - 1; i++) {
+        if (form[i] == '-' ? text[i] != '-' : text[i] < '0' || text[i] > '9') {
+            return false;
+        }
+        date[i] = text[i];
+    }
+    return strcmp(date, "1970") > 0 && meshsync_time_parse(date, &ms, NULL) != MESHSYNC_OK;
+}
+
 int read_deadline(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     struct timespec now = {.tv_sec = 0};
     (void)clock_gettime(CLOCK_REALTIME, &now);
     const uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-    /* Durations come first: a bare number has always been seconds, even one like 20260701. */
+    if (looks_like_date(text, now_ms)) {
+        return cli_usage(ctx,
+                         "%s: '%s' could be a date or a number of seconds: write %.4s-%.*s%s%s for "
+                         "the date, or %ss for seconds",
+                         name, text, text, text[7] != '\0' ? 2 : 0, text + 4,
+                         text[7] != '\0' ? "-" : "", text + (text[7] != '\0' ? 6 : 4), text);
+    }
+    if (starts_with_missing_date(text)) {
+        return cli_usage(ctx, "%s: the date %.10s does not exist: check the month and the day",
+                         name, text);
+    }
     if (meshsync_duration_parse(text, 1000, ms, &error) == MESHSYNC_OK) {
         if (*ms >= UINT64_C(1000000000) * 1000 && text[strspn(text, "0123456789.")] == '\0') {
             return cli_usage(ctx,

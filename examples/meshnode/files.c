@@ -54,6 +54,19 @@ int files_output_failed(struct cli_context *ctx, int errno_value)
                     "the output is incomplete and must be discarded: %s", strerror(errno_value));
 }
 
+/* main() has put /dev/null in place of a closed standard stream, which must not pass for data. */
+static int files_refuse_closed(struct cli_context *ctx, int descriptor)
+{
+    static const char *const names[] = {"input", "output", "error"};
+    const struct io_process *process = ctx->io.self;
+    if (descriptor < 0 || descriptor > STDERR_FILENO || !process->closed[descriptor]) {
+        return CLI_EXIT_DONE;
+    }
+    return cli_fail(ctx, MESHSYNC_E_IO,
+                    "standard %s is closed, so nothing was done: redirect it to a file or a pipe",
+                    names[descriptor]);
+}
+
 /* Marks *name as a stream, or makes it absolute: a running node has another working directory. */
 static int files_rename(struct cli_context *ctx, struct files *files, bool stream,
                         const char **name)
@@ -81,6 +94,10 @@ static int files_open_input(struct cli_context *ctx, const char *name)
     struct io_process *process = ctx->io.self;
     struct stat about;
     const int descriptor = files_descriptor(name, STDIN_FILENO);
+    const int code = files_refuse_closed(ctx, descriptor);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
     /* A regular file is opened again where possible, which reads it from the start. */
     const bool again = descriptor < 0 || (descriptor != STDIN_FILENO &&
                                           fstat(descriptor, &about) == 0 && S_ISREG(about.st_mode));
@@ -91,7 +108,8 @@ static int files_open_input(struct cli_context *ctx, const char *name)
     }
     /* Each command keeps the exit code that it has had for a directory since 0.1. */
     const meshsync_status status =
-        ctx->command->handler == cmd_import ? MESHSYNC_E_INVALID : MESHSYNC_E_IO;
+        ctx->command->handler == cmd_import || ctx->command->handler == cmd_txn ? MESHSYNC_E_INVALID
+                                                                                : MESHSYNC_E_IO;
     return S_ISDIR(about.st_mode) ? files_is_directory(ctx, status, name) : CLI_EXIT_DONE;
 }
 
@@ -188,7 +206,10 @@ static int files_write(struct cli_context *ctx, struct files *files, const char 
         return files_is_directory(ctx, MESHSYNC_E_EXISTS, *name);
     }
     const bool stream = descriptor >= 0 || (lstat(*name, &about) == 0 && files_may_stream(&about));
-    int code = stream ? files_open_output(ctx, *name, descriptor) : CLI_EXIT_DONE;
+    int code = files_refuse_closed(ctx, descriptor);
+    if (code == CLI_EXIT_DONE && stream) {
+        code = files_open_output(ctx, *name, descriptor);
+    }
     return code == CLI_EXIT_DONE ? files_rename(ctx, files, stream, name) : code;
 }
 
@@ -220,7 +241,13 @@ int files_open(struct cli_context *ctx, struct files *files)
     const char *text = files_text_input(ctx);
     *files = (struct files){.names_count = 0};
     process->data_fd = -1;
-    int code = text != NULL ? files_open_input(ctx, text) : CLI_EXIT_DONE;
+    if (cli_prints_secret(ctx)) {
+        (void)signal(SIGPIPE, SIG_IGN); /* The command must live to roll back. */
+    }
+    int code = cli_prints_result(ctx) ? files_refuse_closed(ctx, STDOUT_FILENO) : CLI_EXIT_DONE;
+    if (code == CLI_EXIT_DONE && text != NULL) {
+        code = files_open_input(ctx, text);
+    }
     if (ctx->command->handler == cmd_import && files_descriptor(text, -1) == STDIN_FILENO) {
         memcpy(ctx->args.argv[2], "-", sizeof "-"); /* So that it has the same default format. */
     }

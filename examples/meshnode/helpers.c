@@ -35,6 +35,7 @@ int find_space(struct cli_context *ctx, const char *name, meshsync_space **space
         return cli_fail(ctx, status,
                         "there is no space '%s' here; 'meshnode space list' lists them", name);
     }
+    ctx->space = status == MESHSYNC_OK ? *space : NULL;
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
@@ -150,7 +151,6 @@ int commit_only(struct cli_context *ctx, meshsync_txn *txn, const struct write_a
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     const meshsync_commit_options options = {.size = sizeof options,
-                                             .timeout_ms = ack->timeout_ms,
                                              .ack = ack->ack,
                                              .mass = cli_given(&ctx->args, CLI_OPT_MASS) ? 1 : 0};
     meshsync_status status = meshsync_txn_commit(txn, &options, token, &error);
@@ -182,7 +182,6 @@ int await_peers(struct cli_context *ctx, meshsync_space *space, const struct wri
                 const meshsync_token *token)
 {
     if (ack->peers == 0) {
-        warn_if_not_admitted(ctx, space);
         return CLI_EXIT_DONE;
     }
     meshsync_error error = {.status = MESHSYNC_OK};

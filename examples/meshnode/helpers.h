@@ -113,6 +113,8 @@ bool columns_set_row(json_t *line, meshsync_space *space, const char *collection
 void columns_print(struct cli_context *ctx, meshsync_space *space, const char *collection);
 /* True if text is NAME:TYPE,... as columns_set() takes it. */
 bool columns_good(const char *text);
+/* True if list has all columns of part, in the same order. */
+bool columns_include(const char *list, const char *part);
 /* text: NAME:TYPE,... */
 int columns_set(struct cli_context *ctx, meshsync_space *space, const char *collection,
                 const char *text);

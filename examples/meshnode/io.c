@@ -32,6 +32,13 @@ void io_flush(struct io *io)
     io->buffer_len = 0;
 }
 
+bool io_deliver(struct io *io)
+{
+    char byte = 0;
+    io_flush(io);
+    return !io->broken && (!io->confirms || io_read(io, &byte, 1) == 0);
+}
+
 void io_discard(struct io *io)
 {
     io->buffer_len = 0;

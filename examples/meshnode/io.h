@@ -35,6 +35,7 @@ struct io {
     bool broken;     /* A write failed: the rest is dropped. */
     bool err_is_tty; /* The asker's standard error is a terminal. */
     bool out_is_tty;
+    bool confirms; /* The asker ends its input once it has written the output. */
 };
 
 /* False: no memory. */
@@ -53,6 +54,8 @@ void io_out(struct io *io, const void *data, size_t len);
 void io_raw(struct io *io, enum io_stream stream, const char *text);
 /* Writes out what is buffered. */
 void io_flush(struct io *io);
+/* Flushes. False: the output did not reach the user's standard output. */
+bool io_deliver(struct io *io);
 /* Forgets output that has not been written. */
 void io_discard(struct io *io);
 /* At most one line to standard error, at once. Only a final newline is kept. */
@@ -63,7 +66,8 @@ bool io_alive(struct io *io);
 /* Of this process: its standard output and error, and fd as input. */
 struct io_process {
     int in_fd;
-    int data_fd; /* Of IO_DATA. */
+    int data_fd;    /* Of IO_DATA. */
+    bool closed[3]; /* Standard streams that were closed at the start. */
 };
 extern const struct io_ops io_process_ops;
 

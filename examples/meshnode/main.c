@@ -165,10 +165,11 @@ static int main_start(struct cli_context *ctx, int argc, char **argv)
 }
 
 /* Old daemon wrappers close these: then the next file or socket would get what is printed. */
-static void main_hold_descriptors(void)
+static void main_hold_descriptors(struct io_process *process)
 {
     int fd = open("/dev/null", O_RDWR);
     while (fd >= 0 && fd <= STDERR_FILENO) {
+        process->closed[fd] = true;
         fd = open("/dev/null", O_RDWR);
     }
     if (fd >= 0) {
@@ -178,9 +179,9 @@ static void main_hold_descriptors(void)
 
 int main(int argc, char **argv)
 {
-    main_hold_descriptors();
-    (void)signal(SIGXFSZ, SIG_IGN); /* A limit on files is told as a full disk is. */
     struct io_process process = {.in_fd = -1};
+    main_hold_descriptors(&process);
+    (void)signal(SIGXFSZ, SIG_IGN); /* A limit on files is told as a full disk is. */
     struct cli_context ctx = {.command = NULL};
     if (!io_init(&ctx.io, &io_process_ops, &process)) {
         (void)fputs("meshnode: out of memory\n", stderr);
@@ -192,6 +193,11 @@ int main(int argc, char **argv)
     io_flush(&ctx.io);
     if (ctx.io.broken && code == CLI_EXIT_DONE) {
         code = CLI_EXIT_STORE; /* Output was lost: a full disk, say. */
+        if (ctx.command != NULL && !cli_given(&ctx.args, CLI_OPT_HELP) &&
+            !cli_prints_result(&ctx)) {
+            io_err(&ctx.io, "meshnode: the command itself succeeded, and any changes are kept; "
+                            "only its report is lost\n");
+        }
     }
     cli_args_fini(&ctx.args);
     io_fini(&ctx.io);

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "commands.h"
 
@@ -163,6 +162,28 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_KEEP] = {"keep", NULL, "leave the data folders there at the end", 0},
 };
 
+/* Abbreviations that a release accepted, and that later options would have made ambiguous. */
+static const struct {
+    const char *name;
+    enum cli_option option;
+    const char *commands; /* Each between commas. */
+} parse_aliases[] = {
+    {"w", CLI_OPT_WITH_INVITED, ",access revoke,"},
+    {"wi", CLI_OPT_WITH_INVITED, ",access revoke,"},
+    {"wit", CLI_OPT_WITH_INVITED, ",access revoke,"},
+    {"with", CLI_OPT_WITH_INVITED, ",access revoke,"},
+    {"n", CLI_OPT_NO_REMEMBER, ",run,"},
+    {"no", CLI_OPT_NO_REMEMBER, ",run,"},
+    {"no-", CLI_OPT_NO_REMEMBER, ",run,"},
+    {"h", CLI_OPT_HELP, ",collection,"},
+    {"t", CLI_OPT_TYPE, ",collection,"},
+    {"t", CLI_OPT_TIMEOUT, ",put,mset,txn,import,"},
+    {"j", CLI_OPT_JSON, ",del,incr,add,remove,mdel,txn,import,"},
+    {"i", CLI_OPT_IF_CONTEXT, ",del,"},
+    {"d", CLI_OPT_DIR, ",import,export,"},
+};
+enum { PARSE_LONGS_MAX = CLI_OPT_COUNT + sizeof parse_aliases / sizeof parse_aliases[0] + 1 };
+
 /* getopt keeps its place in globals, and a running node parses for several clients at once. */
 static pthread_mutex_t parse_lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -204,10 +225,20 @@ static char *parse_unmark(char *word)
     return word != NULL && word[0] == PARSE_NUMBER_MARK ? word + 1 : word;
 }
 
+static struct option parse_long(const char *name, int option)
+{
+    return (struct option){.name = name,
+                           .has_arg =
+                               parse_options[option].argument ? required_argument : no_argument,
+                           .val = PARSE_CODE_FIRST + option};
+}
+
 /* Fills the tables of getopt_long from the options that the command takes. */
-static void parse_tables(cli_options options, struct option longs[CLI_OPT_COUNT + 1],
+static void parse_tables(const struct cli_command *command, struct option longs[PARSE_LONGS_MAX],
                          char letters[2 * CLI_OPT_COUNT + 3])
 {
+    const cli_options options = parse_options_of(command);
+    char name[32];
     int count = 0;
     char *letter = letters;
     *letter++ = '-'; /* Otherwise POSIXLY_CORRECT turns options after an argument into arguments. */
@@ -217,15 +248,18 @@ static void parse_tables(cli_options options, struct option longs[CLI_OPT_COUNT 
         if ((options & CLI_BIT(i)) == 0) {
             continue;
         }
-        longs[count++] =
-            (struct option){.name = option->name,
-                            .has_arg = option->argument ? required_argument : no_argument,
-                            .val = PARSE_CODE_FIRST + i};
+        longs[count++] = parse_long(option->name, i);
         if (option->letter != 0) {
             *letter++ = option->letter;
             if (option->argument != NULL) {
                 *letter++ = ':';
             }
+        }
+    }
+    (void)snprintf(name, sizeof name, ",%s,", command->name);
+    for (size_t i = 0; i < sizeof parse_aliases / sizeof parse_aliases[0]; i++) {
+        if (strstr(parse_aliases[i].commands, name) != NULL) {
+            longs[count++] = parse_long(parse_aliases[i].name, (int)parse_aliases[i].option);
         }
     }
     longs[count] = (struct option){.name = NULL};
@@ -245,57 +279,37 @@ static int parse_by_code(int code)
     return CLI_OPT_COUNT;
 }
 
+bool cli_option_is_single(enum cli_option option)
+{
+    return parse_options[option].argument != NULL &&
+           (CLI_BIT(option) & (PARSE_EVERY_USE | PARSE_EVERY_VALUE)) == 0;
+}
+
 const char *cli_option_name(enum cli_option option)
 {
     return parse_options[option].name;
 }
 
-bool cli_same_file(const char *a, const char *b)
-{
-    struct stat first;
-    struct stat second;
-    return stat(a, &first) == 0 && stat(b, &second) == 0 && first.st_dev == second.st_dev &&
-           first.st_ino == second.st_ino;
-}
-
-/* Whether two arguments of an option mean the same, as 60s and 1min do. */
-static bool parse_same(const struct parse_option *option, const char *a, const char *b)
-{
-    uint64_t first = 0;
-    uint64_t second = 0;
-    if (option->argument == NULL || strcmp(a, b) == 0) {
-        return true;
-    }
-    if (strcmp(option->argument, "S") == 0 || strcmp(option->argument, "SPAN") == 0) {
-        const uint64_t unit_ms = option->argument[1] == '\0' ? 1000 : 0;
-        return meshsync_duration_parse(a, unit_ms, &first, NULL) == MESHSYNC_OK &&
-               meshsync_duration_parse(b, unit_ms, &second, NULL) == MESHSYNC_OK && first == second;
-    }
-    if (strcmp(option->argument, "BYTES") == 0) {
-        return parse_bytes(a, &first) && parse_bytes(b, &second) && first == second;
-    }
-    return strcmp(option->argument, "DIR") == 0 && cli_same_file(a, b);
-}
-
-/* Records one use of an option. A use that adds nothing is only noted in args->repeated. */
+/* Records one use of an option. A repeat of a single value replaces it; cli_check() decides whether
+ * a different value is an error. */
 static bool parse_add(const struct cli_command *command, struct cli_args *args,
                       enum cli_option option, const char *text, char message[CLI_MESSAGE_BYTES_MAX])
 {
     const cli_options bit = CLI_BIT(option);
     /* The second -v of run raises the log level. */
-    const int first = option == CLI_OPT_VERBOSE && command->handler == cmd_run ? 1 : 0;
-    const char *earlier = NULL;
-    for (int i = first;
-         (bit & PARSE_EVERY_USE) == 0 && (earlier = cli_text_at(args, option, i)) != NULL; i++) {
-        if (parse_same(&parse_options[option], earlier, text)) {
-            args->repeated |= bit;
-            return true;
+    int skip = option == CLI_OPT_VERBOSE && command->handler == cmd_run ? 1 : 0;
+    for (int i = 0; i < args->given_count && (bit & PARSE_EVERY_USE) == 0; i++) {
+        struct cli_use *use = &args->given[i];
+        if (use->option != option || skip-- > 0) {
+            continue;
         }
-        if ((bit & PARSE_EVERY_VALUE) == 0) {
-            (void)snprintf(message, CLI_MESSAGE_BYTES_MAX,
-                           "--%s was given twice, as '%.64s' and as '%.64s': give only one value",
-                           parse_options[option].name, earlier, text);
-            return false;
+        const bool same =
+            parse_options[option].argument == NULL || cli_same_value(option, use->text, text);
+        if (same || (bit & PARSE_EVERY_VALUE) == 0) {
+            args->repeated |= bit;
+            use->other = same ? use->other : use->text;
+            use->text = text;
+            return true;
         }
     }
     if (args->given_count == CLI_GIVEN_MAX) {
@@ -311,9 +325,9 @@ static bool parse_add(const struct cli_command *command, struct cli_args *args,
 static bool parse_words(const struct cli_command *command, struct cli_args *args,
                         char message[CLI_MESSAGE_BYTES_MAX])
 {
-    struct option longs[CLI_OPT_COUNT + 1];
+    struct option longs[PARSE_LONGS_MAX];
     char letters[2 * CLI_OPT_COUNT + 3];
-    parse_tables(parse_options_of(command), longs, letters);
+    parse_tables(command, longs, letters);
     optind = 0;
     opterr = 0;
     int code = 0;

@@ -7,11 +7,13 @@
 #include <string.h>
 
 #include "commands.h"
+#include "refusals.h"
+#include "streams.h"
 
 #define OPT(name) CLI_BIT(CLI_OPT_##name)
 #define TICKET_OPTIONS (OPT(EXPIRES) | OPT(ROLE) | OPT(USES) | OPT(MINE))
 
-enum rule_verdict { RULE_REFUSE, RULE_WARN };
+enum rule_verdict { RULE_REFUSE, RULE_WARN, RULE_QUIET /* No effect, and no warning. */ };
 
 /* A rule is broken when one of its options is given and each of its other parts holds. */
 struct rule {
@@ -75,6 +77,12 @@ static bool rule_no_peers_awaited(const struct cli_context *ctx, const char *tex
             (rule_has(ctx, CLI_OPT_ACK, "queued") && !ctx->json));
 }
 
+static bool rule_queued(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return rule_has(ctx, CLI_OPT_ACK, "queued");
+}
+
 static const struct rule rules[] = {
     {RULE_REFUSE, OPT(DIR), 0, 0, rule_empty, "is empty: name the data folder"},
     {RULE_REFUSE, OPT(DIR), 0, 0, rule_other_node,
@@ -112,6 +120,7 @@ static const struct rule rules[] = {
     {RULE_WARN, OPT(MASS), 0, 0, rule_import, "has no effect: no guard refuses an import"},
     {RULE_WARN, OPT(TIMEOUT), 0, 0, rule_no_peers_awaited,
      "has no effect without --ack K: only the wait for peers has a time limit"},
+    {RULE_QUIET, OPT(TIMEOUT), 0, 0, rule_queued, NULL},
 };
 
 static cli_options rules_given(const struct cli_args *args)
@@ -123,35 +132,68 @@ static cli_options rules_given(const struct cli_args *args)
     return given;
 }
 
+static bool rule_broken(const struct cli_context *ctx, const struct rule *rule,
+                        enum cli_option option, const char *text)
+{
+    const cli_options given = rules_given(&ctx->args);
+    return (rule->options & CLI_BIT(option)) != 0 &&
+           (rule->with == 0 || (given & rule->with) != 0) && (given & rule->without) == 0 &&
+           (rule->when == NULL || rule->when(ctx, text));
+}
+
 /* Reports the broken rules that have this verdict. Returns an exit code. */
 static int rules_apply(struct cli_context *ctx, enum rule_verdict verdict)
 {
-    const struct cli_args *args = &ctx->args;
-    const cli_options given = rules_given(args);
     for (size_t r = 0; r < sizeof rules / sizeof rules[0]; r++) {
         const struct rule *rule = &rules[r];
-        if (rule->verdict != verdict || (rule->with != 0 && (given & rule->with) == 0) ||
-            (given & rule->without) != 0) {
-            continue;
-        }
-        for (int i = 0; i < args->given_count; i++) {
-            const enum cli_option option = args->given[i].option;
-            if ((rule->options & CLI_BIT(option)) == 0 ||
-                (rule->when != NULL && !rule->when(ctx, args->given[i].text))) {
+        for (int i = 0; rule->verdict == verdict && i < ctx->args.given_count; i++) {
+            const struct cli_use *use = &ctx->args.given[i];
+            if (!rule_broken(ctx, rule, use->option, use->text)) {
                 continue;
             }
             if (verdict == RULE_REFUSE) {
-                return cli_usage(ctx, "--%s %s", cli_option_name(option), rule->message);
+                return cli_usage(ctx, "--%s %s", cli_option_name(use->option), rule->message);
             }
-            cli_warn(ctx, "--%s %s", cli_option_name(option), rule->message);
+            cli_warn(ctx, "--%s %s", cli_option_name(use->option), rule->message);
         }
     }
     return CLI_EXIT_DONE;
 }
 
+/* Two different values are harmless if neither has an effect. */
+static bool rules_both_idle(const struct cli_context *ctx, const struct cli_use *use)
+{
+    for (size_t r = 0; use->option != CLI_OPT_DIR && r < sizeof rules / sizeof rules[0]; r++) {
+        if (rules[r].verdict != RULE_REFUSE &&
+            rule_broken(ctx, &rules[r], use->option, use->text) &&
+            rule_broken(ctx, &rules[r], use->option, use->other)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int cli_check(struct cli_context *ctx)
 {
+    for (int i = 0; i < ctx->args.given_count; i++) {
+        const struct cli_use *use = &ctx->args.given[i];
+        if (use->other != NULL && !rules_both_idle(ctx, use)) {
+            return cli_usage(ctx,
+                             "--%s was given twice, as '%.64s' and as '%.64s': give only one value",
+                             cli_option_name(use->option), use->other, use->text);
+        }
+    }
     return rules_apply(ctx, RULE_REFUSE);
+}
+
+static void rules_warn_of_repeat(struct cli_context *ctx, enum cli_option option)
+{
+    if (cli_option_is_single(option)) {
+        cli_warn(ctx, "--%s is repeated: only '%.64s' is used", cli_option_name(option),
+                 streams_name(cli_text(&ctx->args, option)));
+    } else {
+        cli_warn(ctx, "--%s is repeated, which has no further effect", cli_option_name(option));
+    }
 }
 
 int cli_execute(struct cli_context *ctx)
@@ -167,12 +209,15 @@ int cli_execute(struct cli_context *ctx)
     }
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
         if ((ctx->args.repeated & CLI_BIT(i)) != 0) {
-            cli_warn(ctx, "--%s is repeated, which has no further effect",
-                     cli_option_name((enum cli_option)i));
+            rules_warn_of_repeat(ctx, (enum cli_option)i);
         }
     }
     (void)rules_apply(ctx, RULE_WARN); /* Warnings never fail. */
     code = ctx->command->handler(ctx, ctx->args.argc, ctx->args.argv);
+    /* An erasure that waits for an administrator is a finding, and has been written. */
+    if (code == CLI_EXIT_DONE || (code == CLI_EXIT_FINDING && ctx->io.buffer_len > 0)) {
+        warn_if_write_stays_local(ctx);
+    }
     cli_warn_end(ctx, code);
     return code;
 }

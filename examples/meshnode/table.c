@@ -129,11 +129,11 @@ static const struct cli_command commands[] = {
      CLI_LOCAL, 0, 0, cmd_demo},
     {"init", "", "Make a node in the data folder", NULL, CLI_BIT(CLI_OPT_ANYWAY),
      CLI_WRITES | CLI_CREATES, 0, 0, cmd_init},
-    {"id", "", "Print the id of the node", NULL, 0, 0, 0, 0, cmd_id},
-    {"status", "", "Print what the node holds and did, and its peers", NULL, 0, 0, 0, 0,
+    {"id", "", "Print the id of the node", NULL, 0, CLI_PRINTS, 0, 0, cmd_id},
+    {"status", "", "Print what the node holds and did, and its peers", NULL, 0, CLI_PRINTS, 0, 0,
      cmd_status},
-    {"version", "", "Print the versions of meshnode and its parts", NULL, 0, CLI_LOCAL, 0, 0,
-     cmd_version},
+    {"version", "", "Print the versions of meshnode and its parts", NULL, 0, CLI_LOCAL | CLI_PRINTS,
+     0, 0, cmd_version},
     {"run", "", "Put the node on the network until it is told to stop", run_details,
      CLI_BIT(CLI_OPT_LISTEN) | CLI_BIT(CLI_OPT_PEER) | CLI_BIT(CLI_OPT_LAN) |
          CLI_BIT(CLI_OPT_LAN_GROUP) | CLI_BIT(CLI_OPT_MAP_PORTS) | CLI_BIT(CLI_OPT_ROUTER) |
@@ -142,15 +142,15 @@ static const struct cli_command commands[] = {
          CLI_BIT(CLI_OPT_DAY_BYTES) | CLI_BIT(CLI_OPT_HOURS) | CLI_BIT(CLI_OPT_HISTORY) |
          CLI_BIT(CLI_OPT_METERED) | CLI_BIT(CLI_OPT_VERBOSE),
      CLI_LOCAL, 0, 0, cmd_run},
-    {"peers", "", "Each peer: id, address, state, round-trip time, lag", NULL, 0, CLI_RUNNING, 0, 0,
-     cmd_peers},
+    {"peers", "", "Each peer: id, address, state, round-trip time, lag", NULL, 0,
+     CLI_RUNNING | CLI_PRINTS, 0, 0, cmd_peers},
     {"nodes", "", "Each node of the mesh: alive, suspect, dead or left, and why", NULL, 0,
-     CLI_RUNNING, 0, 0, cmd_nodes},
+     CLI_RUNNING | CLI_PRINTS, 0, 0, cmd_nodes},
     {"space create", "NAME", "Found a space", create_details,
      CLI_BIT(CLI_OPT_SPACE_VERSION) | CLI_BIT(CLI_OPT_COMPACTABLE), CLI_WRITES | CLI_CREATES, 1, 1,
      cmd_space_create},
-    {"space list", "", "The spaces of this node", NULL, 0, 0, 0, 0, cmd_space_list},
-    {"space info", "NAME", "Facts about a space", NULL, 0, 0, 1, 1, cmd_space_info},
+    {"space list", "", "The spaces of this node", NULL, 0, CLI_PRINTS, 0, 0, cmd_space_list},
+    {"space info", "NAME", "Facts about a space", NULL, 0, CLI_PRINTS, 1, 1, cmd_space_info},
     {"space join", "TICKET", "Join a space by a ticket ('-': read it from standard input)", NULL,
      CLI_BIT(CLI_OPT_AS), CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 1, cmd_space_join},
     {"space leave", "NAME", "Stop taking part in a space; its data stays", NULL,
@@ -181,11 +181,12 @@ static const struct cli_command commands[] = {
      CLI_BIT(CLI_OPT_WITHDRAW_TICKETS), CLI_WRITES | CLI_STDIN, 1, 2, cmd_access_recover},
     {"access name", "SPACE NAME", "Give this device a name that all members see", NULL, 0,
      CLI_WRITES, 2, 2, cmd_access_name},
-    {"access log", "SPACE", "Who granted and removed, when and whom", NULL, 0, 0, 1, 1,
+    {"access log", "SPACE", "Who granted and removed, when and whom", NULL, 0, CLI_PRINTS, 1, 1,
      cmd_access_log},
-    {"access", "SPACE", "The devices of a space, what each may do, and who let it in", NULL, 0, 0,
-     1, 1, cmd_access},
-    {"collection list", "SPACE", "The collections of a space", NULL, 0, 0, 1, 1, cmd_collection},
+    {"access", "SPACE", "The devices of a space, what each may do, and who let it in", NULL, 0,
+     CLI_PRINTS, 1, 1, cmd_access},
+    {"collection list", "SPACE", "The collections of a space", NULL, 0, CLI_PRINTS, 1, 1,
+     cmd_collection},
     {"collection", "SPACE NAME", "Make a collection, or change its view, priority or policy", NULL,
      CLI_BIT(CLI_OPT_TYPE) | CLI_BIT(CLI_OPT_VIEW) | CLI_BIT(CLI_OPT_PRIORITY) |
          CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_GUARD) | CLI_BIT(CLI_OPT_TTL) |
@@ -201,15 +202,15 @@ static const struct cli_command commands[] = {
      1, 1, cmd_peer_remove},
     {"put", "SPACE COLLECTION KEY [VALUE]", "Set a register", value_details,
      WRITE_OPTIONS | VALUE_OPTIONS | CONDITION_OPTIONS, CLI_WRITES | CLI_STDIN, 3, 4, cmd_put},
-    {"get", "SPACE COLLECTION KEY", "Print a register or counter", NULL, CLI_BIT(CLI_OPT_AT), 0, 3,
-     3, cmd_get},
+    {"get", "SPACE COLLECTION KEY", "Print a register or counter", NULL, CLI_BIT(CLI_OPT_AT),
+     CLI_PRINTS, 3, 3, cmd_get},
     {"del", "SPACE COLLECTION KEY", "Remove what is at a key", NULL,
      REMOVE_OPTIONS | CLI_BIT(CLI_OPT_CONTEXT) | CLI_BIT(CLI_OPT_IF_CONTEXT), CLI_WRITES, 3, 3,
      cmd_del},
     {"scan", "SPACE COLLECTION", "List keys and values in order", NULL,
      CLI_BIT(CLI_OPT_PREFIX) | CLI_BIT(CLI_OPT_FROM_KEY) | CLI_BIT(CLI_OPT_LIMIT) |
          CLI_BIT(CLI_OPT_REVERSE) | CLI_BIT(CLI_OPT_AT),
-     0, 2, 2, cmd_scan},
+     CLI_PRINTS, 2, 2, cmd_scan},
     {"incr", "SPACE COLLECTION KEY [N]", "Add to a counter: 1, or N, which may be negative", NULL,
      WRITE_OPTIONS, CLI_WRITES, 3, 4, cmd_incr},
     {"add", "SPACE COLLECTION KEY ELEMENT...", "Put elements into a set", NULL, WRITE_OPTIONS,
@@ -217,11 +218,11 @@ static const struct cli_command commands[] = {
     {"remove", "SPACE COLLECTION KEY ELEMENT...", "Take elements out of a set", NULL,
      REMOVE_OPTIONS, CLI_WRITES | CLI_ANY_ARGS, 4, 4, cmd_remove},
     {"members", "SPACE COLLECTION KEY [ELEMENT...]", "List a set, or ask for some elements", NULL,
-     CLI_BIT(CLI_OPT_AT), CLI_ANY_ARGS, 3, 3, cmd_members},
+     CLI_BIT(CLI_OPT_AT), CLI_ANY_ARGS | CLI_PRINTS, 3, 3, cmd_members},
     {"mset", "SPACE COLLECTION KEY FIELD[.FIELD...] [VALUE]", "Set a field of a map", value_details,
      WRITE_OPTIONS | VALUE_OPTIONS | CONDITION_OPTIONS, CLI_WRITES | CLI_STDIN, 4, 5, cmd_mset},
     {"mget", "SPACE COLLECTION KEY [FIELD[.FIELD...]]", "Print a field of a map, or all of it",
-     NULL, CLI_BIT(CLI_OPT_AT), 0, 3, 4, cmd_mget},
+     NULL, CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 3, 4, cmd_mget},
     {"mdel", "SPACE COLLECTION KEY FIELD[.FIELD...]", "Remove a field of a map and what is below",
      NULL, REMOVE_OPTIONS, CLI_WRITES, 4, 4, cmd_mdel},
     {"txn", "SPACE", "Apply JSON lines from standard input as one transaction", txn_details,
@@ -237,16 +238,16 @@ static const struct cli_command commands[] = {
     {"export", "SPACE COLLECTION", "Write a collection so that import can read it", NULL,
      CLI_BIT(CLI_OPT_FORMAT_OUT) | CLI_BIT(CLI_OPT_SPREADSHEET) | CLI_BIT(CLI_OPT_SEPARATOR) |
          CLI_BIT(CLI_OPT_DECIMAL) | CLI_BIT(CLI_OPT_AT),
-     CLI_STAYS, 2, 2, cmd_export},
+     CLI_STAYS | CLI_PRINTS, 2, 2, cmd_export},
     {"watch", "SPACE", "Follow what is written, here and elsewhere", watch_details,
      CLI_BIT(CLI_OPT_FROM_CURSOR) | CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_LIMIT) |
          CLI_BIT(CLI_OPT_TIMEOUT),
-     CLI_STAYS, 1, 1, cmd_watch},
+     CLI_STAYS | CLI_PRINTS, 1, 1, cmd_watch},
     {"conflicts", "SPACE", "List every place that holds more than one value", NULL,
-     CLI_BIT(CLI_OPT_AT), 0, 1, 1, cmd_conflicts},
+     CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 1, 1, cmd_conflicts},
     {"history", "SPACE COLLECTION KEY [FIELD[.FIELD...]]",
-     "Who changed a key, when, what and why, the newest first", NULL, CLI_BIT(CLI_OPT_LIMIT), 0, 3,
-     4, cmd_history},
+     "Who changed a key, when, what and why, the newest first", NULL, CLI_BIT(CLI_OPT_LIMIT),
+     CLI_PRINTS, 3, 4, cmd_history},
     {"diff", "SPACE VERSION [VERSION]", "What changed between two versions, or since one",
      diff_details, CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX), CLI_STAYS, 2, 3,
      cmd_diff},
@@ -269,8 +270,8 @@ static const struct cli_command commands[] = {
      CLI_BIT(CLI_OPT_VERSION) | CLI_BIT(CLI_OPT_PEERS) | CLI_BIT(CLI_OPT_AGREED) |
          CLI_BIT(CLI_OPT_TIMEOUT),
      CLI_STAYS, 1, 1, cmd_wait},
-    {"digest", "SPACE", "Print the digest, which is equal where the data is", NULL, 0, 0, 1, 1,
-     cmd_digest},
+    {"digest", "SPACE", "Print the digest, which is equal where the data is", NULL, 0, CLI_PRINTS,
+     1, 1, cmd_digest},
     {"verify", "SPACE", "Rebuild the state from the log and compare; check every signature", NULL,
      0, CLI_STAYS, 1, 1, cmd_verify},
     {"backup", "FILE", "Write a consistent copy of the whole node, its identity included",
@@ -373,4 +374,22 @@ void cli_second_words(const char *word, char text[CLI_MESSAGE_BYTES_MAX])
                                    at > 0 ? ", " : "", command->name + len + 1);
         }
     }
+}
+
+bool cli_prints_secret(const struct cli_context *ctx)
+{
+    const struct cli_args *args = &ctx->args;
+    const char *version = cli_text(args, CLI_OPT_SPACE_VERSION);
+    if (ctx->command->handler == cmd_space_create) { /* Version 1 has no recovery key. */
+        return version == NULL || !cli_same_value(CLI_OPT_SPACE_VERSION, version, "1");
+    }
+    return ctx->command->handler == cmd_space_invite && !cli_given(args, CLI_OPT_INVITES) &&
+           !cli_given(args, CLI_OPT_WITHDRAW);
+}
+
+bool cli_prints_result(const struct cli_context *ctx)
+{
+    return (ctx->command->flags & CLI_PRINTS) != 0 || cli_prints_secret(ctx) ||
+           cli_given(&ctx->args, CLI_OPT_INVITES) || cli_given(&ctx->args, CLI_OPT_DRY_RUN) ||
+           (ctx->command->handler == cmd_tag && ctx->args.argc == 1);
 }

@@ -4,6 +4,7 @@
 
 #include "commands.h"
 #include "rows.h"
+#include "txn_members.h"
 
 /* What the lines of a transaction did with --ttl and with their own members. */
 struct txn_tally {
@@ -11,6 +12,7 @@ struct txn_tally {
     bool expires; /* A line wrote a value, which can have a time to live. */
     bool stays;   /* A line wrote to a counter or set, which cannot. */
     bool warned;
+    bool warned_of_unknown;
 };
 
 static bool txn_has(const json_t *line, const char *member)
@@ -67,6 +69,38 @@ static int txn_check_line(struct cli_context *ctx, const json_t *line, uint64_t 
     return CLI_EXIT_DONE;
 }
 
+/* Refuses an unknown member that looks like an instruction, and warns once about any other. */
+static int txn_check_members(struct cli_context *ctx, json_t *line, uint64_t number,
+                             struct txn_tally *tally)
+{
+    const char *op = json_string_value(json_object_get(line, "op"));
+    const char *name = NULL;
+    json_t *value = NULL;
+    json_object_foreach(line, name, value)
+    {
+        if (txn_member_is_known(line, op, name)) {
+            continue;
+        }
+        /* null asks for nothing, and neither does "if_absent":false. */
+        const bool unset =
+            json_is_null(value) ||
+            (json_is_false(value) && (strcmp(name, "if_absent") == 0 || strcmp(name, "mass") == 0));
+        const char *remedy = unset ? NULL : txn_member_remedy(op, name);
+        if (remedy != NULL) {
+            return cli_fail(ctx, MESHSYNC_E_INVALID,
+                            "line %" PRIu64
+                            ": \"%.64s\" is not a member of %s: %s; nothing was written",
+                            number, name, op, remedy);
+        }
+        if (!tally->warned_of_unknown) {
+            tally->warned_of_unknown = true;
+            cli_warn(ctx, "line %" PRIu64 ": \"%.64s\" and any other unknown members are ignored",
+                     number, name);
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
 static int txn_check_ttl(struct cli_context *ctx, uint64_t ttl_ms, const struct txn_tally *tally)
 {
     const bool limited = ttl_ms != 0 && ttl_ms != MESHSYNC_TTL_NONE;
@@ -107,7 +141,8 @@ static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_spac
             code = cli_fail(ctx, error.status, "line %" PRIu64 ": %s; nothing was written",
                             reader.number, error.words);
         } else {
-            code = txn_check_line(ctx, json, reader.number, &tally);
+            code = txn_check_members(ctx, json, reader.number, &tally);
+            code = code == CLI_EXIT_DONE ? txn_check_line(ctx, json, reader.number, &tally) : code;
         }
         json_decref(json);
         *ops_count += 1;

@@ -97,7 +97,11 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
                 return CLI_EXIT_DONE; /* Nobody looks any more. */
             }
             if (spent_ms >= timeout_ms) {
-                return cli_fail(ctx, MESHSYNC_E_TIMEOUT, "no more ops came in time");
+                const char *name = cli_text(&ctx->args, CLI_OPT_COLLECTION);
+                return cli_fail(ctx, MESHSYNC_E_TIMEOUT, "no more ops came in time%s",
+                                name != NULL && watch_type(run, name) == 0
+                                    ? ": the collection does not exist"
+                                    : "");
             }
             uint64_t left_ms = timeout_ms - spent_ms;
             status = meshsync_feed_next(
@@ -165,6 +169,13 @@ int cmd_watch(struct cli_context *ctx, int argc, char **argv)
     meshsync_status status = meshsync_feed_open(run.space, &options, &run.feed, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
+    }
+    if (options.collection != NULL && watch_type(&run, options.collection) == 0) {
+        cli_warn(ctx, "there is no collection '%s' in this space yet: waiting for it",
+                 options.collection);
+    }
+    if (timeout_ms == UINT64_MAX) {
+        cli_warn_end(ctx, CLI_EXIT_DONE); /* There may never be an outcome to wait for. */
     }
     code = watch_loop(&run, limit, timeout_ms);
     meshsync_feed_close(run.feed);

@@ -44,7 +44,7 @@ def writing(history, **more):
     """The options of every write; `history` shows what it wrote."""
     probe = f"history {history} --limit 1"
     return {"ack": Option("1", "2", "maybe", probe=probe),
-            "timeout": replace(SECONDS, shown_by="tests/e2e/test_mesh.py"),
+            "timeout": replace(SECONDS, needs="--ack 1", shown_by="tests/e2e/test_mesh.py"),
             **{name: Option("a", "b", "\udcff", probe=probe)
                for name in ("why", "job", "run", "input")}, **more}
 
@@ -87,7 +87,8 @@ COMMANDS = {
         "no-remember": Option(shown_by=LAN),
         "no-create": Option(shown_by="tests/e2e/test_start.py"),
         "rate": rate(CLI), "day-bytes": rate(CLI),
-        "peer-rate": rate("tests/e2e/test_options.py"), "burst": rate("tests/e2e/test_options.py"),
+        "peer-rate": rate("tests/e2e/test_options.py"),
+        "burst": replace(rate("tests/e2e/test_options.py"), needs="--rate 1MB"),
         "hours": Option("22-6", "1-2", "night", shown_by=CLI),
         "metered": Option("notes", "critical", "much", shown_by="tests/e2e/test_compact.py"),
         "history": replace(SPAN, shown_by="tests/e2e/test_compact.py"),
@@ -107,7 +108,7 @@ COMMANDS = {
     "space invite": Command("space invite s", probe="space invite s --list", options={
         "expires": Option("86400", "60", "soon"), "role": Option("reader", "writer", "king"),
         "uses": Option("3", "4", "many"), "mine": FLAG, "list": FLAG,
-        "withdraw": Option("{invite}", "00", "zz")}),
+        "withdraw": Option("{invite}", "yy", "zz")}),
     "access explain": Command("access explain s {guest} read"),
     "access grant": Command("access grant s {guest} admin", {"level": Option("3", "4", "1")}),
     "access revoke": Command("access revoke s {guest}", probe="space invite s --list", options={

@@ -61,7 +61,7 @@ def flag(name: str, value: Any) -> bool:
     return bool(value)
 
 
-def integer(name: str, value: Any, low: int, high: float = math.inf) -> int:
+def integer(name: str, value: Any, low: float, high: float = math.inf) -> int:
     """A whole number in a range. The extension would wrap one that is outside it."""
     converted = isinstance(value, bool) or (isinstance(value, float) and value.is_integer())
     try:
@@ -91,6 +91,19 @@ def timeout(name: str, value: Any) -> float:
         warn(f"{name}={value!r} is treated as {seconds:g} s: pass a number of seconds, or math.inf "
              "to wait forever")
     return seconds
+
+
+def span(name: str, value: Any) -> timedelta:
+    """A timedelta, a number of seconds, or a text such as "1h30min"."""
+    value = _times.duration(name, value)
+    if isinstance(value, timedelta):
+        return value
+    if isinstance(value, bool) or not isinstance(value, numbers.Real):
+        raise TypeError(f"{name} must be a timedelta, seconds or a duration as text, not {value!r}")
+    try:
+        return timedelta(seconds=float(value))
+    except (OverflowError, ValueError):
+        raise Invalid(f"{name}={value!r} is out of range: pass fewer seconds") from None
 
 
 def expiry_ms(expires: timedelta | datetime | str | None) -> int:

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import (Callable, ItemsView, Iterable, Iterator, KeysView, Mapping,
                              MutableMapping, MutableSet, Sequence, ValuesView)
 from datetime import datetime
@@ -93,15 +94,15 @@ class _Items(ItemsView[str, Any]):
 
 
 def _range(prefix: str | None, start: str | None, stop: str | None, reverse: bool,
-           limit: int) -> _Range:
+           limit: int | None) -> _Range:
     """The range of a scan, as the extension takes it."""
     if stop in ("", b""):
         warn(f"stop={stop!r} is treated as None, no bound")
-    if isinstance(limit, int) and limit == -1:
-        warn("limit=-1 is treated as 0, no limit")
-        limit = 0
-    limit = min(_arguments.integer("limit", limit, 0), _arguments.U64_MAX)
-    return None, prefix, start, stop, flag("reverse", reverse), limit
+    count = 0 if limit is None else _arguments.integer("limit", limit, -math.inf)
+    if limit is not None and count <= 0:
+        warn(f"limit={count} is treated as None, no limit")
+    return (None, prefix, start, stop, flag("reverse", reverse),
+            min(max(count, 0), _arguments.U64_MAX))
 
 
 def _due(table: _core.Table, key: Key) -> datetime | None:
@@ -157,18 +158,20 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
     # Reading.
 
     def keys(self, *, prefix: str | None = None, start: str | None = None,
-             stop: str | None = None, reverse: bool = False, limit: int = 0) -> KeysView[str]:
+             stop: str | None = None, reverse: bool = False,
+             limit: int | None = None) -> KeysView[str]:
         """The keys in order. `start` is the first one wanted, `stop` the first one not wanted."""
         return _Keys(self, _range(prefix, start, stop, reverse, limit))
 
     def values(self, *, prefix: str | None = None, start: str | None = None,
-               stop: str | None = None, reverse: bool = False, limit: int = 0) -> ValuesView[Any]:
+               stop: str | None = None, reverse: bool = False,
+               limit: int | None = None) -> ValuesView[Any]:
         """The values in the order of their keys."""
         return _Values(self, _range(prefix, start, stop, reverse, limit))
 
     def items(self, *, prefix: str | None = None, start: str | None = None,
               stop: str | None = None, reverse: bool = False,
-              limit: int = 0) -> ItemsView[str, Any]:
+              limit: int | None = None) -> ItemsView[str, Any]:
         """Keys and values in the order of the keys."""
         return _Items(self, _range(prefix, start, stop, reverse, limit))
 
@@ -312,7 +315,7 @@ class Table(_core.Table, Past, MutableMapping[str, Any]):
     # As columns.
 
     def columns(self, *, prefix: str | None = None, start: str | None = None,
-                stop: str | None = None, limit: int = 0) -> ColumnsOf:
+                stop: str | None = None, limit: int | None = None) -> ColumnsOf:
         """The rows as columns, for numpy and Arrow."""
         return ColumnsOf(_core.columns(self, _range(prefix, start, stop, False, limit)))
 
@@ -392,7 +395,9 @@ class Counters(_core.Table, Past, Mapping[str, int]):
 
     def add(self, key: Key, number: SupportsIndex = 1) -> str | None:
         """Adds to a counter; the number may be negative."""
-        return self._write(_ADD, key, number.__index__())
+        whole = (int(number) if isinstance(number, bool)
+                 else _arguments.integer("number", number, -math.inf))
+        return self._write(_ADD, key, whole)
 
     def __setitem__(self, key: Key, value: object) -> None:
         raise TypeError(f"a counter is changed by add({key!r}, number): an assignment would lose "

@@ -3,7 +3,8 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+import re
+from datetime import UTC, datetime, timedelta
 from typing import TypeVar
 
 from . import _core
@@ -28,6 +29,17 @@ def deadline(name: str, value: _T | str) -> _T | timedelta | datetime:
     if not isinstance(value, str):
         return value
     try:
-        return from_us(_core.time_ms(value) * 1000)
+        time = from_us(_core.time_ms(value) * 1000)
     except (Invalid, OverflowError):
+        if date := re.match(r"(\d{4})-(\d\d)-(\d\d)", value):
+            try:
+                datetime(int(date[1]), int(date[2]), int(date[3]), tzinfo=UTC)
+            except ValueError:
+                raise Invalid(f"{name}: the date {date[0]} does not exist: check the month and the "
+                              "day") from None
         return duration(name, value)
+    # "2419200" is four weeks in seconds, and also day 200 of the year 2419.
+    if value.isdigit() and not -10 <= time.year - datetime.now(UTC).year <= 100:
+        raise Invalid(f"{name}: {value!r} could be a date or a number of seconds: write "
+                      f"'{time:%Y-%m-%d}' for the date, or '{value}s' for seconds")
+    return time

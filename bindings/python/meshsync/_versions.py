@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from . import _access, _core, _schema
+from . import _arguments, _access, _core, _schema
 from ._errors import Invalid
 from ._history import version_of
 from ._values import from_us
@@ -173,8 +173,8 @@ def _time_of(ms: int) -> datetime | None:
     return None if ms == 0 else from_us(ms * 1000)
 
 
-def compact(space: Space, keep: timedelta | None, dry_run: bool) -> Compacted:
-    keep_ms = 0 if keep is None else keep // timedelta(milliseconds=1)
+def compact(space: Space, keep: timedelta | float | None, dry_run: bool) -> Compacted:
+    keep_ms = 0 if keep is None else _arguments.span("keep", keep) // timedelta(milliseconds=1)
     if keep_ms < 0:
         raise Invalid(f"keep is {keep}: it is how much history stays, and cannot be negative")
     changes, free, looked_at, readable_ms, held_by, held_ms, device, name = _core.compact(

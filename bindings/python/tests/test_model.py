@@ -169,7 +169,7 @@ def test_ranges_beside_a_dict(space):
         table.update(rows)
         assert list(table) == sorted(rows, key=str.encode) and told(dict(table)) == told(rows)
         wanted = [key for key in table if key.startswith(prefix)]
-        assert list(table.keys(prefix=prefix, limit=limit)) == wanted[:limit or None]
+        assert list(table.keys(prefix=prefix, limit=limit or None)) == wanted[:limit or None]
         # Downwards, the first one wanted is the greatest.
         wanted = sorted((key for key in rows if not start or (
             key <= start if reverse else key >= start)), key=str.encode, reverse=reverse)

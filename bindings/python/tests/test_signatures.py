@@ -305,7 +305,9 @@ def test_each_parameter_refuses_nonsense(name, tmp_path):
                 except ms.Timeout:
                     pytest.fail(f"{case} was accepted, and timed out")
                 except ms.ArgumentWarning:
-                    assert parameter.kind is parameter.VAR_KEYWORD, f"{case} only gave a warning"
+                    # A negative limit has meant no limit since 0.1.
+                    assert (parameter.kind is parameter.VAR_KEYWORD or
+                            (parameter.name, value) == ("limit", -2)), f"{case} only gave a warning"
                 except (ms.Error, TypeError, ValueError, LookupError, AttributeError, OSError):
                     assert world.state() == before, f"{case} left something behind"
                 else:

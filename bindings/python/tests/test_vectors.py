@@ -89,7 +89,7 @@ def test_story(space, story):
         assert repr(leaves(table)) == repr(wanted)
     for scan in story.get("scans", ()):
         part = {"prefix": scan.get("prefix"), "start": scan.get("from"), "stop": scan.get("until"),
-                "reverse": "descending" in scan, "limit": scan.get("limit", 0)}
+                "reverse": "descending" in scan, "limit": scan.get("limit") or None}
         assert list(tables[scan["in"]].keys(**part)) == list(map(part_of, scan["keys"]))
 
 

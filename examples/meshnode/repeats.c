@@ -1,0 +1,175 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides whether two values of an option mean the same, as 60s and 1min do. */
+#include <errno.h>
+#include <iconv.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
+
+#include "cli.h"
+#include "source.h"
+
+bool cli_same_file(const char *a, const char *b)
+{
+    struct stat first;
+    struct stat second;
+    return stat(a, &first) == 0 && stat(b, &second) == 0 && first.st_dev == second.st_dev &&
+           first.st_ino == second.st_ino;
+}
+
+/* Skips slashes and "." components. */
+static const char *path_skip(const char *at)
+{
+    while (at[0] == '/' || (at[0] == '.' && (at[1] == '/' || at[1] == '\0'))) {
+        at++;
+    }
+    return at;
+}
+
+/* The paths need not exist yet. */
+static bool same_path(const char *a, const char *b)
+{
+    if (cli_same_file(a, b)) {
+        return true;
+    }
+    if (a[0] == '\0' || b[0] == '\0' || (a[0] == '/') != (b[0] == '/')) {
+        return false;
+    }
+    for (;;) {
+        a = path_skip(a);
+        b = path_skip(b);
+        const size_t len = strcspn(a, "/");
+        if (len != strcspn(b, "/") || strncmp(a, b, len) != 0) {
+            return false;
+        }
+        if (len == 0) {
+            return true;
+        }
+        a += len;
+        b += len;
+    }
+}
+
+static const char *input_path(const char *name)
+{
+    return strcmp(name, "-") == 0 ? "/dev/stdin" : name;
+}
+
+static bool same_number(const char *a, const char *b)
+{
+    uint64_t first = 0;
+    uint64_t second = 0;
+    return parse_u64(a, UINT64_MAX, &first) && parse_u64(b, UINT64_MAX, &second) && first == second;
+}
+
+static bool same_bytes(const char *a, const char *b)
+{
+    uint64_t first = 0;
+    uint64_t second = 0;
+    return parse_bytes(a, &first) && parse_bytes(b, &second) && first == second;
+}
+
+static bool same_duration(const char *a, const char *b, uint64_t unit_ms)
+{
+    uint64_t first = 0;
+    uint64_t second = 0;
+    return meshsync_duration_parse(a, unit_ms, &first, NULL) == MESHSYNC_OK &&
+           meshsync_duration_parse(b, unit_ms, &second, NULL) == MESHSYNC_OK && first == second;
+}
+
+static bool same_time(const char *a, const char *b)
+{
+    uint64_t first = 0;
+    uint64_t second = 0;
+    return meshsync_time_parse(a, &first, NULL) == MESHSYNC_OK &&
+           meshsync_time_parse(b, &second, NULL) == MESHSYNC_OK && first == second;
+}
+
+/* Hexadecimal ids may be abbreviated. */
+static bool same_id(const char *a, const char *b)
+{
+    const size_t len = strnlen(a, strlen(b));
+    return len > 0 && strncasecmp(a, b, len) == 0;
+}
+
+static bool same_hours(const char *a, const char *b)
+{
+    char *first = NULL;
+    char *second = NULL;
+    return strtoul(a, &first, 10) == strtoul(b, &second, 10) && *first == '-' && *second == '-' &&
+           strtoul(first + 1, NULL, 10) % 24 == strtoul(second + 1, NULL, 10) % 24;
+}
+
+static bool is_tab(const char *text)
+{
+    return strcmp(text, "tab") == 0 || strcmp(text, "\\t") == 0 || strcmp(text, "\t") == 0;
+}
+
+struct decoded {
+    char text[64];
+    size_t left;
+    int failure;
+};
+
+static struct decoded decode_pair(iconv_t converter, uint32_t pair)
+{
+    char bytes[4] = {(char)(pair >> 8), (char)pair, 0, 0};
+    struct decoded result = {.left = sizeof bytes};
+    char *in = bytes;
+    char *out = result.text;
+    size_t room = sizeof result.text;
+    (void)iconv(converter, NULL, NULL, NULL, NULL); /* A reset cannot fail. */
+    result.failure = iconv(converter, &in, &result.left, &out, &room) == (size_t)-1 ? errno : 0;
+    return result;
+}
+
+/* iconv does not reveal its aliases (latin1, ISO-8859-1), so compare what they decode. */
+static bool same_encoding(const char *a, const char *b)
+{
+    if (strcasecmp(a, b) == 0) {
+        return true;
+    }
+    if (!source_knows(a) || !source_knows(b)) {
+        return false;
+    }
+    iconv_t converters[2] = {iconv_open("UTF-8", a), iconv_open("UTF-8", b)};
+    bool same = converters[0] != (iconv_t)-1 && converters[1] != (iconv_t)-1;
+    for (uint32_t pair = 0; same && pair <= UINT16_MAX; pair++) {
+        const struct decoded first = decode_pair(converters[0], pair);
+        const struct decoded second = decode_pair(converters[1], pair);
+        same = first.left == second.left && first.failure == second.failure &&
+               memcmp(first.text, second.text, sizeof first.text) == 0;
+    }
+    for (int i = 0; i < 2; i++) {
+        if (converters[i] != (iconv_t)-1) {
+            (void)iconv_close(converters[i]);
+        }
+    }
+    return same;
+}
+
+#define OPT(name) CLI_BIT(CLI_OPT_##name)
+
+bool cli_same_value(enum cli_option option, const char *a, const char *b)
+{
+    const cli_options bit = CLI_BIT(option);
+    const cli_options numbers = OPT(LIMIT) | OPT(ACK) | OPT(PEERS) | OPT(SKIP_LINES) | OPT(GUARD) |
+                                OPT(SPACE_VERSION) | OPT(LEVEL) | OPT(USES);
+    const cli_options sizes =
+        OPT(RATE) | OPT(PEER_RATE) | OPT(BURST) | OPT(DAY_BYTES) | OPT(BUDGET);
+    const cli_options spans = OPT(TTL) | OPT(KEEP_SPAN) | OPT(HISTORY) | OPT(KEEPS);
+    const cli_options times = OPT(AT) | OPT(TO) | OPT(SINCE_TIME) | OPT(UNTIL) | OPT(EXPIRES);
+    return strcmp(a, b) == 0 || ((bit & numbers) != 0 && same_number(a, b)) ||
+           ((bit & sizes) != 0 && same_bytes(a, b)) ||
+           ((bit & spans) != 0 && same_duration(a, b, 0)) ||
+           ((bit & (OPT(TIMEOUT) | OPT(EXPIRES))) != 0 && same_duration(a, b, 1000)) ||
+           ((bit & times) != 0 && same_time(a, b)) ||
+           ((bit & (OPT(BY) | OPT(WITHDRAW))) != 0 && same_id(a, b)) ||
+           ((bit & (OPT(KEY) | OPT(LAN_GROUP))) != 0 && strcasecmp(a, b) == 0) ||
+           ((bit & (OPT(FILE) | OPT(SINCE))) != 0 && same_path(input_path(a), input_path(b))) ||
+           (option == CLI_OPT_DIR && same_path(a, b)) ||
+           (option == CLI_OPT_HOURS && same_hours(a, b)) ||
+           (option == CLI_OPT_SEPARATOR && is_tab(a) && is_tab(b)) ||
+           (option == CLI_OPT_ENCODING && same_encoding(a, b));
+}
