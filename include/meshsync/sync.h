@@ -185,7 +185,8 @@ typedef enum meshsync_refusal_reason {
     MESHSYNC_REFUSAL_TICKET_EXPIRED = 9, /**< Its ticket has expired. */
     MESHSYNC_REFUSAL_TICKET_WITHDRAWN = 10, /**< Its ticket was withdrawn. */
     MESHSYNC_REFUSAL_INVITER = 11,          /**< The maker of its ticket may not invite. */
-    MESHSYNC_REFUSAL_REMOVED = 12           /**< An administrator removed it. */
+    MESHSYNC_REFUSAL_REMOVED = 12,          /**< An administrator removed it. */
+    MESHSYNC_REFUSAL_LEFT = 13              /**< This device has left the space. */
 } meshsync_refusal_reason;
 
 /** Whose judgement a refusal is. */

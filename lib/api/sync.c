@@ -159,12 +159,21 @@ meshsync_status meshsync_space_refusal(meshsync_space *space, meshsync_refusal *
 
 const char *meshsync_refusal_name(int32_t reason)
 {
-    static const char names[][17] = {"none",           "not-synced",       "unspecified",
-                                     "still-joining",  "unknown-device",   "outdated",
-                                     "ticket-unknown", "pending",          "ticket-used-up",
-                                     "ticket-expired", "ticket-withdrawn", "inviter",
-                                     "removed"};
-    const bool known = reason >= 0 && reason <= MESHSYNC_REFUSAL_REMOVED;
+    static const char names[][17] = {"none",
+                                     "not-synced",
+                                     "unspecified",
+                                     "still-joining",
+                                     "unknown-device",
+                                     "outdated",
+                                     "ticket-unknown",
+                                     "pending",
+                                     "ticket-used-up",
+                                     "ticket-expired",
+                                     "ticket-withdrawn",
+                                     "inviter",
+                                     "removed",
+                                     "left"};
+    const bool known = reason >= 0 && reason <= MESHSYNC_REFUSAL_LEFT;
     return names[known ? reason : MESHSYNC_REFUSAL_UNSPECIFIED];
 }
 

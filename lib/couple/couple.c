@@ -24,15 +24,24 @@ static meshsync_status port_may_join(void *user, struct msy_store_txn *txn, uint
 }
 
 static meshsync_status port_refusal(void *user, struct msy_store_txn *txn, uint32_t space,
-                                    const struct msy_join_claim *claim, int32_t *reason,
-                                    bool *blank)
+                                    const struct msy_join_claim *claim,
+                                    struct msy_mesh_verdict *verdict)
 {
+    struct msy_ruling_invite invite = {.uses = 0};
     uint64_t genesis = 0;
     meshsync_status status = msy_access_genesis(txn, space, &genesis);
-    *blank = genesis == 0;
-    return status == MESHSYNC_OK
-               ? msy_refusal_of((struct msy_judges *)user, txn, space, claim, reason)
-               : status;
+    if (status == MESHSYNC_OK) {
+        status =
+            msy_refusal_of((struct msy_judges *)user, txn, space, claim, &invite, &verdict->reason);
+    }
+    if (status == MESHSYNC_OK && claim->invite != NULL) {
+        status = msy_refusal_shared(txn, space, claim->invite, &verdict->reason);
+    }
+    verdict->blank = genesis == 0;
+    verdict->recorded = invite.lsn != 0;
+    verdict->limited = invite.uses != 0;
+    verdict->expires_ms = invite.expires_ms;
+    return status;
 }
 
 static meshsync_status port_removal(void *user, struct msy_store_txn *txn, uint32_t space,

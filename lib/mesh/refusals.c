@@ -6,47 +6,55 @@
 #include "secure/ticket.h"
 
 /* May a joining node serve a peer that its records neither confirm nor rule out? Yes if the peer
- * made the node's ticket, or holds the same one. While the node has nothing but its own changes
- * (blank), it also serves the holder of a ticket that it made itself, and the holder of any ticket
- * in a space of version 1, which has no removals. */
-static bool refusals_trusts(const struct msy_mesh_space *space, const struct msy_join_claim *claim,
-                            int32_t reason, bool blank)
+ * made the node's ticket. While the node has no data of members (blank), it also serves the holder
+ * of the same ticket, of an unlimited ticket that it made itself, and of any ticket in a space of
+ * version 1, which has no removals. A blank node that has changed its ticket serves a peer that
+ * waits for the new member record, because that record depends on the node's earlier changes. */
+static bool refusals_trusts(const struct msy_mesh_space *space, const struct msy_channel *channel,
+                            const struct msy_join_claim *claim,
+                            const struct msy_mesh_verdict *verdict)
 {
     uint8_t own[MSY_SIGN_PUBLIC_BYTES];
-    if (reason == MESHSYNC_REFUSAL_INVITER) {
-        return blank && claim->invite != NULL;
+    const bool blank = verdict->blank;
+    if (verdict->reason == MESHSYNC_REFUSAL_INVITER) {
+        return blank && claim->invite != NULL && verdict->recorded;
     }
-    if (reason != MESHSYNC_REFUSAL_TICKET_UNKNOWN && reason != MESHSYNC_REFUSAL_UNKNOWN_DEVICE) {
+    if (verdict->reason != MESHSYNC_REFUSAL_TICKET_UNKNOWN &&
+        verdict->reason != MESHSYNC_REFUSAL_UNKNOWN_DEVICE) {
         return false;
     }
+    if (msy_ticket_made_by(space->invite_seed, claim->device)) {
+        return true;
+    }
+    if (claim->invite == NULL) {
+        return blank && channel->rejoined;
+    }
     msy_sign_public(own, space->invite_seed);
-    return msy_ticket_made_by(space->invite_seed, claim->device) ||
-           (claim->invite != NULL &&
-            ((blank && space->version == 1) ||
-             (memcmp(own, claim->invite, sizeof own) == 0 &&
-              msy_ticket_check(space->id, own, claim->device, claim->proof))));
+    const bool first = space->version == 1;
+    return (blank && first) || ((blank || first) && memcmp(own, claim->invite, sizeof own) == 0 &&
+                                msy_ticket_check(space->id, own, claim->device, claim->proof));
 }
 
 meshsync_status msy_refusals_judge(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    const struct msy_mesh_link *link,
-                                   const struct msy_channel *channel,
-                                   const struct msy_mesh_space *space, int32_t *reason)
+                                   const struct msy_channel *channel, struct msy_mesh_space *space,
+                                   int32_t *reason)
 {
     const struct msy_mesh_ports *ports = &mesh->ports;
     const struct msy_join_claim claim = {.device = link->device,
                                          .invite = channel->has_invite ? channel->invite : NULL,
                                          .proof = channel->has_invite ? channel->proof : NULL,
                                          .at_ms = mesh->unix_ms};
+    struct msy_mesh_verdict verdict = {.reason = channel->has_invite
+                                                     ? MESHSYNC_REFUSAL_TICKET_UNKNOWN
+                                                     : MESHSYNC_REFUSAL_UNKNOWN_DEVICE};
     bool may = false;
-    bool blank = false;
-    *reason =
-        channel->has_invite ? MESHSYNC_REFUSAL_TICKET_UNKNOWN : MESHSYNC_REFUSAL_UNKNOWN_DEVICE;
     meshsync_status status = ports->is_member(ports->user, txn, space->number, link->device, &may);
-    if (status == MESHSYNC_OK && !may && channel->has_invite) {
+    const bool member = may;
+    if (status == MESHSYNC_OK && !member && ports->refusal != NULL) {
+        status = ports->refusal(ports->user, txn, space->number, &claim, &verdict);
+    } else if (status == MESHSYNC_OK && !member && channel->has_invite) {
         status = ports->may_join(ports->user, txn, space->number, &claim, &may);
-    }
-    if (status == MESHSYNC_OK && !may && ports->refusal != NULL) {
-        status = ports->refusal(ports->user, txn, space->number, &claim, reason, &blank);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         /* The members cannot be read. All stays as it is until the record is repaired, for which a
@@ -54,13 +62,25 @@ meshsync_status msy_refusals_judge(struct msy_mesh *mesh, struct msy_store_txn *
         msy_log_write(mesh->log, MSY_LOG_WARN, "mesh", "link %u: the members of space %u: %s",
                       link->number, space->number, meshsync_strerror(status));
         may = msy_channel_is(channel, MSY_WAY_OUT);
-        *reason = MESHSYNC_REFUSAL_UNSPECIFIED;
+        verdict.reason = MESHSYNC_REFUSAL_UNSPECIFIED;
         status = MESHSYNC_OK;
     }
-    if (may || (space->joining && refusals_trusts(space, &claim, *reason, blank))) {
+    if (verdict.reason == MESHSYNC_REFUSAL_INVITER && verdict.blank && verdict.limited) {
+        verdict.reason = MESHSYNC_REFUSAL_PENDING; /* This node can admit it once it has synced. */
+    }
+    *reason = verdict.reason;
+    if (may || (space->joining && refusals_trusts(space, channel, &claim, &verdict))) {
         *reason = MESHSYNC_REFUSAL_NONE;
     } else if (space->joining && *reason == MESHSYNC_REFUSAL_UNKNOWN_DEVICE) {
         *reason = MESHSYNC_REFUSAL_STILL_JOINING;
+    }
+    /* Any verdict on a device that is not a member can change with time alone. */
+    if (!member) {
+        uint64_t wait_ms = MSY_RECONSIDER_MS;
+        if (verdict.expires_ms != 0 && verdict.expires_ms >= mesh->unix_ms) {
+            wait_ms = msy_min_u64(wait_ms, verdict.expires_ms - mesh->unix_ms) + 1;
+        }
+        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + wait_ms);
     }
     return status;
 }

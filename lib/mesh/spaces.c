@@ -14,6 +14,7 @@
 #include "peer/peer.h"
 #include "presence/presence.h"
 #include "secure/claim.h"
+#include "sync/serve.h"
 #include "sync/sync.h"
 
 enum {
@@ -278,7 +279,8 @@ static uint64_t spaces_removal(const struct msy_mesh *mesh, struct msy_store_txn
 /* We listen to a peer that grants us access, with two exceptions. Nothing is taken from a newcomer
  * whose ticket may be invalid, whatever timestamp its member record bears; and nothing from a
  * removed device. Either is heard if it objects, because it then holds records that we lack. A
- * joining node knows few tickets, so it also listens to the holder of an unknown one. */
+ * joining node knows few tickets, so it also listens to the holder of an unknown one. A pending
+ * newcomer is heard, so that its member record reaches a member that can admit it. */
 static void spaces_hear(struct msy_mesh *mesh, struct msy_mesh_link *link,
                         struct msy_channel *channel, const struct msy_mesh_space *space,
                         int32_t reason)
@@ -287,7 +289,8 @@ static void spaces_hear(struct msy_mesh *mesh, struct msy_mesh_link *link,
     const bool out = reason == MESHSYNC_REFUSAL_REMOVED;
     const bool unknown = reason == MESHSYNC_REFUSAL_TICKET_UNKNOWN;
     channel->objects = channel->objects && !may;
-    bool unheard = channel->has_invite ? !may && !(unknown && (channel->objects || space->joining))
+    bool unheard = channel->has_invite ? !may && reason != MESHSYNC_REFUSAL_PENDING &&
+                                             !(unknown && (channel->objects || space->joining))
                                        : out && !channel->objects;
     bool hears = channel->grants && !unheard;
     if (channel->unheard && hears) {
@@ -381,9 +384,6 @@ static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn 
     again = again || objects || !channel->has_ours || channel->refuses != reason ||
             channel->ticket != space->ticket;
     channel->refuses = (uint8_t)reason;
-    if (!may) {
-        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + MSY_RECONSIDER_MS);
-    }
     return again ? spaces_announce(mesh, txn, link, channel, space, objects) : MESHSYNC_OK;
 }
 
@@ -437,6 +437,14 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
             continue;
         }
         status = spaces_judge(mesh, txn, link, channel, space, false);
+        if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE && space->joining &&
+            channel->refused == MESHSYNC_REFUSAL_PENDING && channel->state == MSY_CHANNEL_REFUSED &&
+            mesh->now_ms - channel->opened_ms >= MSY_RECONSIDER_MS) {
+            /* A busy peer drops an introduction, and has no other way to get our member record. */
+            channel->opened_ms = mesh->now_ms;
+            channel->serve->introduced = false;
+            msy_session_wrote(mesh, link, msy_introduce_send(mesh, txn, link, channel, space));
+        }
         if (link->state == MSY_LINK_LIVE && spaces_is_stale(mesh, link, channel)) {
             spaces_shut(mesh, link, channel);
             msy_spaces_offer(mesh, link);
@@ -446,6 +454,7 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
         msy_refusals_report(mesh, txn, space);
     }
     msy_store_abort(txn);
+    mesh->held = true; /* Confirmations begin to count when this device is admitted. */
     msy_mesh_fail(mesh, status);
     if (status != MESHSYNC_OK) {
         msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + mesh->keepalive_ms);
@@ -564,6 +573,7 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
     link->opened = true;
     channel->grants = open.grant;
     channel->opened_ms = mesh->now_ms;
+    const bool pending = open.reason == MESHSYNC_REFUSAL_PENDING && channel->refused != open.reason;
     channel->refused = open.grant ? MESHSYNC_REFUSAL_NONE : MESHSYNC_REFUSAL_UNSPECIFIED;
     if (open.reason > MESHSYNC_REFUSAL_UNSPECIFIED && open.reason <= MESHSYNC_REFUSAL_REMOVED) {
         channel->refused = open.reason;
@@ -573,6 +583,9 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
         channel->unheard = false;
     }
     status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
+    if (status == MESHSYNC_OK && pending && space->joining) {
+        status = msy_introduce_pending(mesh, txn, channel, space);
+    }
     if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE) {
         status = spaces_judge(mesh, txn, link, channel, space, false);
     }

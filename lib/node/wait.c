@@ -55,6 +55,18 @@ static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
     return status;
 }
 
+/* Peers store the changes of a device that is not admitted, but do not show them. So their
+ * confirmations do not count. A member disregards what a peer merely claims about it. */
+static meshsync_status wait_admitted(meshsync_node *node, uint32_t space, bool *admitted)
+{
+    meshsync_refusal own = {.size = sizeof own};
+    const meshsync_status status = msy_wait_refusal(node, space, &own);
+    *admitted = own.reason <= MESHSYNC_REFUSAL_NOT_SYNCED ||
+                own.reason > MESHSYNC_REFUSAL_INVITER ||
+                (own.reason == MESHSYNC_REFUSAL_INVITER && own.direction != MESHSYNC_REFUSED_HERE);
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}
+
 /* Checks whether k peers have each of the tips, which are here. */
 static meshsync_status wait_held(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
                                  bool *held)
@@ -73,6 +85,9 @@ static meshsync_status wait_held(meshsync_node *node, uint32_t space, const stru
         uint32_t holders = 0;
         status = msy_network_holders(node->network, space, &wait->tips[i], wait->peer, &holders);
         *held = holders >= k;
+    }
+    if (status == MESHSYNC_OK && *held && k > 0) {
+        status = wait_admitted(node, space, held);
     }
     /* While the mesh machine restarts, no peer counts as a holder. */
     return status == MESHSYNC_E_UNREACHABLE ? MESHSYNC_OK : status;

@@ -32,6 +32,15 @@ struct msy_mesh_roll {
     struct msy_buf *ask;
 };
 
+/* What the store says of a device that is not a member. */
+struct msy_mesh_verdict {
+    int32_t reason;      /* enum meshsync_refusal_reason; 0: its ticket alone admits it. */
+    bool blank;          /* The store does not even have the space's first change. */
+    bool recorded;       /* Its ticket is on record. */
+    bool limited;        /* Its ticket has a limited number of uses. */
+    uint64_t expires_ms; /* Of its ticket; 0: never, or unknown. */
+};
+
 /* What the mesh machine asks about authority and content; implemented over state/access.h and
  * state/living.h. */
 struct msy_mesh_ports {
@@ -39,10 +48,10 @@ struct msy_mesh_ports {
                                  const uint8_t device[32], bool *has);
     meshsync_status (*may_join)(void *user, struct msy_store_txn *txn, uint32_t space,
                                 const struct msy_join_claim *claim, bool *may);
-    /* Why a device is refused: enum meshsync_refusal_reason. *blank: the store does not even have
-     * the space's first change. May be NULL: then the device or its ticket is unknown. */
+    /* Judges a device that is not a member. May be NULL: then may_join decides. */
     meshsync_status (*refusal)(void *user, struct msy_store_txn *txn, uint32_t space,
-                               const struct msy_join_claim *claim, int32_t *reason, bool *blank);
+                               const struct msy_join_claim *claim,
+                               struct msy_mesh_verdict *verdict);
     /* The LSN of the change by which an administrator put a device out; 0: none did. May be NULL:
      * then none ever does. */
     meshsync_status (*removal)(void *user, struct msy_store_txn *txn, uint32_t space,

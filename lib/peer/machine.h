@@ -50,6 +50,7 @@ struct msy_channel {
     bool has_invite; /* It is joining, and showed an invitation. */
     bool unheard;    /* That does not let it in: nothing is taken from it. */
     bool objects;    /* It knows of its removal, and of something that we lack which undoes it. */
+    bool rejoined;   /* It waits for a member record of ours that our introduction lacks. */
     uint8_t refuses; /* Why we refuse the peer: enum meshsync_refusal_reason; 0: we do not. */
     uint8_t refused; /* Why it refuses us, by its last OPEN. */
     uint32_t ticket; /* The space's `ticket` when we sent our last OPEN. */

@@ -36,6 +36,7 @@ meshsync_status msy_session_change(struct msy_mesh_link *link, const struct msy_
 {
     size_t start = link->changes_start;
     bool extends =
+        (flags & MSY_CHANGES_INTRODUCTION) == 0 && /* It holds exactly one change. */
         link->changes_end == link->plain.len && link->changes_end > 0 &&
         link->plain.data[start + MSY_MESSAGE_HEAD_BYTES] == flags &&
         msy_get_be32(link->plain.data + start + MSY_MESSAGE_HEAD_BYTES + 1) == channel->ours &&

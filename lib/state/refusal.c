@@ -7,7 +7,6 @@
 #include "base/error.h"
 #include "secure/claim.h"
 #include "state/device_name.h"
-#include "state/ruling.h"
 
 enum { REFUSAL_ROW_BYTES = 1 + 32 + 8 + 16 + 8 + 8 };
 
@@ -41,14 +40,22 @@ const char *msy_refusal_text(int32_t reason)
 /* The reason for refusing a device that came by this ticket, as far as the ticket tells. */
 static meshsync_status refusal_ticket(struct msy_judges *judges, struct msy_store_txn *txn,
                                       uint32_t space, const struct msy_join_claim *claim,
-                                      int32_t *reason)
+                                      struct msy_ruling_invite *invite, int32_t *reason)
 {
-    struct msy_ruling_invite invite;
     struct msy_access maker;
     bool valid = false;
-    meshsync_status status = msy_ruling_invite(txn, space, claim->invite, &invite);
+    bool open = false;
+    meshsync_status status =
+        claim->proof != NULL ? msy_judges_may_join(judges, txn, space, claim, &open) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
-        status = msy_judges_may(judges, txn, space, invite.author, &maker);
+        status = msy_ruling_invite(txn, space, claim->invite, invite);
+    }
+    if (open) { /* A limited ticket admits nobody until a member has signed for the device. */
+        *reason = invite->uses != 0 ? MESHSYNC_REFUSAL_PENDING : MESHSYNC_REFUSAL_NONE;
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_judges_may(judges, txn, space, invite->author, &maker);
     }
     if (status == MESHSYNC_OK && claim->proof != NULL) {
         /* This checks the proof and the original expiry time, which a withdrawal precedes. */
@@ -57,20 +64,22 @@ static meshsync_status refusal_ticket(struct msy_judges *judges, struct msy_stor
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    const bool maker_may = maker.member && (invite.own || (maker.actions & MSY_ACTION_INVITE) != 0);
+    const bool maker_may =
+        maker.member && (invite->own || (maker.actions & MSY_ACTION_INVITE) != 0);
     if (claim->proof == NULL) { /* It may have been admitted by a decision that is not here. */
         *reason = maker_may ? *reason : MESHSYNC_REFUSAL_INVITER;
-    } else if (invite.expires_ms != 0 && claim->at_ms > invite.expires_ms) {
+    } else if (invite->expires_ms != 0 && claim->at_ms > invite->expires_ms) {
         *reason = valid ? MESHSYNC_REFUSAL_TICKET_WITHDRAWN : MESHSYNC_REFUSAL_TICKET_EXPIRED;
     } else if (valid) {
-        *reason = maker_may && invite.uses != 0 ? MESHSYNC_REFUSAL_TICKET_USED_UP
-                                                : MESHSYNC_REFUSAL_INVITER;
+        *reason = maker_may && invite->uses != 0 ? MESHSYNC_REFUSAL_TICKET_USED_UP
+                                                 : MESHSYNC_REFUSAL_INVITER;
     }
     return MESHSYNC_OK;
 }
 
 meshsync_status msy_refusal_of(struct msy_judges *judges, struct msy_store_txn *txn, uint32_t space,
-                               const struct msy_join_claim *claim, int32_t *reason)
+                               const struct msy_join_claim *claim, struct msy_ruling_invite *invite,
+                               int32_t *reason)
 {
     struct msy_access access;
     struct msy_ruling ruling;
@@ -85,7 +94,7 @@ meshsync_status msy_refusal_of(struct msy_judges *judges, struct msy_store_txn *
         return MESHSYNC_OK;
     }
     if (claim->invite != NULL) {
-        return refusal_ticket(judges, txn, space, claim, reason);
+        return refusal_ticket(judges, txn, space, claim, invite, reason);
     }
     msy_ruling_init(&ruling, judges->alloc);
     if (access.why == MSY_ACCESS_CLOSED) {
@@ -93,7 +102,7 @@ meshsync_status msy_refusal_of(struct msy_judges *judges, struct msy_store_txn *
     }
     if (status == MESHSYNC_OK && ruling.has_invite) {
         const struct msy_join_claim recorded = {.invite = ruling.invite};
-        status = refusal_ticket(judges, txn, space, &recorded, reason);
+        status = refusal_ticket(judges, txn, space, &recorded, invite, reason);
     }
     msy_ruling_fini(&ruling);
     return status;
@@ -135,6 +144,18 @@ meshsync_status msy_refusal_write(struct msy_store_txn *txn, uint32_t space,
     msy_put_be64(row + 57, note->seq);
     msy_put_be64(row + 65, note->at_ms);
     return msy_store_put(txn, MSY_TABLE_SPACES, key, msy_bytes(row, sizeof row), MSY_PUT_ANY);
+}
+
+meshsync_status msy_refusal_shared(struct msy_store_txn *txn, uint32_t space,
+                                   const uint8_t invite[32], int32_t *reason)
+{
+    struct msy_refusal_note note;
+    const meshsync_status status = msy_refusal_read(txn, space, &note);
+    if (note.basis == msy_get_be64(invite) && note.reason > *reason &&
+        note.reason >= MESHSYNC_REFUSAL_PENDING && note.reason <= MESHSYNC_REFUSAL_INVITER) {
+        *reason = note.reason;
+    }
+    return status;
 }
 
 uint64_t msy_refusal_basis(const struct msy_space_row_descriptor *row, const struct msy_access *own)
@@ -204,16 +225,15 @@ static meshsync_status refusal_joining(struct refusal_self *at, int32_t *reason)
     uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
     uint8_t proof[MSY_SIGN_BYTES];
     struct msy_join_claim claim = at->claim;
-    bool may = false;
+    struct msy_ruling_invite record = {.uses = 0};
     msy_claim_make(at->row.id, at->row.invite_seed, claim.device, invite, proof);
     claim.invite = invite;
     claim.proof = proof;
-    *reason = MESHSYNC_REFUSAL_PENDING;
-    meshsync_status status = msy_judges_may_join(at->judges, at->txn, at->space, &claim, &may);
-    if (status == MESHSYNC_OK && !may) {
-        status = msy_refusal_of(at->judges, at->txn, at->space, &claim, reason);
+    const meshsync_status status =
+        msy_refusal_of(at->judges, at->txn, at->space, &claim, &record, reason);
+    if (*reason == MESHSYNC_REFUSAL_NONE || *reason == MESHSYNC_REFUSAL_TICKET_UNKNOWN) {
+        *reason = MESHSYNC_REFUSAL_NOT_SYNCED;
     }
-    *reason = *reason == MESHSYNC_REFUSAL_TICKET_UNKNOWN ? MESHSYNC_REFUSAL_NOT_SYNCED : *reason;
     return status;
 }
 
@@ -265,7 +285,12 @@ meshsync_status msy_refusal_own(struct msy_judges *judges, struct msy_store_txn 
     *refusal = (meshsync_refusal){.size = refusal->size, .direction = MESHSYNC_REFUSED_HERE};
     meshsync_status status = msy_access_row(txn, space, &at.row);
     memcpy(refusal->space, at.row.name, sizeof refusal->space);
-    if (status == MESHSYNC_OK && !at.row.left) {
+    if (status == MESHSYNC_OK && at.row.left) {
+        refusal->reason = MESHSYNC_REFUSAL_LEFT;
+        (void)snprintf(refusal->message, sizeof refusal->message,
+                       "this device has left \"%s\"; join it with a ticket to sync again",
+                       at.row.name);
+    } else if (status == MESHSYNC_OK) {
         status = msy_judges_may(judges, txn, space, self->device, &at.access);
         if (status == MESHSYNC_OK) {
             status = refusal_note(&at);

@@ -6,11 +6,17 @@
 #include <meshsync/sync.h>
 
 #include "state/judges.h"
+#include "state/ruling.h"
 
-/* Gets the enum meshsync_refusal_reason that the local records give for refusing a device.
- * claim->invite is NULL if the device shows no ticket. */
+/* Gets the enum meshsync_refusal_reason that the local records give for refusing a device that is
+ * not a member: none if it shows a valid unlimited ticket. claim->invite is NULL if it shows no
+ * ticket. Fills in *invite if the ticket is on record. */
 meshsync_status msy_refusal_of(struct msy_judges *judges, struct msy_store_txn *txn, uint32_t space,
-                               const struct msy_join_claim *claim, int32_t *reason);
+                               const struct msy_join_claim *claim, struct msy_ruling_invite *invite,
+                               int32_t *reason);
+/* If this device is joining by the same ticket, raises *reason to what a peer said of that ticket. */
+meshsync_status msy_refusal_shared(struct msy_store_txn *txn, uint32_t space,
+                                   const uint8_t invite[32], int32_t *reason);
 /* The cause and the remedy, as a static text. */
 const char *msy_refusal_text(int32_t reason);
 

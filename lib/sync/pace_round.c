@@ -40,7 +40,8 @@ static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
     round->more = round->more || link->pace->terms.cut;
     for (uint32_t i = 0; i < link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i];
-        const bool one_way = channel->state == MSY_CHANNEL_LISTENS; /* Our changes are left. */
+        const bool one_way = channel->state == MSY_CHANNEL_LISTENS || /* Our changes are left, */
+                             channel->refused == MESHSYNC_REFUSAL_PENDING; /* or the peer's. */
         round->more = round->more || one_way ||
                       (msy_channel_is(channel, MSY_WAY_IN) && !msy_want_is_through(channel));
     }
@@ -99,7 +100,8 @@ static struct msy_mesh_link *round_next(struct msy_mesh *mesh, uint64_t *soon_ms
         bool common = false;
         for (uint32_t k = 0; k < link->channels_count; k++) {
             const struct msy_channel *channel = link->channels[k];
-            common = common || (msy_channel_is(channel, MSY_WAY_IN) && channel->told);
+            common = common || (msy_channel_is(channel, MSY_WAY_IN) && channel->told) ||
+                     (channel->rejoined && channel->state == MSY_CHANNEL_TELLS);
         }
         uint64_t at_ms = link->pace->terms.asked_ms + 2 * MSY_PACE_METERED_AGAIN_MS;
         if (common && (link->pace->terms.asked_ms == 0 || at_ms <= mesh->now_ms)) {

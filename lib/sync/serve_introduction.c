@@ -98,6 +98,22 @@ meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *
                                                                                 : status;
 }
 
+meshsync_status msy_introduce_pending(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                      struct msy_channel *channel, struct msy_mesh_space *space)
+{
+    uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
+    struct msy_record record;
+    msy_sign_public(invite, space->invite_seed);
+    channel->serve->introduced = false;
+    const meshsync_status status = introduce_first(mesh, txn, space, &record);
+    channel->rejoined = status == MESHSYNC_OK;
+    for (size_t i = 0; channel->rejoined && i + sizeof invite <= record.change.len; i++) {
+        channel->rejoined = memcmp(record.change.data + i, invite, sizeof invite) != 0;
+    }
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
+                                                                                : status;
+}
+
 meshsync_status msy_introduce_removal(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       struct msy_mesh_link *link, struct msy_channel *channel,
                                       uint64_t lsn)
@@ -203,8 +219,8 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
         memcmp(header->device, link->device, sizeof link->device) != 0) {
         return MESHSYNC_E_PROTOCOL;
     }
-    if (channel->serve->heard_introduction || channel->unheard ||
-        (msy_channel_is(channel, MSY_WAY_OUT) && !channel->has_invite)) {
+    if ((channel->serve->heard_introduction && channel->refuses != MESHSYNC_REFUSAL_PENDING) ||
+        channel->unheard || (msy_channel_is(channel, MSY_WAY_OUT) && !channel->has_invite)) {
         return MESHSYNC_OK; /* Once is enough, and a known member needs no introduction. */
     }
     channel->serve->heard_introduction = true;

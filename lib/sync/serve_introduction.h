@@ -25,5 +25,9 @@ void msy_introduce_let_in(struct msy_channel *channel, bool they, bool we);
 meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                  struct msy_channel *channel, struct msy_mesh_space *space,
                                  meshsync_bytes list, bool *news);
+/* The peer waits for our admission, and may have skipped our introduction before. Lets
+ * it be sent again, and sets channel->rejoined if it does not name the current ticket. */
+meshsync_status msy_introduce_pending(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                      struct msy_channel *channel, struct msy_mesh_space *space);
 
 #endif

@@ -215,6 +215,115 @@ def metered_newcomer(scene):
     scene.that(converged((member, guest), "s", 1), "one round syncs both")
 
 
+def lacks_everything(scene, *guests):
+    for guest in guests:
+        scene.that(guest.run("get", "s", "c", "k").code == 1, "a pending device gets nothing")
+
+
+def limited_ticket_through_a_hub(scene, role="writer"):
+    """The hub cannot admit. It learns of the ticket while the holders are connected."""
+    hub = scene.member("hub", "--role", role)
+    scene.do(scene.founder, "put", "s", "c", "k", "v")
+    ticket = scene.ticket("--uses", "1")
+    guests = [scene.join(name, ticket) for name in ("one", "two")]
+    scene.start(hub)
+    scene.start(guests[0], hub)
+    scene.refuses(hub, "here", "ticket-unknown")
+    scene.carry(scene.founder, hub)
+    scene.start(guests[1], hub)
+    for guest in guests:
+        scene.refuses(guest, "by-peer", "pending")
+        scene.knows(guest, "pending")
+    scene.do(guests[1], "collection", "s", "own", "--type", "register")
+    scene.says(guests[1], 1, "waiting for a member", "put", "s", "own", "k", "v", "--ack", "1", *QUICK)
+    lacks_everything(scene, *guests)
+    guests[1].kill()
+    records = [scene.id(guest)[:16] for guest in guests]
+    scene.that(until(lambda: all(one in hub.run("access", "s").out for one in records), SECONDS),
+               "the hub has both member records", hub.run("access", "s"))
+    scene.carry(hub, scene.founder)
+    scene.carry(scene.founder, hub)
+    scene.start(guests[1], hub)
+
+    def served():
+        return [guest.run("get", "s", "c", "k").code == 0 for guest in guests]
+    scene.that(until(lambda: any(served()), SECONDS), "the admitted device is served")
+    loser = guests[served().index(False)]
+    scene.knows(loser, "ticket-used-up")
+    lacks_everything(scene, loser)
+
+
+def limited_ticket_through_a_reader(scene):
+    limited_ticket_through_a_hub(scene, "reader")
+
+
+def second_ticket_through_a_hub(scene):
+    """The member record for the second ticket is not in the device's first change."""
+    hub = scene.member("hub", "--role", "reader")
+    first = scene.ticket("--uses", "1")
+    scene.carry(scene.join("other", first), scene.founder)
+    guest = scene.join("guest", first)
+    scene.do(guest, "space", "leave", "s")
+    scene.knows(guest, "left")
+    scene.do(guest, "space", "join", scene.ticket("--uses", "1"))
+    scene.start(hub)
+    scene.start(scene.founder, hub)
+    scene.that(converged((hub, scene.founder), "s", SECONDS), "the hub knows the ticket")
+    scene.that(until(lambda: guest.run("sync", "--peer", hub.address()).code == 0 and
+                     converged((hub, guest), "s", 0.1), SECONDS), "rounds admit the device")
+
+
+def pending_ticket_expires(scene):
+    hub = scene.member("hub", "--role", "writer")
+    scene.do(scene.founder, "put", "s", "c", "k", "v")
+    scene.start(hub)
+    guest = scene.join("guest", scene.ticket("--uses", "1", "--expires", "3s"))
+    scene.carry(scene.founder, hub)
+    scene.start(guest, hub)
+    scene.refuses(hub, "here", "ticket-expired")
+    lacks_everything(scene, guest)
+
+
+def grant_ends_with_the_ticket(scene):
+    """An unsynced inviter can serve its guest only on the strength of the ticket."""
+    inviter = scene.join("inviter", scene.ticket())
+    scene.start(inviter)
+    guest = scene.join("guest", scene.ticket("--expires", "3s", by=inviter))
+    scene.start(guest, inviter)
+    scene.refuses(inviter, "here", "ticket-expired")
+
+
+def refused_holder_serves_no_other(scene):
+    """The first holder has a copy from before the withdrawal, of which it has only been told."""
+    scene.do(scene.founder, "put", "s", "c", "k", "v")
+    ticket = scene.ticket("--uses", "2")
+    first, second = scene.join("first", ticket), scene.join("second", ticket)
+    scene.carry(scene.founder, first)
+    listed = scene.do(scene.founder, "space", "invite", "s", "--list")
+    scene.do(scene.founder, "space", "invite", "s", "--withdraw", listed["id"])
+    scene.start(scene.founder)
+    scene.start(first, scene.founder)
+    scene.knows(first, "ticket-withdrawn")
+    scene.founder.kill()
+    scene.start(second, first)
+    scene.refuses(first, "here", "ticket-withdrawn")
+    lacks_everything(scene, second)
+
+
+def limited_guest_of_an_unsynced_inviter(scene):
+    inviter = scene.join("inviter", scene.ticket())
+    guest = scene.join("guest", scene.ticket("--uses", "1", by=inviter))
+    scene.start(inviter)
+    scene.start(guest, inviter)
+    scene.refuses(inviter, "here", "pending")
+    scene.refuses(guest, "by-peer", "pending")
+    scene.start(scene.founder, inviter)
+    scene.syncs(scene.founder, inviter, guest)
+    scene.do(guest, "space", "leave", "s")
+    scene.says(guest, 0, 'has left "s"', "status")
+    scene.says(guest, 1, 'has left "s"', "wait", "s", "--peers", "3", *QUICK)
+
+
 def no_common_space(scene):
     stranger = scene.place.node("stranger")
     scene.do(stranger, "space", "create", "other")
@@ -228,7 +337,9 @@ def no_common_space(scene):
 STORIES = (expired_ticket, hub_admitted_later, hub_with_a_limited_ticket,
            guest_brings_the_record_of_its_ticket, ticket_becomes_known, used_up_ticket,
            withdrawn_ticket, inviter_was_removed, joining_node_and_removed_device, metered_newcomer,
-           no_common_space)
+           limited_ticket_through_a_hub, limited_ticket_through_a_reader, second_ticket_through_a_hub,
+           pending_ticket_expires, grant_ends_with_the_ticket, refused_holder_serves_no_other,
+           limited_guest_of_an_unsynced_inviter, no_common_space)
 
 
 def main():
