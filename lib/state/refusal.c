@@ -29,7 +29,8 @@ const char *msy_refusal_text(int32_t reason)
     case MESHSYNC_REFUSAL_TICKET_WITHDRAWN:
         return "its ticket was withdrawn; leave the space and join with a new ticket";
     case MESHSYNC_REFUSAL_INVITER:
-        return "the device that made its ticket may not invite; ask an administrator for access";
+        return "the maker of its ticket may not invite, or could not then; leave the space and "
+               "join with a new ticket, or ask an administrator";
     case MESHSYNC_REFUSAL_REMOVED: return "it was removed; an administrator can reinstate it";
     default: return "no reason was given; see the log of the refusing node";
     }
@@ -42,7 +43,7 @@ static meshsync_status refusal_ticket(struct msy_judges *judges, struct msy_stor
                                       uint32_t space, const struct msy_join_claim *claim,
                                       struct msy_ruling_invite *invite, int32_t *reason)
 {
-    struct msy_access maker;
+    struct msy_judge *judge = NULL;
     bool valid = false;
     bool open = false;
     meshsync_status status =
@@ -55,7 +56,7 @@ static meshsync_status refusal_ticket(struct msy_judges *judges, struct msy_stor
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_judges_may(judges, txn, space, invite->author, &maker);
+        status = msy_judges_get(judges, txn, space, &judge);
     }
     if (status == MESHSYNC_OK && claim->proof != NULL) {
         /* This checks the proof and the original expiry time, which a withdrawal precedes. */
@@ -64,8 +65,7 @@ static meshsync_status refusal_ticket(struct msy_judges *judges, struct msy_stor
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    const bool maker_may =
-        maker.member && (invite->own || (maker.actions & MSY_ACTION_INVITE) != 0);
+    const bool maker_may = judge == NULL || msy_guests_authorized(judge, claim->invite);
     if (claim->proof == NULL) { /* It may have been admitted by a decision that is not here. */
         *reason = maker_may ? *reason : MESHSYNC_REFUSAL_INVITER;
     } else if (invite->expires_ms != 0 && claim->at_ms > invite->expires_ms) {
