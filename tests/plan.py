@@ -68,16 +68,17 @@ SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
               "MESHSYNC_POWER_STATES": 300, "MESHSYNC_KILL_STRIDE": 20}
 
 # A campaign runs a fixed sample under the slowest tools; a long soak runs everything.
-ANALYSED_SHARE = 12  # One file in this many goes through the static analysers.
+ANALYSED_SHARE = 20  # One file in this many goes through the static analysers.
 TSAN_SAMPLE = ("conform/test_store_threads", "unit/api/", "unit/node/")
 # These spend their time on bulk data, in the same threads as the others.
 TSAN_LONG = ("unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_full",
              "unit/api/test_guard", "unit/api/test_undo")
-VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/state/", "unit/wire/")
+VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/state/", "unit/wire/test_vectors")
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
 SIM_LONG = ("sim/test_members", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
             "sim/test_shared", "sim/test_storm")
+ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints")
 # Programs of one thread, in which nothing can race.
 SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", "unit/sync/",
                    "unit/replica/", "unit/couple/", "fault/test_alloc_replica",
@@ -475,7 +476,7 @@ PLANS = {
                      Stage("sanitizers, long tests, lint",
                            together(as_root, tests("plain", SIM_LONG, 900, effort=1, **CHECK),
                                     deep_tests, swarm(4, 900), undo_with_releases, tsan_sample,
-                                    without(ASAN_TESTS.jobs, SIM_LONG), fuzz_replay,
+                                    without(ASAN_TESTS.jobs, ASAN_LONG), fuzz_replay,
                                     lint(ANALYSED_SHARE), valgrind_sample, bench_small))),
     "tests": Plan(30, BUILD_PLAIN, Stage("tests", tests("plain"))),
     "asan": Plan(60, BUILD_ASAN, ASAN_TESTS, REPLAY),

@@ -121,7 +121,7 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
                       ? "; %" PRIu64
                         " wait for others that are not in this bundle, until the node stops"
                       : "; %" PRIu64 " were not applied, because they depend on changes that are "
-                                     "missing here: apply the earlier bundles, then this one again",
+                        "missing here: apply the earlier bundles, then this one again",
                   info.pending);
     }
     io_text(&ctx->io, "\n");
