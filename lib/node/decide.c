@@ -85,7 +85,8 @@ static void decide_why(struct decide *decide, const uint8_t device[32], char *wo
     if (access.decision_lsn != 0 &&
         msy_access_author(decide->txn, decide->space->number, access.decision_lsn, by, &at_ms) ==
             MESHSYNC_OK) {
-        (void)snprintf(words, size, ": %s decided so on %s", decide_name(decide, by, name),
+        (void)snprintf(words, size, ": %s %s on %s", decide_name(decide, by, name),
+                       access.why == MSY_ACCESS_REMOVED ? "removed it" : "decided so",
                        decide_day(at_ms, day));
     }
 }

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Shows what meshnode says about guests and open tickets when a device is removed, what happens to
-a guest on a ticket that has ended, and that a device can invite before its first sync."""
+a guest on a ticket that has ended or never was valid, that a device can invite before its first
+sync, and what a removed device is refused."""
 
 import json
 import os
@@ -147,6 +148,98 @@ def ended_tickets(mesh):
     checks.equal(access(founder, id_of(expired))["reason"], "invited", "which revokes nobody")
 
 
+def explains(mesh, node, guest, why):
+    device = id_of(guest)
+    line = access(node, device)
+    mesh.checks.that(line["reason"] == "closed" and why in line["words"], f"JSON: {why}", line)
+    text = node.run("access", "explain", "s", device, "read")
+    mesh.checks.that(text.code == 1 and why in text.out, f"explain: {why}", text)
+    (row,) = (row for row in node.run("access", "s").out.splitlines() if row[:16] == device[:16])
+    mesh.checks.that(why in row, f"access: {why}", row)
+
+
+def holders_that_are_not_admitted(mesh):
+    checks, founder = mesh.checks, mesh.founder
+    hub = mesh.join("hub", invite(founder, "--role", "writer")[0], founder)
+    brief, brief_id = invite(founder, "--uses", 1, "--expires", 3)
+    expired = mesh.join("expired", brief)
+    single = invite(founder, "--uses", 1)[0]
+    ended, ended_id = invite(founder, "--uses", 1)
+    founder.run("space", "invite", "s", "--withdraw", ended_id)
+    mesh.carry(founder, hub)
+    mesh.carry(expired, hub)
+    explains(mesh, hub, mesh.join("withdrawn", ended, hub), "was withdrawn")
+    second = mesh.join("second", single, hub)
+    explains(mesh, hub, second, "is waiting")
+    mesh.join("first", single, founder)
+    mesh.carry(founder, hub)
+    mesh.carry(hub, second)
+    explains(mesh, hub, second, "is used up")
+
+    again = second.run("space", "join", single)
+    checks.that("here already" in again.err, "the same ticket changes nothing", again)
+    checks.equal(second.run("space", "join", invite(founder, "--uses", 1)[0]).code, 0,
+                 "a new ticket replaces the used one")
+    mesh.carry(second, founder)
+    checks.equal(access(founder, id_of(second))["reason"], "decided", "and admits")
+
+    checks.that(until(lambda: brief_id not in open_tickets(hub), 5), "the brief ticket expires")
+    explains(mesh, hub, expired, "has expired")
+
+
+def tickets_made_without_the_right(mesh):
+    checks, founder = mesh.checks, mesh.founder
+    ben = mesh.join("ben", invite(founder, "--role", "reader")[0])
+    tickets = [invite(ben), invite(ben, "--uses", 1)]
+    mesh.carry(ben, founder)
+    founder.run("access", "grant", "s", id_of(ben), "member")
+    mesh.carry(founder, ben)
+    for number, (ticket, ticket_id) in enumerate(tickets):
+        guest = mesh.join(f"guest{number}", ticket, ben)
+        checks.that(ticket_id not in open_tickets(ben), "a later grant does not open the ticket")
+        explains(mesh, ben, guest, "may not invite")
+        refusal = guest.json("status").one()["spaces"][0]["refusal"]
+        checks.that(refusal["reason"] == "inviter" and "new ticket" in refusal["message"],
+                    "the guest is told to get a new one", refusal)
+        checks.equal(ben.run("space", "invite", "s", "--withdraw", ticket_id).code, 0, "withdraw")
+        explains(mesh, ben, guest, "was withdrawn")
+        checks.equal(guest.run("space", "join", invite(ben)[0]).code, 0, "it takes a new ticket")
+        mesh.carry(guest, ben)
+        checks.equal(access(ben, id_of(guest))["reason"], "invited", "which admits it")
+
+
+def removed_device(mesh):
+    checks, founder = mesh.checks, mesh.founder
+
+    def answer(maker, node=founder):
+        base, file = mesh.place.path("base"), mesh.place.path("answer")
+        maker.run("bundle", "request", "s", base)
+        result = node.run("bundle", "create", "s", file, "--since", base)
+        checks.equal(os.path.exists(file), result.code == 0, "only success leaves a file")
+        for path in (base, file):
+            pathlib.Path(path).unlink(missing_ok=True)
+        return result
+
+    ben = mesh.join("ben", invite(founder, "--uses", 1)[0])
+    checks.equal(answer(ben).code, 0, "a joining device's request is answered")
+    mesh.carry(ben, founder)
+    mesh.carry(founder, ben)
+    founder.run("access", "revoke", "s", id_of(ben))
+    refused = answer(ben)
+    checks.that(refused.code == 5 and f"{id_of(ben)[:16]}, which was removed" in refused.err,
+                "a removed device's is not", refused)
+    mesh.carry(founder, ben)
+    checks.equal(answer(ben, ben).code, 0, "its own bundle is still a base for it")
+    refused = ben.run("space", "invite", "s")
+    checks.that(refused.code == 5 and "was removed" in refused.err, "it cannot invite", refused)
+    refused = ben.run("access", "grant", "s", id_of(founder), "reader")
+    checks.that(refused.code == 5 and "removed it" in refused.err, "nor grant", refused)
+    refused = ben.run("space", "join", invite(founder)[0])
+    checks.that(refused.code == 5 and "administrator" in refused.err, "nor join again", refused)
+    founder.run("access", "grant", "s", id_of(ben), "reader")
+    checks.equal(answer(ben).code, 0, "a reinstated device's request is answered")
+
+
 def before_the_first_sync(mesh):
     """Carl only ever dials Ben, who meets the founder later."""
     checks, founder = mesh.checks, mesh.founder
@@ -173,7 +266,8 @@ def before_the_first_sync(mesh):
 
 def test(checks):
     with Place("admission") as place:
-        for part in (revoking, ended_tickets, before_the_first_sync):
+        for part in (revoking, ended_tickets, holders_that_are_not_admitted,
+                     tickets_made_without_the_right, removed_device, before_the_first_sync):
             part(Mesh(place, checks, part.__name__))
 
 
