@@ -547,7 +547,7 @@ class Space(_access.Members):
         return _versions.undo(self, commit, to, device, (since, until),
                               (table, prefix, why, flag("dry_run", dry_run)), flag("mass", mass))
 
-    def compact(self, *, keep: timedelta | str | None = None,
+    def compact(self, *, keep: timedelta | float | str | None = None,
                 dry_run: bool = False) -> _versions.Compacted:
         """Forgets changes of which nothing lives any more, at this node only, so that new data can
         use their room on disk. Versions of the last `keep` stay readable, and so do tags.
