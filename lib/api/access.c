@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "api/check.h"
-#include "state/refusal.h"
 #include "state/state.h"
 
 enum {
@@ -44,29 +43,6 @@ static const char *access_verbs(uint64_t rights, char *words, size_t size)
     return len > 0 ? words : "do nothing";
 }
 
-/* Why a valid ticket has not admitted its holder, as an enum meshsync_refusal_reason. */
-static int32_t access_closed(struct msy_store_txn *txn, const meshsync_space *space,
-                             const uint8_t ticket[32])
-{
-    struct msy_judge *judge = NULL;
-    struct msy_ruling_invite invite;
-    int32_t reason = MESHSYNC_REFUSAL_PENDING;
-    if (msy_spaces_borrow_judge(space->node, txn, space->number, &judge) != MESHSYNC_OK ||
-        judge == NULL || msy_ruling_invite(txn, space->number, ticket, &invite) != MESHSYNC_OK) {
-        reason = MESHSYNC_REFUSAL_TICKET_UNKNOWN;
-    } else if (invite.withdrawn) {
-        reason = MESHSYNC_REFUSAL_TICKET_WITHDRAWN;
-    } else if (!msy_guests_authorized(judge, ticket)) {
-        reason = MESHSYNC_REFUSAL_INVITER;
-    } else if (invite.expires_ms != 0 && msy_node_unix_ms(space->node) > invite.expires_ms) {
-        reason = MESHSYNC_REFUSAL_TICKET_EXPIRED;
-    } else if (msy_judge_used(judge, ticket) >= invite.uses) {
-        reason = MESHSYNC_REFUSAL_TICKET_USED_UP;
-    }
-    msy_spaces_return_judge(space->node);
-    return reason;
-}
-
 static void access_why(struct msy_store_txn *txn, const meshsync_space *space,
                        const meshsync_access *access, char *words, size_t size)
 {
@@ -98,7 +74,7 @@ static void access_why(struct msy_store_txn *txn, const meshsync_space *space,
     }
     (void)snprintf(words, size, "%s",
                    access->reason == MESHSYNC_ACCESS_CLOSED
-                       ? msy_refusal_text(access_closed(txn, space, access->ticket))
+                       ? msy_invites_why_closed(txn, space, access->ticket)
                        : reasons[access->reason]);
     if (access->decided_ms != 0 && access->reason >= MESHSYNC_ACCESS_DECIDED &&
         access->reason <= MESHSYNC_ACCESS_LET_IN) {

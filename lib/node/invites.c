@@ -265,6 +265,28 @@ meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
                                                    : meshsync_strerror(status));
 }
 
+const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_space *space,
+                                   const uint8_t ticket[32])
+{
+    struct msy_judge *judge = NULL;
+    struct msy_ruling_invite invite;
+    int32_t reason = MESHSYNC_REFUSAL_PENDING;
+    if (msy_spaces_borrow_judge(space->node, txn, space->number, &judge) != MESHSYNC_OK ||
+        judge == NULL || msy_ruling_invite(txn, space->number, ticket, &invite) != MESHSYNC_OK) {
+        reason = MESHSYNC_REFUSAL_TICKET_UNKNOWN;
+    } else if (invite.withdrawn) {
+        reason = MESHSYNC_REFUSAL_TICKET_WITHDRAWN;
+    } else if (!msy_guests_authorized(judge, ticket)) {
+        reason = MESHSYNC_REFUSAL_INVITER;
+    } else if (invite.expires_ms != 0 && invites_now_ms(space->node) > invite.expires_ms) {
+        reason = MESHSYNC_REFUSAL_TICKET_EXPIRED;
+    } else if (msy_judge_used(judge, ticket) >= invite.uses) {
+        reason = MESHSYNC_REFUSAL_TICKET_USED_UP;
+    }
+    msy_spaces_return_judge(space->node);
+    return msy_refusal_text(reason);
+}
+
 /* ---- Ending one ---- */
 
 meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32],

@@ -26,5 +26,8 @@ meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
 /* Ends an invitation now. E_NOT_FOUND. E_REFUSED: another device made it. */
 meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32],
                                      meshsync_error *error);
+/* Why a ticket has not admitted its holder (MSY_ACCESS_CLOSED), as a static text. */
+const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_space *space,
+                                   const uint8_t ticket[32]);
 
 #endif

@@ -241,7 +241,7 @@ static meshsync_status spaces_apply(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
-/* Gets the reason for which this device is refused, unless it has already joined with this ticket. */
+/* Gets why this device is refused, unless it has already joined with this ticket. */
 static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_space_state *space,
                                       const struct msy_ticket *ticket, int32_t *reason)
 {
