@@ -115,7 +115,10 @@ int cmd_sync(struct cli_context *ctx, int argc, char **argv)
     meshsync_space *space = NULL;
     for (uint32_t i = 0;
          code == CLI_EXIT_DONE && meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
-        warn_if_not_admitted(ctx, space);
+        meshsync_space_info info = {.size = sizeof info};
+        if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.left == 0) {
+            warn_if_not_admitted(ctx, space);
+        }
     }
     return alarms_end(ctx, alarms, code);
 }

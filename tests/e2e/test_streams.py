@@ -143,8 +143,7 @@ def reading(world, source, make, terminal):
 def pipelines(world):
     node, place = world.node, world.place
     world.refused(node, ["backup", FILE], "-", "incomplete", "set -o pipefail;", "| head -c 1")
-    world.refused(node, ["put", "s", "r", "k", "--file", "-", "--file", FILE], "/dev/stdin",
-                  "--file")
+    world.refused(node, ["put", "s", "r", "k", "--file", "-", "--file", FILE], "value", "--file")
     answer = node.run("import", "s", "r", "/dev/stdin", data=read(place.path("rows")))
     world.checks.equal(answer.code, 0, "/dev/stdin has the default format of '-'")
     other = place.node(world.fresh())
