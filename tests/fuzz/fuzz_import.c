@@ -140,10 +140,13 @@ static void csv(struct memory_io *memory)
 }
 
 /* The record on the line that the search reports is a header. */
-static void header(struct memory_io *memory, bool commented)
+static void header(struct memory_io *memory, uint32_t options)
 {
     static const char *const comments[] = {"#", "//", NULL};
-    const struct csv_wanted wanted = {.names = {"key"}, .comments = commented ? comments : NULL};
+    const struct csv_wanted wanted = {.names = {"key"},
+                                      .comments = (options & 1) != 0 ? comments : NULL,
+                                      .literal = (options & 2) != 0,
+                                      .pinned = (options & 4) != 0};
     struct byte_reader bytes;
     struct csv_reader reader;
     struct io io;
@@ -158,6 +161,7 @@ static void header(struct memory_io *memory, bool commented)
     }
     csv_reader_init(&reader, &bytes, layout.separator);
     reader.comments = wanted.comments;
+    reader.literal = wanted.literal;
     if (layout.header == CSV_HEADER_FOUND && csv_reader_next(&reader, &wrong) > 0) {
         kit_must(reader.line == layout.line && layout.above < layout.line);
         kit_must(csv_column(reader.fields, reader.fields_count, "key") >= 0);
@@ -294,7 +298,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     switch (which % 4) {
     case 0:
         csv(&(struct memory_io){.input = memory.input, .part = memory.part});
-        header(&(struct memory_io){.input = memory.input, .part = memory.part}, which % 8 == 4);
+        header(&(struct memory_io){.input = memory.input, .part = memory.part}, which / 4U);
         output(&memory);
         break;
     case 1: items(&memory, false); break;
