@@ -28,11 +28,12 @@ def test_a_restored_node_syncs_again(tmp_path, caplog):
 def test_a_backup_goes_through_a_pipe_and_a_fifo(node, space, tmp_path, caplog):
     space.table("t")["large"] = value = os.urandom(1_500_000)
     os.mkfifo(tmp_path / "fifo")
+    env = {"PATH": os.defpath}  # The tests of the wheel run without the system's programs in PATH.
     with subprocess.Popen(["sh", "-c", 'gzip -1 >"$0.gz"',
-                           tmp_path / "copy"], stdin=subprocess.PIPE) as pack:
+                           tmp_path / "copy"], stdin=subprocess.PIPE, env=env) as pack:
         node.backup(f"/dev/fd/{pack.stdin.fileno()}")
     with subprocess.Popen(["sh", "-c", 'gzip -d <"$0" >"$1"', tmp_path / "copy.gz",
-                           tmp_path / "fifo"]):
+                           tmp_path / "fifo"], env=env):
         ms.restore(tmp_path / "fifo", tmp_path / "restored")
     assert "knows no peer" in caplog.text
     with ms.open(tmp_path / "restored", network=False) as restored:

@@ -85,7 +85,7 @@ def test_times_agree_with_gnu_date(zone):
 
     def run(option, lines, tz):
         return subprocess.run(["date", "-f", "-", option], input=lines, capture_output=True,
-                              env={**os.environ, "TZ": tz}, text=True, check=True).stdout
+                              env={"PATH": os.defpath, "TZ": tz}, text=True, check=True).stdout
 
     for option in ("-Ins", "-Iseconds", "-Iminutes", "-Ihours", "-Idate", "-R", "--rfc-3339=ns",
                    "--rfc-3339=seconds", "--rfc-3339=date"):
