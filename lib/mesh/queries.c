@@ -33,6 +33,16 @@ static int32_t show_state(const struct msy_mesh_link *link)
     return link->channels_count == 0 ? MESHSYNC_PEER_LIVE : MESHSYNC_PEER_REFUSED;
 }
 
+/* Our refusal of the peer. A joining node that serves another joining node cannot verify its
+ * changes, and leaves them waiting. That is shown as a refusal too. */
+static int32_t show_refusal(struct msy_mesh *mesh, const struct msy_channel *channel)
+{
+    const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    const bool stalled = space != NULL && space->joining && channel->has_invite &&
+                         channel->state == MSY_CHANNEL_OPEN && msy_sync_behind(mesh, channel) > 0;
+    return stalled ? MESHSYNC_REFUSAL_STILL_JOINING : channel->refuses;
+}
+
 static void show_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                       meshsync_peer_info *info)
 {
@@ -51,7 +61,7 @@ static void show_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
         memcpy(info->id, link->device, sizeof info->id);
     }
     for (uint32_t i = 0; i < link->channels_count; i++) {
-        info->refusals += link->channels[i]->refuses != MESHSYNC_REFUSAL_NONE ? 1 : 0;
+        info->refusals += show_refusal(mesh, link->channels[i]) != MESHSYNC_REFUSAL_NONE ? 1 : 0;
         info->refusals += link->channels[i]->refused != MESHSYNC_REFUSAL_NONE ? 1 : 0;
         if (link->channels[i]->state == MSY_CHANNEL_OPEN) {
             info->spaces += 1;
@@ -81,7 +91,7 @@ meshsync_status msy_mesh_refusal_at(struct msy_mesh *mesh, uint32_t index, uint3
     const struct msy_mesh_link *link = msy_session_with(mesh, refusal->peer, NULL);
     for (uint32_t i = 0; link != NULL && i < 2 * link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i / 2];
-        refusal->reason = i % 2 == 0 ? channel->refuses : channel->refused;
+        refusal->reason = i % 2 == 0 ? show_refusal(mesh, channel) : channel->refused;
         if (refusal->reason != MESHSYNC_REFUSAL_NONE && index-- == 0) {
             refusal->direction = i % 2 == 0 ? MESHSYNC_REFUSED_HERE : MESHSYNC_REFUSED_BY_PEER;
             *space = channel->space;

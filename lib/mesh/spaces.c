@@ -14,7 +14,6 @@
 #include "peer/peer.h"
 #include "presence/presence.h"
 #include "secure/claim.h"
-#include "sync/serve.h"
 #include "sync/sync.h"
 
 enum {
@@ -442,8 +441,10 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
             mesh->now_ms - channel->opened_ms >= MSY_RECONSIDER_MS) {
             /* A busy peer drops an introduction, and has no other way to get our member record. */
             channel->opened_ms = mesh->now_ms;
-            channel->serve->introduced = false;
-            msy_session_wrote(mesh, link, msy_introduce_send(mesh, txn, link, channel, space));
+            status = msy_introduce_pending(mesh, txn, channel, space);
+            if (status == MESHSYNC_OK) {
+                msy_session_wrote(mesh, link, msy_introduce_send(mesh, txn, link, channel, space));
+            }
         }
         if (link->state == MSY_LINK_LIVE && spaces_is_stale(mesh, link, channel)) {
             spaces_shut(mesh, link, channel);

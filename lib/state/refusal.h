@@ -14,7 +14,7 @@
 meshsync_status msy_refusal_of(struct msy_judges *judges, struct msy_store_txn *txn, uint32_t space,
                                const struct msy_join_claim *claim, struct msy_ruling_invite *invite,
                                int32_t *reason);
-/* If this device is joining by the same ticket, raises *reason to what a peer said of that ticket. */
+/* If this device is joining by the same ticket, raises *reason to what a peer said of it. */
 meshsync_status msy_refusal_shared(struct msy_store_txn *txn, uint32_t space,
                                    const uint8_t invite[32], int32_t *reason);
 /* The cause and the remedy, as a static text. */

@@ -235,7 +235,8 @@ def limited_ticket_through_a_hub(scene, role="writer"):
         scene.refuses(guest, "by-peer", "pending")
         scene.knows(guest, "pending")
     scene.do(guests[1], "collection", "s", "own", "--type", "register")
-    scene.says(guests[1], 1, "waiting for a member", "put", "s", "own", "k", "v", "--ack", "1", *QUICK)
+    scene.says(guests[1], 1, "waiting for a member", "put", "s", "own", "k", "v",
+               "--ack", "1", *QUICK)
     lacks_everything(scene, *guests)
     guests[1].kill()
     records = [scene.id(guest)[:16] for guest in guests]
@@ -324,6 +325,18 @@ def limited_guest_of_an_unsynced_inviter(scene):
     scene.says(guest, 1, 'has left "s"', "wait", "s", "--peers", "3", *QUICK)
 
 
+def guest_cannot_verify_its_inviter(scene):
+    inviter = scene.join("inviter", scene.ticket())
+    guest = scene.join("guest", scene.ticket(by=inviter))
+    scene.start(inviter)
+    scene.start(guest, inviter)
+    scene.that(until(lambda: "must first sync with a member" in guest.run("peers").out, SECONDS),
+               "peers says why nothing arrives", guest.run("peers"))
+    scene.start(scene.founder, inviter)
+    scene.syncs(scene.founder, inviter, guest)
+    scene.that("refuses" not in guest.run("peers").out, "and stops saying it")
+
+
 def no_common_space(scene):
     stranger = scene.place.node("stranger")
     scene.do(stranger, "space", "create", "other")
@@ -337,9 +350,10 @@ def no_common_space(scene):
 STORIES = (expired_ticket, hub_admitted_later, hub_with_a_limited_ticket,
            guest_brings_the_record_of_its_ticket, ticket_becomes_known, used_up_ticket,
            withdrawn_ticket, inviter_was_removed, joining_node_and_removed_device, metered_newcomer,
-           limited_ticket_through_a_hub, limited_ticket_through_a_reader, second_ticket_through_a_hub,
-           pending_ticket_expires, grant_ends_with_the_ticket, refused_holder_serves_no_other,
-           limited_guest_of_an_unsynced_inviter, no_common_space)
+           limited_ticket_through_a_hub, limited_ticket_through_a_reader,
+           second_ticket_through_a_hub, pending_ticket_expires, grant_ends_with_the_ticket,
+           refused_holder_serves_no_other,
+           limited_guest_of_an_unsynced_inviter, guest_cannot_verify_its_inviter, no_common_space)
 
 
 def main():
