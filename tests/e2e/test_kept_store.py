@@ -10,7 +10,8 @@ a member then, as store-upgraded.json says. store-final.json is of a member of a
 that took names, heard of a removal, and compacted what the founder had confirmed.
 store-trimmed.json has trimmed changes, erased values, and a collection that keeps all.
 store-totals.json has digests with the totals of counters: in a new space, and in an upgraded one
-with a tag from before."""
+with a tag from before. store-undone.json, from 0.3, has undo records, a follow-up erasure, and a
+space to which the node was not admitted."""
 
 import json
 import os
@@ -26,6 +27,7 @@ UPGRADED = os.path.join(ROOT, "tests", "vectors", "store-upgraded")
 FINAL = os.path.join(ROOT, "tests", "vectors", "store-final")
 TRIMMED = os.path.join(ROOT, "tests", "vectors", "store-trimmed")
 TOTALS = os.path.join(ROOT, "tests", "vectors", "store-totals")
+UNDONE = os.path.join(ROOT, "tests", "vectors", "store-undone")
 CLOCK = "5cf173b15ae71d9edcd9b7cfe5cf4a9b3bb2706ce15f06cb6646d7c925556630"
 DIGEST = "bc82fcc0ba4a76b3f7fb523c17a52a0a711fc4b74ec149278c3778c1be9103a1"
 DEVICE = "b82769ded1a758b2fc4109bd242be1a2d63d84fd3a620764e39b6170faff9143"
@@ -151,7 +153,19 @@ def totals(checks):
             checks.equal(node.run("verify", space).code, 0, "verify after it")
 
 
+def undone(checks):
+    """3, 30 and 300 were put, and the 30 was undone while the 300 hid it."""
+    with Place("kept-undone") as place:
+        node = opened(place, UNDONE + ".tar.gz")
+        answers(checks, node, UNDONE + ".json")
+        latest = node.json("history", "lab", "r", "bread").lines()[0]["version"]
+        checks.equal(node.run("undo", "lab", latest).code, 0, "the 300 is undone")
+        checks.equal(node.run("get", "lab", "r", "bread").out, "3\n", "the stored undo still holds")
+        checks.equal(node.run("verify", "lab").code, 0, "verify after it")
+
+
 def test(checks):
+    undone(checks)
     totals(checks)
     trimmed(checks)
     final(checks)
