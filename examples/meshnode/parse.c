@@ -140,7 +140,7 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_DELETE] = {"delete", NULL, "delete the tag or alias; no data goes", 0},
     [CLI_OPT_CHECK] = {"check", NULL,
                        "prove that this node has at the tag exactly what its maker had", 0},
-    [CLI_OPT_SPACE_VERSION] = {"version", "N", "1: for nodes of earlier releases; 2: strict", 0},
+    [CLI_OPT_SPACE_VERSION] = {"version", "N", "1: for nodes of release 0.1; 2: strict", 0},
     [CLI_OPT_COMPACTABLE] = {"compactable", NULL, "in a strict space: nodes may forget changes", 0},
     [CLI_OPT_LEVEL] = {"level", "N", "of an admin: 2 (default) to 15; lower ones decide about it",
                        0},

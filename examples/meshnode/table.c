@@ -74,7 +74,7 @@ static const char repair_details[] =
 static const char create_details[] =
     "This device becomes the administrator: it decides who may read, write and invite, and can\n"
     "remove devices. The recovery key is printed once: write it down.\n"
-    "With --version 1 there are no administrators, and nodes of earlier releases can take part.\n"
+    "With --version 1 there are no administrators, and nodes of release 0.1 can take part.\n"
     "With --version 2 the space is strict: only administrators change policies and erase, and it\n"
     "keeps all history for good, unless you add --compactable now. docs/access.md compares them.\n";
 

@@ -144,7 +144,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_set_name(meshsyn
 typedef struct meshsync_space_plan {
     size_t size;          /**< sizeof, set by the caller. */
     uint64_t version;     /**< 0: the usual space, of version 2. 1: one without administrators,
-                               which nodes of earlier releases can join. 2: a strict one of version
+                               which nodes of release 0.1 can join. 2: a strict one of version
                                2, in which only administrators change policies and erase. */
     uint64_t compactable; /**< 1: a strict space can be compacted, as all others can. Nodes then
                                believe members that may delete about forgotten changes

@@ -45,7 +45,7 @@ typedef struct meshsync_space_info {
  *
  * It has version 2, and this device is its administrator (access.h). It has no recovery key, so
  * nobody can take this device's place: meshsync_space_create_with() gives one, and also makes
- * spaces of version 1, which nodes of earlier releases can join.
+ * spaces of version 1, which nodes of release 0.1 can join.
  *
  * @param[out] space  Owned by the node.
  *

@@ -217,7 +217,7 @@ class Node(_core.Node):
     def space(self, name: str, *, create: bool = True, version: int = DEFAULT) -> Space:
         """The space of that name. When it is missing it is made, with this device as its
         administrator and without a recovery key. With `version=1` it is made without
-        administrators, and nodes of earlier releases can join it."""
+        administrators, and nodes of release 0.1 can join it."""
         if version is not DEFAULT:
             if version not in (1, 2):
                 raise ValueError(f"version is 1 or 2, not {version!r}")
