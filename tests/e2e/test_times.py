@@ -96,9 +96,9 @@ def expiry(checks, node):
 
     for text in forms(4_000_000_000)[::2]:
         checks.equal(expires_ms(text), 4_000_000_000_000, f"--expires {text}")
-    for text, seconds in (("P30D", 30 * 86400), ("20260701", 20260701)):
+    for text, seconds in (("P30D", 30 * 86400), ("20269999", 20269999)):
         checks.that(abs(expires_ms(text) / 1000 - time.time() - seconds) < 60, f"--expires {text}")
-    for text in ("2016-07-01", "0", str(int(time.time()))):
+    for text in ("2016-07-01", "0", str(int(time.time())), f"{datetime.now(UTC):%Y%m%d}"):
         checks.equal(ask(node, "space invite", "--expires", text).code, 2, f"--expires {text}")
 
 
