@@ -81,7 +81,7 @@ help:
 	@echo '  check      everything that must hold for a change, in at most seven minutes'
 	@echo '  campaign   the rest of CI: sanitizers, valgrind, earlier releases, lint, mounts'
 	@echo '  soak       new seeds, kills and fuzzers without end, or for HOURS=n; reports each round'
-	@echo '  bench      measurements against the raw limits, into docs/performance.md'
+	@echo '  bench      measurements against the raw limits, into docs/reference/performance.md'
 	@echo '  bench-large, bench-peers  with 10 M rows; beside other databases'
 	@echo '  python     the Python package into $(O)/python; python-check runs its tests'
 	@echo '  install    into $$DESTDIR$$PREFIX (PREFIX=$(PREFIX)); uninstall takes it away'

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs the measuring programs, keeps what they say in bench/results/, and writes the tables of the
-README and of docs/performance.md between their marks.
+README and of docs/reference/performance.md between their marks.
 
 usage: bench/run.py [--build build] [--dir FOLDER] [--large] [--only NAME] [-- OPTIONS]
 FOLDER is where the stores are made: the figures are those of its disk."""
@@ -20,7 +20,7 @@ from peers import table as table_of_peers
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(HERE)
-DOCUMENT = os.path.join(ROOT, "docs", "performance.md")
+DOCUMENT = os.path.join(ROOT, "docs", "reference", "performance.md")
 README = os.path.join(ROOT, "README.md")
 BEGIN = "<!-- figures -->"
 END = "<!-- figures end -->"
@@ -297,7 +297,7 @@ def measure_all(given):
 
 
 def main():
-    parser = argparse.ArgumentParser(description="Measures, and writes docs/performance.md.")
+    parser = argparse.ArgumentParser(description="Runs the benchmarks and updates the manual.")
     parser.add_argument("--build", default=os.path.join(ROOT, "build"))
     parser.add_argument("--dir", default=os.environ.get("TMPDIR", "/tmp"))
     parser.add_argument("--large", action="store_true", help="10 M rows, loaded sorted once")
@@ -310,7 +310,7 @@ def main():
     results = [result for name in PROGRAMS for result in kept(name)]
     with open(os.path.join(HERE, "results", "conditions.txt"), encoding="utf-8") as file:
         where = file.read()
-    with open(os.path.join(ROOT, "docs", PLOT), "w", encoding="utf-8") as file:
+    with open(os.path.join(ROOT, "docs", "reference", PLOT), "w", encoding="utf-8") as file:
         file.write(plot(results))
     write_between(DOCUMENT, [where] + table(results) +
                   ["", f"![Ratios beside their targets]({PLOT})"] + against(results) + large() +

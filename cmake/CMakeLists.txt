@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # meshsync inside another CMake project, by FetchContent or add_subdirectory(): make builds it, and
-# the targets are those of find_package(meshsync). docs/installing.md shows how to use them.
+# the targets are those of find_package(meshsync). docs/tutorial/installing.md shows how to use them.
 cmake_minimum_required(VERSION 3.16)
 project(meshsync LANGUAGES C)
 

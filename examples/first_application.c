@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The frame of an application: it opens its node, makes or joins a shared space, tells what changed
- * since its last run, also what other devices wrote, and adds a task. docs/first-application.md
- * explains each part.
- */
+/* The frame of an application: it opens its node, makes or joins a shared space, tells what changed
+ * since its last run, also what other devices wrote, and adds a task.
+ * docs/tutorial/first-application.md explains each part. */
 #include <inttypes.h>
 #include <meshsync/meshsync.h>
 #include <stdio.h>

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 # Sources, and how they become the library, meshnode, the small programs, tests and fuzzers.
 
-LIB_DIRS := base clock wire secure store log state replica peer presence sync mesh couple system \
-    net node api
-LIB_SOURCES := $(sort $(wildcard $(addprefix lib/,$(addsuffix /*.c,$(LIB_DIRS) ext/*))))
+LIB_DIRS := base clock wire secure store log leaf access state undo verify replica peer \
+    presence sync mesh couple system net node api
+LIB_SOURCES := $(sort $(wildcard $(addprefix lib/,$(addsuffix /*.c,$(LIB_DIRS)))))
 SIM_SOURCES := $(sort $(wildcard lib/sim/*.c))
-MESHNODE_SOURCES := $(sort $(wildcard examples/meshnode/*.c))
+MESHNODE_SOURCES := $(sort $(wildcard examples/meshnode/*.c examples/meshnode/*/*.c))
 EXAMPLE_SOURCES := $(sort $(wildcard examples/*.c))
 BENCH_SOURCES := $(sort $(wildcard bench/bench_*.c))
 BENCH_SUPPORT_SOURCES := $(sort $(filter-out $(BENCH_SOURCES),$(wildcard bench/*.c)))
@@ -21,14 +21,17 @@ PUBLIC_HEADERS := $(sort $(wildcard include/meshsync/*.h include/meshsync/*.hpp)
 FAST_SOURCES := $(wildcard lib/clock/*.c) \
     $(addprefix lib/base/,alloc.c array.c buf.c bytes.c call.c crc32c.c entropy.c owner.c path.c) \
     $(addprefix lib/api/,check.c read.c txn.c) \
-    lib/node/handle.c \
-    $(addprefix lib/state/,ended.c leaf.c merge.c request.c view.c walk.c) \
-    $(addprefix lib/replica/,apply.c common.c dead.c intent.c step.c writeset.c) \
+    lib/leaf/leaf.c lib/leaf/request.c lib/node/handle.c \
+    $(addprefix lib/state/,merge.c scan.c ttl.c view.c) \
+    $(addprefix lib/replica/,apply.c common.c intent.c step.c supersede.c writeset.c) \
     $(addprefix lib/secure/,crypto.c lanes.c lthash.c) \
     $(addprefix lib/store/,lmdb_guard.c lmdb_page.c lmdb_rows.c lmdb_step.c lmdb_tree.c store.c \
         store_lmdb.c memtable.c store_memory.c treap.c) \
     $(addprefix lib/wire/,change_hash.c change_parse.c msgpack_check.c msgpack_put.c timed.c \
         value.c)
+ifneq ($(filter-out $(LIB_SOURCES),$(FAST_SOURCES)),)
+$(error FAST_SOURCES names files that do not exist: $(filter-out $(LIB_SOURCES),$(FAST_SOURCES)))
+endif
 
 objects = $(patsubst %.c,$(O)/obj/%.o,$(1))
 LIB_OBJECTS := $(call objects,$(LIB_SOURCES))
@@ -86,7 +89,8 @@ $(O)/obj/lib/%.o: lib/%.c $(O)/flags
 
 $(O)/obj/examples/%.o: examples/%.c $(O)/flags
 	@mkdir -p $(@D)
-	$(call say,CC)$(COMPILE) -Iinclude $(DEP_CFLAGS) $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
+	$(call say,CC)$(COMPILE) -Iinclude -Iexamples/meshnode $(DEP_CFLAGS) $(JANSSON_CFLAGS) \
+	    $(DEPFLAGS) -c $< -o $@
 
 $(O)/obj/bench/%.o: bench/%.c $(O)/flags
 	@mkdir -p $(@D)
@@ -94,8 +98,8 @@ $(O)/obj/bench/%.o: bench/%.c $(O)/flags
 
 $(O)/obj/tests/%.o: tests/%.c $(O)/flags
 	@mkdir -p $(@D)
-	$(call say,CC)$(COMPILE_TEST) -Iinclude -Ilib -Itests -Iexamples $(DEP_CFLAGS) $(CMOCKA_CFLAGS) \
-	    $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
+	$(call say,CC)$(COMPILE_TEST) -Iinclude -Ilib -Itests -Iexamples -Iexamples/meshnode \
+	    $(DEP_CFLAGS) $(CMOCKA_CFLAGS) $(JANSSON_CFLAGS) $(DEPFLAGS) -c $< -o $@
 
 $(O)/obj/tests/%.o: tests/%.cpp $(O)/flags
 	@mkdir -p $(@D)

@@ -40,7 +40,7 @@ tidy:
 format:
 	clang-format -i $(SOURCES_TO_FORMAT)
 
-# Write bench/results and docs/performance.md; the second loads 10 M rows, the third runs peers.
+# Write bench/results and the performance page; the second loads 10 M rows, the third runs peers.
 BENCH = sh mk/deps.sh bench && $(SUBMAKE) benches lib meshnode
 bench:
 	@$(BENCH)

@@ -21,12 +21,13 @@ $(O)/$(CMAKE_DIR)/%.cmake: cmake/%.cmake.in $(O)/config.mk FORCE
 pc: $(addprefix $(O)/,$(PC_FILES)) $(addprefix $(O)/$(CMAKE_DIR)/,$(CMAKE_FILES))
 
 # What the README links to lies beside it, as in the repository.
-DOCUMENTS := README.md CHANGELOG.md CONTRIBUTING.md LICENSE $(wildcard docs/*.md docs/*.svg) \
-    $(wildcard examples/*.c examples/*.cpp)
+DOCUMENTS := README.md CHANGELOG.md CONTRIBUTING.md LICENSE \
+    $(wildcard docs/*.md docs/*/*.md docs/*/*.svg examples/*.c examples/*.cpp)
+DOCUMENT_DIRS = $(addprefix $(docdir)/,$(sort $(dir $(wildcard docs/*/*.md))) docs examples)
 
 install-lib: lib pc
 	$(INSTALL) -d $(addprefix $(DESTDIR),$(libdir)/$(CMAKE_DIR) $(pkgconfigdir) \
-	    $(includedir)/meshsync $(docdir)/docs $(docdir)/examples)
+	    $(includedir)/meshsync $(DOCUMENT_DIRS))
 	$(INSTALL) -m 644 $(PUBLIC_HEADERS) $(DESTDIR)$(includedir)/meshsync
 	$(INSTALL) -m 644 $(STATIC) $(SIM_STATIC) $(DESTDIR)$(libdir)
 	$(INSTALL) -m 755 $(O)/$(SHARED_FILE) $(DESTDIR)$(libdir)
@@ -44,7 +45,7 @@ install: install-lib meshnode $(O)/meshnode.1
 	$(INSTALL) -m 755 $(O)/meshnode $(DESTDIR)$(bindir)
 	$(INSTALL) -m 644 $(O)/meshnode.1 $(DESTDIR)$(mandir)/man1
 
-$(O)/meshnode.1: docs/cli.md mk/man.awk FORCE
+$(O)/meshnode.1: docs/reference/cli.md mk/man.awk FORCE
 	@awk -v version=$(VERSION) -v docs=$(docdir) -f mk/man.awk $< >$@
 
 uninstall:
@@ -55,7 +56,7 @@ uninstall:
 	rm -f $(addprefix $(DESTDIR)$(docdir)/,$(DOCUMENTS))
 	rm -f $(DESTDIR)$(bindir)/meshnode $(DESTDIR)$(mandir)/man1/meshnode.1
 	rmdir $(addprefix $(DESTDIR),$(includedir)/meshsync $(libdir)/$(CMAKE_DIR) \
-	    $(docdir)/docs $(docdir)/examples $(docdir)) 2>/dev/null || :
+	    $(DOCUMENT_DIRS) $(docdir)) 2>/dev/null || :
 
 # The committed tree, nothing of the working folder: the same commit gives the same bytes.
 DIST := meshsync-$(VERSION)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-# Makes the manual page of meshnode from docs/cli.md: the Markdown that stands there, and no more.
-# usage: awk -v version=VERSION -v docs=FOLDER -f mk/man.awk docs/cli.md
+# Makes the manual page of meshnode from docs/reference/cli.md: the Markdown that stands there, and no more.
+# usage: awk -v version=VERSION -v docs=FOLDER -f mk/man.awk docs/reference/cli.md
 
 BEGIN {
     print "'\\\" t"

@@ -80,7 +80,7 @@ python-sdist: $(PYTHON_VENV)/tools
 	@CFLAGS=-O0 $(O)/venv-sdist/bin/pip install -q $(O)/sdist/*.tar.gz
 	@$(O)/venv-sdist/bin/python -m meshsync
 
-# What was committed installs with the command of docs/python.md, and works. python-sdist has shown
+# What was committed installs with the command of the manual, and works. python-sdist has shown
 # that pip can compile the sources, so this takes the binaries that are already built.
 .PHONY: python-git
 python-git: python meshnode

@@ -8,7 +8,8 @@ import sys
 import zlib
 
 BUILD = "build"
-CORE = "base clock wire secure store log state replica peer presence sync mesh couple".split()
+CORE = ("base clock wire secure store log leaf access state undo verify replica peer presence sync "
+        "mesh couple").split()
 # Lines and branches of the core that tests must reach, in percent. They may only rise.
 COVERAGE_LINES_MIN = 96.0
 COVERAGE_BRANCHES_MIN = 85.2
@@ -318,7 +319,7 @@ def format_check(context):
 
 def clang_tidy(name, files, *options, standard="c11"):
     """In jobs of a few files, so that two of them end at about the same time."""
-    flags = [f"-std={standard}", "-D_GNU_SOURCE", "-Iinclude", "-Ilib"]
+    flags = [f"-std={standard}", "-D_GNU_SOURCE", "-Iinclude", "-Ilib", "-Iexamples/meshnode"]
     return [Job(f"{name} {at // 8 + 1}", ["clang-tidy", "--quiet", *options, *files[at:at + 8],
                                           "--", *flags], 900)
             for at in range(0, len(files), 8)]
@@ -341,7 +342,7 @@ def lint(analysed_share):
                                     "--suppress=uninitDerivedMemberVar",
                                     "--suppress=duplicateAssignExpression",
                                     "-D__GNUC__=12", "-D__linux__=1", "-D__SIZEOF_POINTER__=8",
-                                    "-Iinclude", "-Ilib",
+                                    "-Iinclude", "-Ilib", "-Iexamples/meshnode",
                                     *some], 900)
         return [*format_check(context), cppcheck,
                 *clang_tidy("clang-tidy", files, "--checks=-clang-analyzer-*"),

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What run.py measured, as the lines of docs/performance.md."""
+"""What run.py measured, as the lines of docs/reference/performance.md."""
 
 # Row of the targets, what it is, its key, whether more is better, and whether only those peers
 # count that sync before they show.

@@ -6,8 +6,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The files of a node (docs/storage.md) in the order of removal: the lock that keeps other writers
- * out goes last. Bit i of ctx->absent stands for entry i. */
+/* The files of a node (docs/internals/storage.md) in the order of removal: the lock that keeps
+ * other writers out goes last. Bit i of ctx->absent stands for entry i. */
 static const char *const creation_files[] = {
     "data.mdb", "journal", "lock.mdb", "addresses.txt", "identity.key", "writer.lock", "."};
 enum { CREATION_STORE = 0, CREATION_FOLDER = sizeof creation_files / sizeof creation_files[0] - 1 };

@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "commands.h"
-#include "control.h"
 #include "creation.h"
+#include "daemon/control.h"
 #include "helpers.h"
 #include "streams.h"
 

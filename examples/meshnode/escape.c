@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "values.h"
+#include "values/values.h"
 
 /* Length of the first character; 0: the bytes are not UTF-8. */
 static size_t escape_decode(const uint8_t *at, size_t len, uint32_t *code)

@@ -4,8 +4,8 @@
 #ifndef MESHNODE_HELPERS_H
 #define MESHNODE_HELPERS_H
 
-#include "source.h"
-#include "values.h"
+#include "transfer/encoding.h"
+#include "values/values.h"
 
 /* Longest sleep inside one call of the library, so that a stop or a vanished client is noticed. */
 enum { HELPERS_SLICE_MS = 200 };

@@ -515,5 +515,5 @@ void cli_help_all(struct io *io)
     }
     io_text(io, "\n'meshnode COMMAND --help' says more. Exit codes: 0 done, 1 a finding (not\n"
                 "found, differs, not in sync), 2 usage, 3 node or peer not reachable, 4 store\n"
-                "error, 5 refused. docs/cli.md describes every form of JSON.\n");
+                "error, 5 refused. docs/reference/cli.md describes every form of JSON.\n");
 }

@@ -148,7 +148,7 @@ typedef struct meshsync_space_plan {
                                2, in which only administrators change policies and erase. */
     uint64_t compactable; /**< 1: a strict space can be compacted, as all others can. Nodes then
                                believe members that may delete about forgotten changes
-                               (docs/compaction.md). 0: it keeps all history, for good. */
+                               (docs/guides/compaction.md). 0: it keeps all history, for good. */
 } meshsync_space_plan;
 
 /**
@@ -186,7 +186,7 @@ typedef enum meshsync_upgrade {
  * recovery key. A node whose library is too old gets no more data until it is updated; what it
  * writes still comes in.
  *
- * Let the members sync once before the first device is removed; docs/access.md says why.
+ * Let the members sync once before the first device is removed; docs/guides/access.md says why.
  *
  * @retval MESHSYNC_OK         Also when the space has version 2 already.
  * @retval MESHSYNC_E_REFUSED  This device is not the founder.

@@ -5,7 +5,8 @@
  *
  * A node keeps every change, so that it can show earlier versions and help others to catch up.
  * Compacting a space forgets, at this node alone, the changes whose values were all deleted or
- * written over. What lives stays, and so do versions that a tag names. See docs/compaction.md.
+ * written over. What lives stays, and so do versions that a tag names. See
+ * docs/guides/compaction.md.
  *
  * Threads: every function here may be called from any thread.
  */
@@ -67,7 +68,7 @@ typedef struct meshsync_compact_report {
  *
  * In a space of version 2 only changes are forgotten that each administrator has confirmed. The
  * call asks for that by a small change, and waits up to 3 seconds for answers if it has a peer.
- * When a node is lost or restored meanwhile: see docs/compaction.md, "Known limits".
+ * When a node is lost or restored meanwhile: see docs/guides/compaction.md, "Known limits".
  *
  * @param options  NULL: keep no history.
  * @param report   May be NULL. Written on success only.

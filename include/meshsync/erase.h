@@ -5,7 +5,7 @@
  *
  * A delete leaves the old values in the history. An erasure deletes a key, and then every node
  * takes all values that it ever had out of its log. The key, and who wrote it when, stay. Nothing
- * can take an erasure back. See docs/erasure.md.
+ * can take an erasure back. See docs/guides/erasure.md.
  *
  * Threads: each function says where it may be called.
  */

@@ -53,7 +53,7 @@ typedef struct meshsync_bytes {
 
 /** Longest name of a space or collection, in bytes of UTF-8. */
 #define MESHSYNC_NAME_BYTES_MAX 64
-/** Longest path, key and fields together, in encoded bytes (docs/format.md). */
+/** Longest path, key and fields together, in encoded bytes (docs/internals/format.md). */
 #define MESHSYNC_PATH_BYTES_MAX 480
 /** Most parts of a path: the key and the fields below it. */
 #define MESHSYNC_PATH_PARTS_MAX 32
@@ -122,7 +122,7 @@ typedef enum meshsync_view {
     MESHSYNC_VIEW_LWW = 1,   /**< The last writer by (HLC, actor, seq, index). The default. */
     MESHSYNC_VIEW_MV = 2,    /**< For programs that look at all siblings; the value shown is the
                                   last writer's. */
-    MESHSYNC_VIEW_MAX = 3,   /**< The largest, in the order of docs/format.md. */
+    MESHSYNC_VIEW_MAX = 3,   /**< The largest, in the order of docs/internals/format.md. */
     MESHSYNC_VIEW_MIN = 4,   /**< The smallest, in the same order. */
     MESHSYNC_VIEW_CUSTOM = 5 /**< A merge function of the application, named with its version. */
 } meshsync_view;

@@ -167,7 +167,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_touch(meshsync_txn 
  * Give the values that this transaction puts from now on a time to live, counted from each put by
  * this node's clock. When it is over no read of now shows the value, at any node, and a running
  * node deletes it for all. Counters and elements of sets have none: the commit fails with
- * MESHSYNC_E_TYPE if the time to live would apply to nothing but them. See docs/expiry.md.
+ * MESHSYNC_E_TYPE if the time to live would apply to nothing but them. See docs/guides/ttl.md.
  *
  * @param[in] ttl_ms  Or MESHSYNC_TTL_NONE. 0: as the policy of each collection says, which is how
  *                    a transaction begins.
@@ -264,7 +264,7 @@ typedef void (*meshsync_commit_fn)(void *user, meshsync_status status, const mes
  * returns MESHSYNC_OK, else never.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_BUSY  Too many commits wait already (docs/limits.md).
+ * @retval MESHSYNC_E_BUSY  Too many commits wait already (docs/reference/limits.md).
  * @threads Any. Does not block.
  * @since 0.1
  */

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "api/check.h"
+#include "undo/undo.h"
 
 /* Steps in a row that other writers may overtake, and bytes of the note in the lineage. */
 enum { UNDO_TRIES_MAX = 64, UNDO_NOTE_BYTES_MAX = 2048 };

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * All limits of the library that are not part of the public interface, with unit and reason. The
- * public ones are in meshsync/types.h and meshsync/options.h; docs/limits.md lists them all.
- */
+/* All limits of the library that are not part of the public interface, with unit and reason. The
+ * public ones are in meshsync/types.h and meshsync/options.h; docs/reference/limits.md lists them
+ * all. */
 #ifndef MSY_BASE_LIMITS_H
 #define MSY_BASE_LIMITS_H
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * A version vector: tips (docs/format.md; a tip implies its own chain and every epoch that it names
- * as predecessor), sorted by actor.
- */
+/* A version vector: tips (docs/internals/format.md; a tip implies its own chain and every epoch
+ * that it names as predecessor), sorted by actor. */
 #ifndef MSY_CLOCK_VECTOR_H
 #define MSY_CLOCK_VECTOR_H
 

@@ -4,12 +4,12 @@
  * log/history.h.
  *
  * Replicas receive the two changes in different orders, but must give them the same names
- * (docs/format.md, section 9). So there are two kinds of names. A *path* is local and never
- * changes. The first change that arrives after another one continues that one's path; every later
- * one begins a new path. Changes, tips and heads are indexed by path, so a fork renames nothing on
- * disk, however long the fork lines are. A *chain* has the same name at all replicas. It ends at a
- * fork, and each of the forked changes begins a new chain. A row for each of these changes says to
- * which chain a path belongs from that number on.
+ * (docs/internals/format.md, section 9). So there are two kinds of names. A *path* is local and
+ * never changes. The first change that arrives after another one continues that one's path; every
+ * later one begins a new path. Changes, tips and heads are indexed by path, so a fork renames
+ * nothing on disk, however long the fork lines are. A *chain* has the same name at all replicas. It
+ * ends at a fork, and each of the forked changes begins a new chain. A row for each of these
+ * changes says to which chain a path belongs from that number on.
  */
 #include "log/history.h"
 

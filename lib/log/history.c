@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "log/history.h"
 
-#include "log/called.h"
+#include "log/compact_stubs.h"
 #include "wire/change.h"
 
 meshsync_status msy_history_next_space(struct msy_store_txn *txn, uint32_t *space,

@@ -3,13 +3,13 @@
 #ifndef MSY_LOG_LOG_H
 #define MSY_LOG_LOG_H
 
-#include "log/called.h"
-#include "log/due.h"
-#include "log/floor.h"
-#include "log/floors.h"
+#include "log/compact_collections.h"
+#include "log/compact_pending.h"
+#include "log/compact_stubs.h"
+#include "log/compact_watermark.h"
+#include "log/excluded.h"
 #include "log/history.h"
-#include "log/holes.h"
-#include "log/owing.h"
 #include "log/schema.h"
+#include "log/ttl_queue.h"
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keys and records of the tables: the disk format (docs/storage.md). Numbers in keys are
+ * Keys and records of the tables: the disk format (docs/internals/storage.md). Numbers in keys are
  * big endian, so that their order is the tables' order. Spaces and collections have local numbers.
  */
 #ifndef MSY_LOG_SCHEMA_H
@@ -45,11 +45,12 @@ enum msy_space_row {
     MSY_SPACE_ROW_DESCRIPTOR = 0,
     MSY_SPACE_ROW_OWN = 1,     /* Last change of this device: struct msy_own_row. */
     MSY_SPACE_ROW_CHANGES = 2, /* be64: number of the space's changes in the log. */
-    MSY_SPACE_ROW_FLOOR = 3,   /* struct msy_floor (log/floor.h); none: nothing was forgotten. */
-    MSY_SPACE_ROW_DEAD = 4,    /* be64: how many ops are noted as dead. */
-    MSY_SPACE_ROW_ACCESS = 6,  /* be64: last LSN when records about who may do what changed; only
+    MSY_SPACE_ROW_FLOOR =
+        3, /* struct msy_floor (log/compact_watermark.h); none: nothing was forgotten. */
+    MSY_SPACE_ROW_DEAD = 4,   /* be64: how many ops are noted as dead. */
+    MSY_SPACE_ROW_ACCESS = 6, /* be64: last LSN when records about who may do what changed; only
                                   in version 2. */
-    MSY_SPACE_ROW_REFUSAL = 7  /* struct msy_refusal_note (state/refusal.h); usually absent. */
+    MSY_SPACE_ROW_REFUSAL = 7 /* struct msy_refusal_note (access/refusal.h); usually absent. */
 };
 
 /* Rows of the names table: be32 space, then one of these. */
@@ -61,15 +62,17 @@ enum msy_name_row {
     MSY_NAME_ROW_STRAY = 4,      /* actor, be64 seq, hash prefix -> path, when not the actor's */
     MSY_NAME_ROW_HOLE = 5,       /* be64 LSN of a change that does not count -> u8 1 */
     MSY_NAME_ROW_MARKED = 6,     /* -> struct msy_marked */
-    MSY_NAME_ROW_DEAD = 7,       /* be64 LSN, be32 part -> which ops are dead (log/floor.h) */
-    MSY_NAME_ROW_OWED = 8,       /* actor -> be64 seq (log/floor.h) */
-    MSY_NAME_ROW_SPARED = 9,     /* actor -> be64 LSN of a change that was spared (log/floor.h) */
-    MSY_NAME_ROW_CALLED = 10,    /* be64 LSN / 32 -> names of forgotten changes (log/called.h) */
-    MSY_NAME_ROW_GROUND = 11,    /* actor -> be64 seq (log/floor.h) */
-    MSY_NAME_ROW_DUE = 12,       /* be64 Unix ms, be64 LSN -> u8 1 (log/due.h) */
-    MSY_NAME_ROW_TRIM = 13,      /* be64 LSN of a change that is to be trimmed -> u8 1 */
-    MSY_NAME_ROW_FLOOR = 14,     /* be32 collection -> its floor (log/floors.h) */
-    MSY_NAME_ROW_ERASED = 15     /* -> be64 LSN of an erasure that is ground */
+    MSY_NAME_ROW_DEAD = 7, /* be64 LSN, be32 part -> which ops are dead (log/compact_watermark.h) */
+    MSY_NAME_ROW_OWED = 8, /* actor -> be64 seq (log/compact_watermark.h) */
+    MSY_NAME_ROW_SPARED =
+        9, /* actor -> be64 LSN of a change that was spared (log/compact_watermark.h) */
+    MSY_NAME_ROW_CALLED =
+        10, /* be64 LSN / 32 -> names of forgotten changes (log/compact_stubs.h) */
+    MSY_NAME_ROW_GROUND = 11, /* actor -> be64 seq (log/compact_watermark.h) */
+    MSY_NAME_ROW_DUE = 12,    /* be64 Unix ms, be64 LSN -> u8 1 (log/ttl_queue.h) */
+    MSY_NAME_ROW_TRIM = 13,   /* be64 LSN of a change that is to be trimmed -> u8 1 */
+    MSY_NAME_ROW_FLOOR = 14,  /* be32 collection -> its floor (log/compact_collections.h) */
+    MSY_NAME_ROW_ERASED = 15  /* -> be64 LSN of an erasure that is ground */
 };
 
 enum msy_record_flag {
@@ -239,7 +242,7 @@ struct msy_own_row {
 /* LOG value: u8 version, u8 flags, be32 space, hash 32, be32 length of the change, the change, then
  * the trailer: per op a varint, the LSN that wrote the path before (0: none). Since version 2 a
  * CRC32C over the key and all before it follows. The name that a forgotten change leaves is
- * elsewhere (log/called.h). */
+ * elsewhere (log/compact_stubs.h). */
 struct msy_record {
     meshsync_bytes all; /* The value. */
     uint32_t space;

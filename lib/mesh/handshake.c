@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The handshake: Noise XX with the greetings of both sides in its encrypted payloads
- * (docs/protocol.md, section 3). Nothing is believed before the peer has proved its key.
+ * (docs/internals/protocol.md, section 3). Nothing is believed before the peer has proved its key.
  */
 #include "mesh/handshake.h"
 

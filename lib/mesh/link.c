@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Links: from bytes to records and back (docs/protocol.md, sections 1 and 2). */
+/* Links: from bytes to records and back (docs/internals/protocol.md, sections 1 and 2). */
 #include "mesh/link.h"
 
 #include <string.h>

@@ -51,6 +51,6 @@ meshsync_status msy_mesh_get_round(const struct msy_mesh *mesh, uint64_t id,
 void msy_mesh_get_stats(const struct msy_mesh *mesh, struct msy_mesh_stats *stats);
 /* True when every session is in sync as far as known and nothing is in flight (simulator). */
 bool msy_mesh_quiet(const struct msy_mesh *mesh);
-/* Seals, credits and limits are in base/limits.h; the protocol is docs/protocol.md. */
+/* Seals, credits and limits are in base/limits.h; the protocol is docs/internals/protocol.md. */
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Why we refuse a peer, and why peers refuse us (docs/protocol.md, section 5). */
+/* Why we refuse a peer, and why peers refuse us (docs/internals/protocol.md, section 5). */
 #ifndef MSY_MESH_REFUSALS_H
 #define MSY_MESH_REFUSALS_H
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Sessions: what happens on a link once both sides know each other (docs/protocol.md, section 4):
- * messages to their places, beats, round trips, and two sessions with one peer.
- */
+/* Sessions: what happens on a link once both sides know each other (docs/internals/protocol.md,
+ * section 4): messages to their places, beats, round trips, and two sessions with one peer. */
 #include "mesh/session.h"
 
 #include <string.h>

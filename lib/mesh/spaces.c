@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which spaces two peers have in common, and whether a peer is let in (docs/protocol.md, section
- * 5). A hash names a space. Only nodes that know its discovery secret can make that hash. It is
- * different in each session and direction: seeing it tells nothing, and repeating it gains nothing.
+ * Which spaces two peers have in common, and whether a peer is let in (docs/internals/protocol.md,
+ * section 5). A hash names a space. Only nodes that know its discovery secret can make that hash.
+ * It is different in each session and direction: seeing it tells nothing, and repeating it gains
+ * nothing.
  */
 #include "mesh/spaces.h"
 

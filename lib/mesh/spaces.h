@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which spaces two peers have in common, and whether a peer is let in (docs/protocol.md, section
- * 5). */
+/* Which spaces two peers have in common, and whether a peer is let in (docs/internals/protocol.md,
+ * section 5). */
 #ifndef MSY_MESH_SPACES_H
 #define MSY_MESH_SPACES_H
 

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/inherit.h"
-#include "net/names.h"
+#include "net/dns.h"
 #include "system/clock.h"
 
 /* ---- The table ---- */

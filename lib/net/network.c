@@ -13,11 +13,11 @@
 #include "net/network.h"
 
 #include "couple/couple.h"
+#include "net/dns.h"
 #include "net/hosts.h"
 #include "net/lan.h"
 #include "net/link.h"
 #include "net/listener.h"
-#include "net/names.h"
 #include "net/ports.h"
 #include "system/clock.h"
 

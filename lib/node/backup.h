@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Backups: a whole node in one file (docs/backup.md). A header of 4,096 bytes with the identity's
- * seed, a consistent copy of the store, and a chained hash over both.
- */
+/* Backups: a whole node in one file (docs/guides/backup.md). A header of 4,096 bytes with the
+ * identity's seed, a consistent copy of the store, and a chained hash over both. */
 #ifndef MSY_NODE_BACKUP_H
 #define MSY_NODE_BACKUP_H
 

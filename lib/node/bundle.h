@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Bundles (docs/bundle.md): files with the messages of a session. A bundle has a header, the
+ * Bundles (docs/guides/bundle.md): files with the messages of a session. A bundle has a header, the
  * maker's version vector as VECTOR messages, the missing changes as CHANGES messages, and a chained
  * hash over all of these.
  */

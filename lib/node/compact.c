@@ -19,7 +19,7 @@ enum { COMPACT_ANSWERS_MS = 3000 };
 
 /* How far a floor can move now. */
 struct compact_plan {
-    uint32_t collection; /* Whose it is (log/floors.h). */
+    uint32_t collection; /* Whose it is (log/compact_collections.h). */
     uint64_t keep_ms;
     struct msy_keep keep;
     uint64_t from;      /* The floor before this run. */

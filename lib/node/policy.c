@@ -79,8 +79,8 @@ static meshsync_status policy_write(meshsync_space *space, meshsync_bytes name,
     return msy_admin_write(space, &record, NULL, error);
 }
 
-/* The writer has the last word on rights (replica/rights.c). This answers for a missing collection,
- * so that a caller need not create it to learn that its policy would be refused. */
+/* The writer has the last word on rights (replica/access_check.c). This answers for a missing
+ * collection, so that a caller need not create it to learn that its policy would be refused. */
 static bool policy_refused(meshsync_space *space, struct msy_store_txn *txn)
 {
     struct msy_space_row_descriptor row;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Raises a space of version 1 to version 2 (docs/access.md). */
+/* Raises a space of version 1 to version 2 (docs/guides/access.md). */
 #ifndef MSY_NODE_UPGRADE_H
 #define MSY_NODE_UPGRADE_H
 

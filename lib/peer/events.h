@@ -41,8 +41,8 @@ struct msy_mesh_verdict {
     uint64_t expires_ms; /* Of its ticket; 0: never, or unknown. */
 };
 
-/* What the mesh machine asks about authority and content; implemented over state/access.h and
- * state/living.h. */
+/* What the mesh machine asks about authority and content; implemented over access/access.h and
+ * state/compact_live_set.h. */
 struct msy_mesh_ports {
     meshsync_status (*is_member)(void *user, struct msy_store_txn *txn, uint32_t space,
                                  const uint8_t device[32], bool *has);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The links of the node, from the dialling on (docs/protocol.md, sections 1 and 2).
+ * The links of the node, from the dialling on (docs/internals/protocol.md, sections 1 and 2).
  *
  *                 LINK_UP                 authenticated
  *   DIALING ------------------> GREETING ---------------> LIVE

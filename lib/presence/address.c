@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Whom to dial and when (docs/protocol.md, section 10): seeds for ever, learnt addresses while
- * there are few sessions.
- */
+/* Whom to dial and when (docs/internals/protocol.md, section 10): seeds for ever, learnt addresses
+ * while there are few sessions. */
 #include "presence/address.h"
 
 #include <stdio.h>

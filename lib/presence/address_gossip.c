@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What peers are told of one another (docs/protocol.md, section 10), and what is remembered of it.
- */
+/* What peers are told of one another (docs/internals/protocol.md, section 10), and what is
+ * remembered of it. */
 #include "presence/address_gossip.h"
 
 #include <string.h>

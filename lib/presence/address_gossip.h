@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What peers are told of one another (docs/protocol.md, section 10), and what is remembered of. */
+/* What peers are told of one another (docs/internals/protocol.md, section 10), and what is
+ * remembered of. */
 #ifndef MSY_PRESENCE_ADDRESS_GOSSIP_H
 #define MSY_PRESENCE_ADDRESS_GOSSIP_H
 

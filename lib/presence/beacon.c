@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Finding nodes of the same local network (docs/protocol.md, section 11): datagrams that say, to
- * who knows the discovery secret of a space and to nobody else, that a member listens here.
- */
+/* Finding nodes of the same local network (docs/internals/protocol.md, section 11): datagrams that
+ * say, to who knows the discovery secret of a space and to nobody else, that a member listens
+ * here. */
 #include "presence/beacon.h"
 
 #include <stdio.h>

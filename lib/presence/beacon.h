@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finding nodes of the same local network (docs/protocol.md, section 11). */
+/* Finding nodes of the same local network (docs/internals/protocol.md, section 11). */
 #ifndef MSY_PRESENCE_BEACON_H
 #define MSY_PRESENCE_BEACON_H
 

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides which sessions stay (docs/protocol.md, section 16). Each side says whether it needs a
- * session, and the side that dialled ends one that neither needs. A node needs its neighbours, all
- * sessions while it has few neighbours, and the sessions of spaces that have few. Hubs, spokes,
- * relays and pairs of nodes therefore keep what they have, and a seed that all know is let go.
+ * Decides which sessions stay (docs/internals/protocol.md, section 16). Each side says whether it
+ * needs a session, and the side that dialled ends one that neither needs. A node needs its
+ * neighbours, all sessions while it has few neighbours, and the sessions of spaces that have few.
+ * Hubs, spokes, relays and pairs of nodes therefore keep what they have, and a seed that all know
+ * is let go.
  */
 #include "presence/keep.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which sessions stay (docs/protocol.md, section 16). */
+/* Which sessions stay (docs/internals/protocol.md, section 16). */
 #ifndef MSY_PRESENCE_KEEP_H
 #define MSY_PRESENCE_KEEP_H
 

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The views (presence/neighbours.h) in sessions (docs/protocol.md, section 16): tells them which
- * devices are in session, and sends their messages as NEAR. A device without a session is dialled
- * when there is a message for it.
- */
+/* The views (presence/neighbours.h) in sessions (docs/internals/protocol.md, section 16): tells
+ * them which devices are in session, and sends their messages as NEAR. A device without a session
+ * is dialled when there is a message for it. */
 #include "presence/neighbour_sessions.h"
 
 #include <string.h>

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Neighbours in sessions (docs/protocol.md, section 16): tells the views of presence/neighbours.h
- * which devices are in session, and sends their messages.
- */
+/* Neighbours in sessions (docs/internals/protocol.md, section 16): tells the views of
+ * presence/neighbours.h which devices are in session, and sends their messages. */
 #ifndef MSY_PRESENCE_NEIGHBOUR_SESSIONS_H
 #define MSY_PRESENCE_NEIGHBOUR_SESSIONS_H
 

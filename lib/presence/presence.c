@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Which devices are alive (docs/protocol.md, section 15): sessions tell swim.c which devices they
- * hear, and carry its messages. A member is a device that has an open space in common with us.
- */
+/* Which devices are alive (docs/internals/protocol.md, section 15): sessions tell swim.c which
+ * devices they hear, and carry its messages. A member is a device that has an open space in common
+ * with us. */
 #include "presence/presence.h"
 
 #include <stdio.h>

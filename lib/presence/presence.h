@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The door of this room for the mesh machine: which devices are alive (docs/protocol.md, section
- * 15), and how to reach them. */
+/* The door of this room for the mesh machine: which devices are alive (docs/internals/protocol.md,
+ * section 15), and how to reach them. */
 #ifndef MSY_PRESENCE_PRESENCE_H
 #define MSY_PRESENCE_PRESENCE_H
 

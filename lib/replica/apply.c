@@ -4,13 +4,13 @@
 
 #include "base/array.h"
 #include "base/error.h"
+#include "replica/access_track.h"
 #include "replica/clash.h"
 #include "replica/common.h"
-#include "replica/due.h"
 #include "replica/forks.h"
-#include "replica/judging.h"
 #include "replica/range.h"
 #include "replica/reset.h"
+#include "replica/ttl_queue.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 

@@ -4,16 +4,16 @@
 
 #include "base/error.h"
 #include "base/path.h"
-#include "replica/ahead.h"
+#include "replica/access_check.h"
+#include "replica/access_track.h"
 #include "replica/apply.h"
+#include "replica/clock_skew.h"
 #include "replica/common.h"
-#include "replica/dead.h"
 #include "replica/exact.h"
 #include "replica/guard.h"
 #include "replica/intent.h"
-#include "replica/judging.h"
 #include "replica/reset.h"
-#include "replica/rights.h"
+#include "replica/supersede.h"
 #include "wire/msgpack_check.h"
 
 static uint32_t commit_context_count(meshsync_bytes context)

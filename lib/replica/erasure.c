@@ -10,13 +10,13 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "base/path.h"
+#include "replica/access_update.h"
 #include "replica/apply.h"
 #include "replica/common.h"
-#include "replica/confirm.h"
+#include "replica/compact.h"
+#include "replica/compact_checkpoint.h"
+#include "replica/compact_trim.h"
 #include "replica/erasure_copies.h"
-#include "replica/forget.h"
-#include "replica/standing.h"
-#include "replica/trim.h"
 
 enum {
     ERASURE_TURN_WORK = 8192,  /* As in struct msy_trim: some 10 ms. */

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Carries out erasures (docs/erasure.md). An erasure is a change with the record "erased". Its
- * CLEAR ops kill values as any CLEAR does. Once the change is final, each node also blanks these
- * values in its log (replica/trim.h). They are dead by then, so the state stays as it is.
+ * Carries out erasures (docs/guides/erasure.md). An erasure is a change with the record "erased".
+ * Its CLEAR ops kill values as any CLEAR does. Once the change is final, each node also blanks
+ * these values in its log (replica/compact_trim.h). They are dead by then, so the state stays as it
+ * is.
  *
  * Nothing is stored but a flag for each that is done (state/erased.h): a restart begins the open
  * ones again.

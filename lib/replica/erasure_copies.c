@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "replica/erasure_copies.h"
 
+#include "replica/access_track.h"
+#include "replica/access_update.h"
 #include "replica/commit.h"
 #include "replica/common.h"
-#include "replica/confirm.h"
+#include "replica/compact_checkpoint.h"
 #include "replica/intent.h"
-#include "replica/judging.h"
-#include "replica/standing.h"
 
 enum {
     COPIES_ERASED = 1, /* The op restores an erased value. */

@@ -7,9 +7,9 @@
 #include "replica/forks.h"
 
 #include "base/error.h"
+#include "replica/access_track.h"
 #include "replica/common.h"
-#include "replica/forked.h"
-#include "replica/judging.h"
+#include "replica/forks_affected.h"
 
 enum { FORKS_WORD_BYTES = 17 };
 

@@ -92,11 +92,11 @@ struct msy_space_state {
     uint64_t erasure_since_ms; /* A tick found it open first; 0: none did. */
     uint64_t erasure_hold_ms;  /* Erasures wait until then (replica/erasure_copies.h). */
     uint64_t copies_lsn;       /* Not yet checked for copies of erased values; 0: nothing. */
-    /* Of version 2 (replica/confirm.h), since the opening: */
+    /* Of version 2 (replica/compact_checkpoint.h), since the opening: */
     uint64_t confirm_controls; /* Those by which it was last looked for checkpoints. */
     uint64_t signed_lsn;       /* The last checkpoint of this device, or answer to one. */
     uint64_t final_lsn;        /* Changes before it are final by the judge at hand. */
-    /* Of version 2 (replica/standing.h): */
+    /* Of version 2 (replica/access_update.h): */
     struct msy_judge *judge;      /* What the log notes of changes follows from it. Owned; may be
                                      NULL. */
     struct msy_judge *judge_next; /* With records of this batch. Owned; NULL: it has none. */
@@ -164,7 +164,7 @@ struct msy_guard {
     bool others_told;
 };
 
-/* A device that waits to be let in (replica/door.h). */
+/* A device that waits to be let in (replica/access_admit.h). */
 struct msy_guest {
     uint32_t space;
     uint8_t device[32];
@@ -275,7 +275,7 @@ struct msy_replica {
     struct msy_repair *repair;   /* Owned: of a space whose state is doubted; else NULL. */
     uint32_t repair_pass_max;    /* As above; tests take less. */
     uint32_t repair_turn_max;
-    struct msy_forked forked[MSY_FORKED_MAX]; /* Found in this batch (replica/forked.h). */
+    struct msy_forked forked[MSY_FORKED_MAX]; /* Found in this batch (replica/forks_affected.h). */
     uint32_t forked_count;
 };
 

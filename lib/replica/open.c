@@ -4,17 +4,17 @@
 #include "replica/replica.h"
 
 #include "base/error.h"
+#include "replica/access_update.h"
 #include "replica/common.h"
-#include "replica/dead.h"
-#include "replica/erase.h"
+#include "replica/compact.h"
+#include "replica/drop_space.h"
 #include "replica/erasure.h"
-#include "replica/forget.h"
 #include "replica/guard.h"
-#include "replica/repair.h"
-#include "replica/standing.h"
+#include "replica/repair_state.h"
+#include "replica/supersede.h"
 #include "replica/totals.h"
-#include "replica/verify.h"
 #include "state/state.h"
+#include "verify/verify.h"
 
 enum { CHANGE_BUF_BYTES_MAX = 32u << 20, OWN_ROW_BYTES = 64 };
 

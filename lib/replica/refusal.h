@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps the note on why peers refuse this device (state/refusal.h) up to date. */
+/* Keeps the note on why peers refuse this device (access/refusal.h) up to date. */
 #ifndef MSY_REPLICA_REFUSAL_H
 #define MSY_REPLICA_REFUSAL_H
 

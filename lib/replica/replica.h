@@ -12,15 +12,15 @@
 #include "base/log.h"
 #include "base/metrics.h"
 #include "clock/dot.h"
-#include "replica/verify.h"
 #include "secure/identity.h"
 #include "secure/ticket.h"
 #include "state/state.h"
 #include "store/store.h"
+#include "verify/verify.h"
 
 struct msy_replica; /* Opaque. */
 
-/* How far a node believes its clock when values end (replica/expire.c). Begins with zeros. */
+/* How far a node believes its clock when values end (replica/ttl.c). Begins with zeros. */
 struct msy_ticking {
     uint64_t last_ms;      /* The time of the last TICK, */
     uint32_t unsure_ticks; /* and for how many more it is not believed. */
@@ -77,15 +77,15 @@ struct msy_replica_event {
     uint64_t lsn;                    /* FORGET. COMMIT of decisions: the last change that they were
                                         made by; E_CONFLICT if this device has signed for more. */
     struct msy_request *request;     /* COMMIT: lent for the step. */
-    meshsync_bytes bytes;            /* CHANGES: for each, be32 length and the change. CREATE,
-                                        JOIN: the name. NAMES, DEAD, SETTLED: replica/names.h.
-                                        Lent for the step. */
+    /* CHANGES: for each, be32 length and the change. CREATE, JOIN: the name. NAMES, DEAD, SETTLED:
+     * replica/compact_stubs.h. Lent for the step. */
+    meshsync_bytes bytes;
     const struct msy_ticket *ticket; /* JOIN: lent. */
     uint32_t ask_bytes;              /* FORGET, version 2: so many bytes of changes that are not
                                         final are worth a checkpoint; 0: none is asked for. */
     union {
         int32_t version;     /* CREATE: of the space: 2; 0 and 1: the first. */
-        uint32_t collection; /* FORGET: whose floor is to move (log/floors.h). */
+        uint32_t collection; /* FORGET: whose floor is to move (log/compact_collections.h). */
     };
     const struct msy_terms *terms; /* CREATE, version 2: lent; NULL: all zeros. */
 };

@@ -4,11 +4,11 @@
 
 #include "base/error.h"
 #include "base/path.h"
+#include "replica/access_update.h"
 #include "replica/commit.h"
 #include "replica/common.h"
-#include "replica/erase.h"
+#include "replica/drop_space.h"
 #include "replica/refusal.h"
-#include "replica/standing.h"
 #include "secure/ticket.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"

@@ -2,7 +2,7 @@
 #include "replica/totals.h"
 
 #include "replica/common.h"
-#include "replica/repair.h"
+#include "replica/repair_state.h"
 #include "state/state.h"
 
 bool msy_totals_in(void *replica, uint32_t space)

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The two forms of digests (docs/protocol.md, section 9). In the first each increment is a dot for
- * ever. In the second a counter is one element, made of its totals: that digest follows from the
- * leaves alone, so it does not need the increments. A space begins with the first, and changes to
- * the second when the record that says so arrives: its terms, or its upgrade.
+ * The two forms of digests (docs/internals/protocol.md, section 9). In the first each increment is
+ * a dot for ever. In the second a counter is one element, made of its totals: that digest follows
+ * from the leaves alone, so it does not need the increments. A space begins with the first, and
+ * changes to the second when the record that says so arrives: its terms, or its upgrade.
  */
 #ifndef MSY_REPLICA_TOTALS_H
 #define MSY_REPLICA_TOTALS_H

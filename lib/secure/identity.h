@@ -20,7 +20,7 @@ meshsync_status msy_identity_new(const uint8_t seed[MSY_SIGN_SEED_BYTES],
  * If several processes create it at the same time, all get the first one. E_PERMISSION: other users
  * have rights on the file, or this process has none. E_STORE_CORRUPT: it is damaged or not a
  * regular file. E_STORE_VERSION: a later version wrote it. E_NOT_FOUND: it does not exist and
- * create is false. docs/identity.md describes the file byte by byte. */
+ * create is false. docs/internals/identity.md describes the file byte by byte. */
 meshsync_status msy_identity_load(const char *folder, bool create, struct msy_entropy entropy,
                                   struct msy_identity **identity, meshsync_error *error);
 /* Writes an identity file for a seed into folder. E_EXISTS: there is one, which stays unchanged. A

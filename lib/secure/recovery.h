@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The text of a recovery key, which people keep on paper and type again: "msr1" and fourteen groups
- * of four characters without those that look alike. docs/access.md says what the key is for.
+ * of four characters without those that look alike. docs/guides/access.md says what the key is for.
  */
 #ifndef MSY_SECURE_RECOVERY_H
 #define MSY_SECURE_RECOVERY_H

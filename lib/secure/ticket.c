@@ -21,7 +21,7 @@ enum {
 
 static const char ticket_prefix[] = "mst1"; /* The digit is the version. */
 static const char join_words[] = "meshsync join 1";
-_Static_assert(TICKET_FIXED_BYTES == 145, "the layout in docs/ticket.md");
+_Static_assert(TICKET_FIXED_BYTES == 145, "the layout in docs/internals/ticket.md");
 _Static_assert(sizeof ticket_prefix + (TICKET_BYTES_MAX + 2) / 3 * 4 <= MSY_TICKET_TEXT_BYTES_MAX,
                "every ticket that is allowed fits");
 

@@ -2,7 +2,7 @@
 /*
  * Invitation tickets: all that a new node needs to find a space and to join it. The text form is
  * "mst1", or "mst2" for a space of version 2, and base64url of canonical fields with a checksum;
- * docs/ticket.md describes it byte by byte.
+ * docs/internals/ticket.md describes it byte by byte.
  */
 #ifndef MSY_SECURE_TICKET_H
 #define MSY_SECURE_TICKET_H

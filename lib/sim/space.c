@@ -13,7 +13,7 @@ enum { SPACE_BEGIN_MS_MAX = 60000, SPACE_RECORD_BYTES_MAX = 1024, SPACE_FORGET_S
 static const char space_names[MESHSYNC_SIM_SPACES_MAX][8] = {"sim",  "sim1", "sim2", "sim3",
                                                              "sim4", "sim5", "sim6", "sim7"};
 
-/* Commits one control record (docs/format.md, section 7) at once. */
+/* Commits one control record (docs/internals/format.md, section 7) at once. */
 static meshsync_status space_put_record(struct msy_sim_node *node, const char *word,
                                         meshsync_bytes name, const struct msy_buf *record,
                                         meshsync_error *error)

@@ -5,9 +5,9 @@
 
 #include "base/limits.h"
 #include "base/path.h"
+#include "leaf/control.h"
 #include "log/log.h"
 #include "secure/crypto.h"
-#include "state/control.h"
 #include "wire/change.h"
 #include "wire/msgpack_check.h"
 

@@ -7,10 +7,10 @@
 #ifndef MSY_STATE_CUT_H
 #define MSY_STATE_CUT_H
 
+#include "access/decision.h"
 #include "base/buf.h"
 #include "secure/crypto.h"
-#include "state/decision.h"
-#include "state/without.h"
+#include "state/rewind.h"
 #include "store/store.h"
 
 struct msy_cut {
@@ -30,8 +30,8 @@ void msy_cut_until(struct msy_cut *cut, uint64_t last);
 meshsync_status msy_cut_copy(struct msy_cut *to, const struct msy_cut *from);
 /* Whether the change at an LSN of the space is in the cut. */
 bool msy_cut_has(const struct msy_cut *cut, uint64_t lsn);
-/* Does this node still have all that a cut shows of a collection (log/floors.h)? Ask in each
- * transaction. E_FORGOTTEN. */
+/* Does this node still have all that a cut shows of a collection (log/compact_collections.h)? Ask
+ * in each transaction. E_FORGOTTEN. */
 meshsync_status msy_cut_kept(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                              uint32_t collection);
 /* A node that took names after the cut may have all that it shows; the digest of a tag tells. From
@@ -62,7 +62,7 @@ meshsync_status msy_cut_write(struct msy_store_txn *txn, uint32_t space, uint64_
                               struct msy_buf *out);
 
 /* Digest of all collections as they are in the cut, worked out from each of their values:
- * docs/protocol.md, section 9, without tips. *entries: how many live dots it sums. */
+ * docs/internals/protocol.md, section 9, without tips. *entries: how many live dots it sums. */
 meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                                uint8_t digest[MESHSYNC_DIGEST_BYTES], uint64_t *entries);
 /* The sums of a collection as it is now, with the totals of its counters. No increment is read. */

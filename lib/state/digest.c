@@ -2,10 +2,10 @@
 /* Digests of collections and spaces, and version tokens. Declared in state/state.h. */
 #include "state/state.h"
 
+#include "leaf/control.h"
+#include "leaf/sums.h"
 #include "log/log.h"
 #include "secure/crypto.h"
-#include "state/control.h"
-#include "state/sums.h"
 
 enum { TOKEN_VERSION = 1, TOKEN_TIPS_MAX = 10 };
 

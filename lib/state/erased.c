@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "state/erased.h"
 
-#include "state/control.h"
-#include "state/without.h"
+#include "leaf/control.h"
+#include "state/rewind.h"
 
 static meshsync_bytes erased_path(void)
 {

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The erasures of a space (docs/erasure.md). All write a record at one path, so they are its
+ * The erasures of a space (docs/guides/erasure.md). All write a record at one path, so they are its
  * history. Each gets a flag in the log when this node has carried it out, in their order.
  */
 #ifndef MSY_STATE_ERASED_H
 #define MSY_STATE_ERASED_H
 
-#include "state/back.h"
-#include "state/request.h"
+#include "leaf/path_history.h"
+#include "leaf/request.h"
 
 /* Makes a request an erasure of all that its intents MSY_INTENT_CLEAR cover. */
 meshsync_status msy_erased_add(struct msy_request *request);

@@ -2,9 +2,9 @@
 /* The change feed: turns each op of the log into an event. */
 #include "base/error.h"
 #include "base/path.h"
+#include "leaf/control.h"
 #include "log/log.h"
 #include "secure/crypto.h"
-#include "state/control.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"

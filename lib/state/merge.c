@@ -6,8 +6,8 @@
 
 #include "base/array.h"
 #include "base/call.h"
+#include "leaf/control.h"
 #include "log/log.h"
-#include "state/control.h"
 #include "wire/value.h"
 
 /* Room for what a merge function writes, beside the bytes of the siblings. */

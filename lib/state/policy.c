@@ -2,9 +2,9 @@
 #include "state/policy.h"
 
 #include "base/path.h"
+#include "leaf/control.h"
+#include "leaf/order.h"
 #include "log/log.h"
-#include "state/control.h"
-#include "state/order.h"
 #include "wire/msgpack_check.h"
 
 enum { POLICY_FIRST = 2 }; /* Elements between the version and the time to live. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The policy of a collection: a control record of its own, so that no change of a view and no older
- * node drops it (docs/format.md, section 7). Pure functions of a store transaction. */
+ * node drops it (docs/internals/format.md, section 7). Pure functions of a store transaction. */
 #ifndef MSY_STATE_POLICY_H
 #define MSY_STATE_POLICY_H
 

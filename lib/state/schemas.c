@@ -3,10 +3,10 @@
 #include "state/schemas.h"
 
 #include "base/path.h"
+#include "leaf/control.h"
+#include "leaf/order.h"
 #include "log/log.h"
-#include "state/control.h"
-#include "state/order.h"
-#include "state/without.h"
+#include "state/rewind.h"
 #include "wire/change.h"
 #include "wire/msgpack_check.h"
 

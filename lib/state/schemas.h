@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads from the control records (docs/format.md, section 7) which collections a space has. Pure
- * functions of a store transaction. */
+/* Reads from the control records (docs/internals/format.md, section 7) which collections a space
+ * has. Pure functions of a store transaction. */
 #ifndef MSY_STATE_SCHEMAS_H
 #define MSY_STATE_SCHEMAS_H
 

@@ -4,9 +4,9 @@
 #include "base/error.h"
 #include "base/limits.h"
 #include "base/path.h"
-#include "state/control.h"
-#include "state/order.h"
-#include "state/request.h"
+#include "leaf/control.h"
+#include "leaf/order.h"
+#include "leaf/request.h"
 #include "wire/msgpack_check.h"
 
 size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tags: named versions of a space, and aliases of them, as control records (docs/format.md, section
- * 7). Pure functions of a store transaction. */
+/* Tags: named versions of a space, and aliases of them, as control records
+ * (docs/internals/format.md, section 7). Pure functions of a store transaction. */
 #ifndef MSY_STATE_TAG_H
 #define MSY_STATE_TAG_H
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "state/undo_note.h"
 
-#include "state/control.h"
+#include "leaf/control.h"
 #include "wire/msgpack_check.h"
 
 bool msy_undo_note(meshsync_bytes meta, meshsync_bytes *text)

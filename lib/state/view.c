@@ -4,11 +4,11 @@
 
 #include "base/error.h"
 #include "base/path.h"
+#include "leaf/control.h"
 #include "log/log.h"
-#include "state/control.h"
+#include "state/compact_horizon.h"
 #include "state/merge.h"
-#include "state/since.h"
-#include "state/without.h"
+#include "state/rewind.h"
 #include "wire/value.h"
 
 #define VIEW_OWN_NUMBER_FIRST UINT32_C(0x80000000)

@@ -16,16 +16,16 @@
 
 #include "base/alloc.h"
 
-/* The format of the tables (docs/storage.md), and rows of MSY_TABLE_META that the store itself
- * reads. */
+/* The format of the tables (docs/internals/storage.md), and rows of MSY_TABLE_META that the store
+ * itself reads. */
 enum {
     MSY_SCHEMA_VERSION = 4,    /* Of new stores. */
-    MSY_SCHEMA_VERSION_MAX = 5 /* Of stores that need more; see log/holes.h. */
+    MSY_SCHEMA_VERSION_MAX = 5 /* Of stores that need more; see log/excluded.h. */
 };
 #define MSY_META_FORMAT "format" /* be32 */
-#define MSY_META_NEEDS "needs"   /* be32: enum msy_need, in log/holes.h. */
+#define MSY_META_NEEDS "needs"   /* be32: enum msy_need, in log/excluded.h. */
 #define MSY_META_FORKS "forks"   /* be64: branches found; see log/forks.c. */
-#define MSY_META_TIMED "timed"   /* u8 1: some values have a due time; see log/due.h. */
+#define MSY_META_TIMED "timed"   /* u8 1: some values have a due time; see log/ttl_queue.h. */
 enum { MSY_META_NEEDS_FORGOTTEN = 1, MSY_META_NEEDS_HOLES = 2 };
 
 /* Part of the disk format: only append. META, SPACES, CLOCK, HEADS, DIGEST and RECENT are the small
@@ -248,17 +248,17 @@ bool msy_store_forked(struct msy_store_txn *txn);
 /* Call this when a write transaction is about to write the first fork. */
 void msy_store_set_forked(struct msy_store_txn *txn);
 
-/* The same for changes that do not count (log/holes.h). */
+/* The same for changes that do not count (log/excluded.h). */
 bool msy_store_holed(struct msy_store_txn *txn);
 void msy_store_set_holed(struct msy_store_txn *txn);
 
-/* The same for values with a due time (log/due.h). */
+/* The same for values with a due time (log/ttl_queue.h). */
 bool msy_store_timed(struct msy_store_txn *txn);
 void msy_store_set_timed(struct msy_store_txn *txn);
 /* As far as the writing process has learned. */
 bool msy_store_known_timed(struct msy_store *store);
 
-/* The same for changes of which only the name is left (log/floor.h). */
+/* The same for changes of which only the name is left (log/compact_watermark.h). */
 bool msy_store_forgot(struct msy_store_txn *txn);
 void msy_store_set_forgot(struct msy_store_txn *txn);
 

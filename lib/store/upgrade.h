@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Upgrades stores of earlier formats (docs/storage.md) when they are opened. */
+/* Upgrades stores of earlier formats (docs/internals/storage.md) when they are opened. */
 #ifndef MSY_STORE_UPGRADE_H
 #define MSY_STORE_UPGRADE_H
 

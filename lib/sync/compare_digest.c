@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The first step of catching up (docs/protocol.md, section 6). A side that admits a peer shows a
- * digest of its vector before it spends bytes on the vector. A peer with the same tips computes the
- * same digest, and knows everything. Any other peer asks for the vector.
- */
+/* The first step of catching up (docs/internals/protocol.md, section 6). A side that admits a peer
+ * shows a digest of its vector before it spends bytes on the vector. A peer with the same tips
+ * computes the same digest, and knows everything. Any other peer asks for the vector. */
 #include "sync/compare_digest.h"
 
 #include <string.h>

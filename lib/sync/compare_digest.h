@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Catching up begins by comparing digests of vectors (docs/protocol.md, section 6). */
+/* Catching up begins by comparing digests of vectors (docs/internals/protocol.md, section 6). */
 #ifndef MSY_SYNC_COMPARE_DIGEST_H
 #define MSY_SYNC_COMPARE_DIGEST_H
 

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Changes of others are forwarded before they are durable here (docs/protocol.md, section 6).
- * Changes that a peer received early are tracked separately: this saves a second copy, but they
- * never count as acknowledged.
- */
+/* Changes of others are forwarded before they are durable here (docs/internals/protocol.md, section
+ * 6). Changes that a peer received early are tracked separately: this saves a second copy, but they
+ * never count as acknowledged. */
 #ifndef MSY_SYNC_COMPARE_EARLY_H
 #define MSY_SYNC_COMPARE_EARLY_H
 

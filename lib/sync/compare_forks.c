@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Peers and forks (docs/protocol.md, section 6). Vectors name chains. A fork gives chains other
- * names, so we rename what we remember of peers. A peer may also hold a fork line under a name that
- * seems to mean a change we have. We look for such fork lines from time to time.
+ * Peers and forks (docs/internals/protocol.md, section 6). Vectors name chains. A fork gives chains
+ * other names, so we rename what we remember of peers. A peer may also hold a fork line under a
+ * name that seems to mean a change we have. We look for such fork lines from time to time.
  */
 #include "sync/compare_forks.h"
 #include "peer/peer.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What peers hold of the fork lines of actors (docs/protocol.md, sections 6 and 7). */
+/* What peers hold of the fork lines of actors (docs/internals/protocol.md, sections 6 and 7). */
 #ifndef MSY_SYNC_COMPARE_FORKS_H
 #define MSY_SYNC_COMPARE_FORKS_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Hashes of vectors, by which two nodes see whether theirs are equal (docs/protocol.md, sections 6
- * and 9). */
+/* Hashes of vectors, by which two nodes see whether theirs are equal (docs/internals/protocol.md,
+ * sections 6 and 9). */
 #ifndef MSY_SYNC_COMPARE_HASH_H
 #define MSY_SYNC_COMPARE_HASH_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who holds which changes durably (docs/protocol.md, sections 6 and 8). */
+/* Who holds which changes durably (docs/internals/protocol.md, sections 6 and 8). */
 #ifndef MSY_SYNC_COMPARE_HOLDS_H
 #define MSY_SYNC_COMPARE_HOLDS_H
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Learns what a peer holds durably (docs/protocol.md, sections 6 and 8): asks for its whole vector,
- * and takes in vectors and notes.
- */
+/* Learns what a peer holds durably (docs/internals/protocol.md, sections 6 and 8): asks for its
+ * whole vector, and takes in vectors and notes. */
 #include "sync/compare_learn.h"
 
 #include "peer/peer.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Learns what a peer holds durably (docs/protocol.md, sections 6 and 8). */
+/* Learns what a peer holds durably (docs/internals/protocol.md, sections 6 and 8). */
 #ifndef MSY_SYNC_COMPARE_LEARN_H
 #define MSY_SYNC_COMPARE_LEARN_H
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How we learn what a peer holds (docs/protocol.md, section 6). The cheapest step comes first. What
- * one step does not answer, a later one does:
+ * How we learn what a peer holds (docs/internals/protocol.md, section 6). The cheapest step comes
+ * first. What one step does not answer, a later one does:
  *
  *   NEW --> SINCE --> WAITS --> SEEKS --> ASKED --> COMES --> KNOWN
  *

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Shows peers what we hold durably (docs/protocol.md, sections 6 and 8): whole vectors, and notes
- * of what came since.
- */
+/* Shows peers what we hold durably (docs/internals/protocol.md, sections 6 and 8): whole vectors,
+ * and notes of what came since. */
 #include "sync/compare_show.h"
 
 #include "peer/peer.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows peers what we hold durably: whole vectors, and notes (docs/protocol.md, sections 6 and 8).
- */
+/* Shows peers what we hold durably: whole vectors, and notes (docs/internals/protocol.md, sections
+ * 6 and 8). */
 #ifndef MSY_SYNC_COMPARE_SHOW_H
 #define MSY_SYNC_COMPARE_SHOW_H
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What changed since both sides had the same vector (docs/protocol.md, section 6). Such a vector is
- * called a base. We remember the last bases of each peer by their hash, and by the place in the log
- * where this node had them. To rebuild a base, we take the records after that place back out of our
- * vector. If the hash then differs, there is no such base. So a base costs no memory that grows
- * with its tips, and a store that was restored or lost its end cannot name a wrong one.
+ * What changed since both sides had the same vector (docs/internals/protocol.md, section 6). Such a
+ * vector is called a base. We remember the last bases of each peer by their hash, and by the place
+ * in the log where this node had them. To rebuild a base, we take the records after that place back
+ * out of our vector. If the hash then differs, there is no such base. So a base costs no memory
+ * that grows with its tips, and a store that was restored or lost its end cannot name a wrong one.
  */
 #include "sync/compare_since.h"
 #include "peer/peer.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Compares two vectors with many actors whose digests differ (docs/protocol.md, section 6).
+ * Compares two vectors with many actors whose digests differ (docs/internals/protocol.md, section
+ * 6).
  *
  *   the seeker                                 the teller
  *        SEEK  symbols 0 to n       ------->   keeps its vector as it is now

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Compares at rest (docs/protocol.md, section 9): equal vectors must mean equal content. If two
- * nodes differ then, they raise an alarm, and are never wrong in silence.
- */
+/* Compares at rest (docs/internals/protocol.md, section 9): equal vectors must mean equal content.
+ * If two nodes differ then, they raise an alarm, and are never wrong in silence. */
 #include "sync/compare_state.h"
 
 #include <stdio.h>

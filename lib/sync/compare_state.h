@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compares the content of spaces at rest (docs/protocol.md, section 9). */
+/* Compares the content of spaces at rest (docs/internals/protocol.md, section 9). */
 #ifndef MSY_SYNC_COMPARE_STATE_H
 #define MSY_SYNC_COMPARE_STATE_H
 

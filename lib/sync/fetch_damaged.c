@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Repairs damaged records of the log (docs/protocol.md, section 13). Whoever reads one writes its
- * number down in the store. The index tells which change it is, we ask a peer for the change, and
- * the replica writes it into the old place. We repair a few records at a time, and ask each link
- * for one.
+ * Repairs damaged records of the log (docs/internals/protocol.md, section 13). Whoever reads one
+ * writes its number down in the store. The index tells which change it is, we ask a peer for the
+ * change, and the replica writes it into the old place. We repair a few records at a time, and ask
+ * each link for one.
  */
 #include "sync/fetch_damaged.h"
 

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Takes in changes that peers push or stream (docs/protocol.md, section 6), learns from them what
- * the peer has, and hands them to the replica. If the changes of a device come from elsewhere
- * first, we ask the peer not to push more of them.
- */
+/* Takes in changes that peers push or stream (docs/internals/protocol.md, section 6), learns from
+ * them what the peer has, and hands them to the replica. If the changes of a device come from
+ * elsewhere first, we ask the peer not to push more of them. */
 #include "sync/fetch_intake.h"
 
 #include <string.h>
@@ -14,13 +12,13 @@
 #include "sync/compare_early.h"
 #include "sync/compare_holds.h"
 #include "sync/fetch.h"
+#include "sync/fetch_live_set.h"
 #include "sync/fetch_parts.h"
 #include "sync/fetch_prune.h"
-#include "sync/fetch_roll.h"
 #include "sync/fetch_submit.h"
 #include "sync/fetch_want.h"
 #include "sync/serve_introduction.h"
-#include "wire/message_names.h"
+#include "wire/message_stubs.h"
 
 /* What we know of a received list. */
 struct intake_list {

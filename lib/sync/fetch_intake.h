@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Hands the replica the changes that peers push or stream (docs/protocol.md, section 6). */
+/* Hands the replica the changes that peers push or stream (docs/internals/protocol.md, section
+ * 6). */
 #ifndef MSY_SYNC_FETCH_INTAKE_H
 #define MSY_SYNC_FETCH_INTAKE_H
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Catches up from several peers at once (docs/protocol.md, section 17). We ask a peer that streams
- * to us for long to tell in parts what is left. Then we ask each peer for parts as fast as it
- * delivers them. We keep a part until all before it have come, and then hand it to the replica.
+ * Catches up from several peers at once (docs/internals/protocol.md, section 17). We ask a peer
+ * that streams to us for long to tell in parts what is left. Then we ask each peer for parts as
+ * fast as it delivers them. We keep a part until all before it have come, and then hand it to the
+ * replica.
  *
  *   known ---> asked of a link ---> whole ---> at the replica ---> durable: forgotten
  *     ^              |

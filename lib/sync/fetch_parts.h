@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Catches up from several peers at once (docs/protocol.md, section 17). A peer that has begun to
- * stream much becomes the guide: it tells in parts what it would stream. We fetch each part from
- * one of the peers, and hand the parts to the replica in the guide's order, so that causes still
- * come first.
+ * Catches up from several peers at once (docs/internals/protocol.md, section 17). A peer that has
+ * begun to stream much becomes the guide: it tells in parts what it would stream. We fetch each
+ * part from one of the peers, and hand the parts to the replica in the guide's order, so that
+ * causes still come first.
  *
  * serve_parts.c is the side that is asked, fetch_parts.c the side that fetches.
  */

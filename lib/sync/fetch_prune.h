@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asks peers not to push what comes sooner from elsewhere (docs/protocol.md, section 6). */
+/* Asks peers not to push what comes sooner from elsewhere (docs/internals/protocol.md, section
+ * 6). */
 #ifndef MSY_SYNC_FETCH_PRUNE_H
 #define MSY_SYNC_FETCH_PRUNE_H
 

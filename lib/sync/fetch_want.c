@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Which changes are missing here, and which peer we ask for them (docs/protocol.md, section 7). We
- * ask one peer at a time for a wanted tip. If the tip does not come, or the peer goes, we ask
- * another one.
- */
+/* Which changes are missing here, and which peer we ask for them (docs/internals/protocol.md,
+ * section 7). We ask one peer at a time for a wanted tip. If the tip does not come, or the peer
+ * goes, we ask another one. */
 #include "sync/fetch_want.h"
 
 #include <string.h>

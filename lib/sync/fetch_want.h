@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which changes are missing here, and which peer we ask for them (docs/protocol.md, section 7). */
+/* Which changes are missing here, and which peer we ask for them (docs/internals/protocol.md,
+ * section 7). */
 #ifndef MSY_SYNC_FETCH_WANT_H
 #define MSY_SYNC_FETCH_WANT_H
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Metered links (docs/protocol.md, section 14): which changes go, how often notes and signs of life
- * go, what a link carries, and rounds, in which a metered node spends a limited number of bytes.
- */
+/* Metered links (docs/internals/protocol.md, section 14): which changes go, how often notes and
+ * signs of life go, what a link carries, and rounds, in which a metered node spends a limited
+ * number of bytes. */
 #ifndef MSY_SYNC_PACE_METERED_H
 #define MSY_SYNC_PACE_METERED_H
 

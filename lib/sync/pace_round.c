@@ -12,7 +12,7 @@
 
 #include "peer/peer.h"
 #include "sync/compare_show.h"
-#include "sync/fetch_roll.h"
+#include "sync/fetch_live_set.h"
 #include "sync/fetch_submit.h"
 #include "sync/fetch_want.h"
 #include "sync/pace.h"

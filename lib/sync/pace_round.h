@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rounds of a metered node, and what follows from new terms (docs/protocol.md, section 14). */
+/* Rounds of a metered node, and what follows from new terms (docs/internals/protocol.md, section
+ * 14). */
 #ifndef MSY_SYNC_PACE_ROUND_H
 #define MSY_SYNC_PACE_ROUND_H
 

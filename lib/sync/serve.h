@@ -9,7 +9,7 @@
 #include "sync/pace_quota.h"
 #include "sync/pace_rank.h"
 #include "sync/pace_rate.h"
-#include "wire/press.h"
+#include "wire/compress.h"
 
 struct msy_serve_order; /* The search for what goes first in a stream: serve_order.c. */
 

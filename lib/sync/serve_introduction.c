@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Introductions (docs/protocol.md, section 5). Two members that each joined while the other was
- * away do not know each other. So a member that is not admitted shows the change by which it
- * joined. That change names no causes and proves itself, so that the other's replica can take it
+ * Introductions (docs/internals/protocol.md, section 5). Two members that each joined while the
+ * other was away do not know each other. So a member that is not admitted shows the change by which
+ * it joined. That change names no causes and proves itself, so that the other's replica can take it
  * in.
  *
  * In a space of version 2 a member shows a device that was removed the change that says so, if the

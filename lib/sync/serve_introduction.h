@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Introductions (docs/protocol.md, section 5). */
+/* Introductions (docs/internals/protocol.md, section 5). */
 #ifndef MSY_SYNC_SERVE_INTRODUCTION_H
 #define MSY_SYNC_SERVE_INTRODUCTION_H
 

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Compression (docs/protocol.md, section 12). Before the output of a step is sealed, each CHANGES
- * that is worth it becomes a PACKED. A space gets a packed stream when there is much to say, and
- * loses it after a quiet while. So a quiet session holds none.
- */
+/* Compression (docs/internals/protocol.md, section 12). Before the output of a step is sealed, each
+ * CHANGES that is worth it becomes a PACKED. A space gets a packed stream when there is much to
+ * say, and loses it after a quiet while. So a quiet session holds none. */
 #include "sync/serve_packed.h"
 
 #include "peer/peer.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compression (docs/protocol.md, section 12). */
+/* Compression (docs/internals/protocol.md, section 12). */
 #ifndef MSY_SYNC_SERVE_PACKED_H
 #define MSY_SYNC_SERVE_PACKED_H
 

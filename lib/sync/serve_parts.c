@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Serves a peer that catches up from several peers at once (docs/protocol.md, section 17): tells in
- * parts what this node would stream, and sends parts, whichever peer told them.
- */
+/* Serves a peer that catches up from several peers at once (docs/internals/protocol.md, section
+ * 17): tells in parts what this node would stream, and sends parts, whichever peer told them. */
 #include "sync/serve_parts.h"
 
 #include "peer/peer.h"

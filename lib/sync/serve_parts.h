@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tells in parts what a peer lacks, and sends parts, when that peer catches up from several peers
- * at once (docs/protocol.md, section 17). */
+ * at once (docs/internals/protocol.md, section 17). */
 #ifndef MSY_SYNC_SERVE_PARTS_H
 #define MSY_SYNC_SERVE_PARTS_H
 

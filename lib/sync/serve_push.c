@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends live changes (docs/protocol.md, section 6); fetch_intake.c receives them. What became
- * durable here (commits.c) goes to each peer that lacks it and is known to hold the change before
- * it in its chain. A peer only gets notes of the changes that it does not want pushed. A push may
- * be lost: so we note each change, or its receiver wants it until it is durable there. Changes of
- * others go on as soon as they are verified, and are noted when they are durable here.
+ * Sends live changes (docs/internals/protocol.md, section 6); fetch_intake.c receives them. What
+ * became durable here (commits.c) goes to each peer that lacks it and is known to hold the change
+ * before it in its chain. A peer only gets notes of the changes that it does not want pushed. A
+ * push may be lost: so we note each change, or its receiver wants it until it is durable there.
+ * Changes of others go on as soon as they are verified, and are noted when they are durable here.
  */
 #include "sync/serve_push.h"
 

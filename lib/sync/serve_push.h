@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends live changes (docs/protocol.md, section 6). */
+/* Sends live changes (docs/internals/protocol.md, section 6). */
 #ifndef MSY_SYNC_SERVE_PUSH_H
 #define MSY_SYNC_SERVE_PUSH_H
 

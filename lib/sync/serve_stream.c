@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Streams the changes that peers want (docs/protocol.md, section 7): one stream per channel, in
- * causal order. The peer's credit, the unsent output, and what one turn may read limit it. No
- * transaction of the store lives longer than a turn.
- */
+/* Streams the changes that peers want (docs/internals/protocol.md, section 7): one stream per
+ * channel, in causal order. The peer's credit, the unsent output, and what one turn may read limit
+ * it. No transaction of the store lives longer than a turn. */
 #include "sync/serve_stream.h"
 
 #include "clock/hlc.h"
@@ -15,9 +13,9 @@
 #include "sync/pace_quota.h"
 #include "sync/pace_rate.h"
 #include "sync/serve.h"
-#include "sync/serve_names.h"
 #include "sync/serve_order.h"
 #include "sync/serve_parts.h"
+#include "sync/serve_stubs.h"
 
 meshsync_status msy_serve_on_credit(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                     meshsync_bytes content)

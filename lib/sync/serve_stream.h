@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Streams the changes that peers want (docs/protocol.md, section 7). */
+/* Streams the changes that peers want (docs/internals/protocol.md, section 7). */
 #ifndef MSY_SYNC_SERVE_STREAM_H
 #define MSY_SYNC_SERVE_STREAM_H
 

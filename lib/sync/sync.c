@@ -16,18 +16,18 @@
 #include "sync/fetch.h"
 #include "sync/fetch_damaged.h"
 #include "sync/fetch_intake.h"
+#include "sync/fetch_live_set.h"
 #include "sync/fetch_parts.h"
-#include "sync/fetch_roll.h"
 #include "sync/fetch_want.h"
 #include "sync/pace.h"
 #include "sync/pace_round.h"
 #include "sync/serve.h"
-#include "sync/serve_names.h"
 #include "sync/serve_order.h"
 #include "sync/serve_packed.h"
 #include "sync/serve_parts.h"
 #include "sync/serve_push.h"
 #include "sync/serve_stream.h"
+#include "sync/serve_stubs.h"
 
 enum { SYNC_SCRATCH_BYTES_MAX = 8 << 20 };
 

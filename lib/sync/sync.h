@@ -10,7 +10,7 @@
 #include "sync/compare_show.h"
 #include "sync/compare_since.h"
 #include "sync/compare_state.h"
-#include "sync/fetch_roll.h"
+#include "sync/fetch_live_set.h"
 #include "sync/fetch_want.h"
 #include "sync/pace_link.h"
 #include "sync/pace_metered.h"

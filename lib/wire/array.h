@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The bytes of ARRAY and ROW values (docs/format.md, section 6). */
+/* The bytes of ARRAY and ROW values (docs/internals/format.md, section 6). */
 #ifndef MSY_WIRE_ARRAY_H
 #define MSY_WIRE_ARRAY_H
 

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Changes (docs/format.md): parses foreign bytes into a view that points into them, builds new
- * changes, and computes salts, hashes and roots. The hash functions come through an interface
- * (struct msy_hasher), so that this folder contains no cryptography.
- */
+/* Changes (docs/internals/format.md): parses foreign bytes into a view that points into them,
+ * builds new changes, and computes salts, hashes and roots. The hash functions come through an
+ * interface (struct msy_hasher), so that this folder contains no cryptography. */
 #ifndef MSY_WIRE_CHANGE_H
 #define MSY_WIRE_CHANGE_H
 
@@ -154,10 +152,12 @@ struct msy_change {
 
 void msy_change_init(struct msy_change *change, struct msy_alloc *alloc);
 void msy_change_fini(struct msy_change *change);
-/* Parses a change, and checks all rules of docs/format.md that need no key and no other change:
- * canonical form, limits, orders, indexes, well-formed paths, payload forms of kinds 0 to 6. Does
- * not check the root. The size of the given bytes limits all allocations. E_PROTOCOL, E_UNSUPPORTED
- * (a later version) with words; E_NO_MEMORY. */
+/*
+ * Parses a change, and checks all rules of docs/internals/format.md that need no key and no other
+ * change: canonical form, limits, orders, indexes, well-formed paths, payload forms of kinds 0 to
+ * 6. Does not check the root. The size of the given bytes limits all allocations. E_PROTOCOL,
+ * E_UNSUPPORTED (a later version) with words; E_NO_MEMORY.
+ */
 meshsync_status msy_change_parse(struct msy_change *change, meshsync_bytes bytes,
                                  meshsync_error *error);
 /* Finds the ops of a change that was parsed before whose paths are wanted, without looking at the

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Salts, hashes and roots of changes (docs/format.md, section 3). */
+/* Salts, hashes and roots of changes (docs/internals/format.md, section 3). */
 #include <string.h>
 
 #include "wire/change.h"

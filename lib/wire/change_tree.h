@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The Merkle tree over the ops of one collection in a change (docs/format.md, section 3). Where ops
- * are gone, the hashes of whole subtrees stand in their place.
- */
+/* The Merkle tree over the ops of one collection in a change (docs/internals/format.md, section 3).
+ * Where ops are gone, the hashes of whole subtrees stand in their place. */
 #ifndef MSY_WIRE_CHANGE_TREE_H
 #define MSY_WIRE_CHANGE_TREE_H
 

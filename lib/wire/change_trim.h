@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes a change again with less in it (docs/format.md, "Trimmed changes"). Its header, its
- * signature and its hash stay valid. */
+/* Writes a change again with less in it (docs/internals/format.md, "Trimmed changes"). Its header,
+ * its signature and its hash stay valid. */
 #ifndef MSY_WIRE_CHANGE_TRIM_H
 #define MSY_WIRE_CHANGE_TRIM_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The lineage of a change (docs/format.md, section 3): the map `meta` of its header. */
+/* The lineage of a change (docs/internals/format.md, section 3): the map `meta` of its header. */
 #ifndef MSY_WIRE_LINEAGE_H
 #define MSY_WIRE_LINEAGE_H
 

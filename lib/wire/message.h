@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The messages of a session (docs/protocol.md): framing, encoding, and decoding of foreign bytes. A
- * decoder checks the whole message before it returns. It allocates nothing; its results point into
- * the bytes.
- */
+/* The messages of a session (docs/internals/protocol.md): framing, encoding, and decoding of
+ * foreign bytes. A decoder checks the whole message before it returns. It allocates nothing; its
+ * results point into the bytes. */
 #ifndef MSY_WIRE_MESSAGE_H
 #define MSY_WIRE_MESSAGE_H
 

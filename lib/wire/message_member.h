@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The messages about which nodes are alive (docs/protocol.md, section 15). As in wire/message.h,
- * decoders check the whole message, allocate nothing, and return pointers into it.
- */
+/* The messages about which nodes are alive (docs/internals/protocol.md, section 15). As in
+ * wire/message.h, decoders check the whole message, allocate nothing, and return pointers into
+ * it. */
 #ifndef MSY_WIRE_MESSAGE_MEMBER_H
 #define MSY_WIRE_MESSAGE_MEMBER_H
 

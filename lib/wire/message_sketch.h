@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The messages that compare two version vectors: by sketches, or by the changes since a vector that
- * both had (docs/protocol.md, section 6). As in wire/message.h, decoders check the whole message,
- * allocate nothing, and return pointers into it.
- */
+/* The messages that compare two version vectors: by sketches, or by the changes since a vector that
+ * both had (docs/internals/protocol.md, section 6). As in wire/message.h, decoders check the whole
+ * message, allocate nothing, and return pointers into it. */
 #ifndef MSY_WIRE_MESSAGE_SKETCH_H
 #define MSY_WIRE_MESSAGE_SKETCH_H
 

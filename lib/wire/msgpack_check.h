@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Checks that bytes are canonical msgpack (docs/format.md, section 1). It allocates nothing and
- * reads each byte once. msgpack-c gets only checked bytes.
- */
+/* Checks that bytes are canonical msgpack (docs/internals/format.md, section 1). It allocates
+ * nothing and reads each byte once. msgpack-c gets only checked bytes. */
 #ifndef MSY_WIRE_MSGPACK_CHECK_H
 #define MSY_WIRE_MSGPACK_CHECK_H
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Turns msgpack of other libraries into the canonical form (docs/format.md, section 1). */
+/* Turns msgpack of other libraries into the canonical form (docs/internals/format.md, section
+ * 1). */
 #ifndef MSY_WIRE_MSGPACK_PACK_H
 #define MSY_WIRE_MSGPACK_PACK_H
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Timed values (docs/format.md, section 6): a value together with the time at which it is due. */
+/* Timed values (docs/internals/format.md, section 6): a value together with the time at which it is
+ * due. */
 #ifndef MSY_WIRE_TIMED_H
 #define MSY_WIRE_TIMED_H
 

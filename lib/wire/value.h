@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Converts values between msgpack (docs/format.md, section 6) and meshsync_value. */
+/* Converts values between msgpack (docs/internals/format.md, section 6) and meshsync_value. */
 #ifndef MSY_WIRE_VALUE_H
 #define MSY_WIRE_VALUE_H
 

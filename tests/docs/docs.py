@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Keeps the documents true: C blocks are those of programs that are compiled, names that are
 mentioned exist, limits and status numbers have their values, links lead somewhere, and make has
-the targets that are named. With --limits it prints the rows for docs/limits.md, and --accept writes
+the targets that are named. With --limits it prints the rows of the limits page, and --accept writes
 the tables behind <!-- members: SHAPE.MEMBER TABLE -->, from that table of a public header.
 
 A block is tied to a program by a comment in front of it, <!-- example: examples/hello.c -->, or
@@ -207,31 +207,31 @@ def accept_members():
 
 
 def check_complete():
-    """Tables that promise to have all: every status somewhere, every limit in docs/limits.md."""
+    """Tables that promise to have all: every status somewhere, every limit on its page."""
     everything = "\n".join(read(path) for path in documents())
     if re.search(r"^\|\s*`?MESHSYNC_E_", everything, re.MULTILINE):
         for name in status_numbers():
             if name not in everything:
                 yield f"docs: {name} stands in no document"
-    if os.path.exists("docs/limits.md"):
-        text = read("docs/limits.md")
+    if os.path.exists("docs/reference/limits.md"):
+        text = read("docs/reference/limits.md")
         for name, value, _ in limits():
             row = re.search(rf"^\|\s*`{name}`\s*\|\s*([^|]*?)\s*\|", text, re.MULTILINE)
             if row is None:
-                yield f"docs/limits.md: no row for {name}"
+                yield f"docs/reference/limits.md: no row for {name}"
             elif row.group(1).replace(",", "") != value:
-                yield f"docs/limits.md: {name} is {value}, not {row.group(1)}"
+                yield f"docs/reference/limits.md: {name} is {value}, not {row.group(1)}"
         for name, value, _ in limits(MESH_BOUNDS):  # Some of them stand there.
             row = re.search(rf"^\|\s*`{name}`\s*\|\s*([^|]*?)\s*\|", text, re.MULTILINE)
             if row is not None and row.group(1) != value:
-                yield f"docs/limits.md: {name} is {value}, not {row.group(1)}"
-    if os.path.exists("docs/options.md"):
-        options = read("docs/options.md")
+                yield f"docs/reference/limits.md: {name} is {value}, not {row.group(1)}"
+    if os.path.exists("docs/reference/options.md"):
+        options = read("docs/reference/options.md")
         text = read("include/meshsync/options.h")
         members = text[text.index("typedef struct meshsync_options {"):]
         for name in re.findall(r"(\w+);", members[:members.index("\n}")]):
             if f"`{name}`" not in options:
-                yield f"docs/options.md: {name} is missing"
+                yield f"docs/reference/options.md: {name} is missing"
 
 
 def main():

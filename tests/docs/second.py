@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A second reader of the change format, written from docs/format.md alone: it takes the changes of
+"""A second reader of the change format, written from its specification alone: it takes the changes of
 tests/vectors/changes.json apart and recomputes actor ids, op hashes, roots and change hashes;
 and the roots of those in trimmed.json."""
 

@@ -14,7 +14,7 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 MESHNODE = os.path.abspath(os.environ.get("MESHNODE", os.path.join(ROOT, "build", "meshnode")))
-CLI_DOCUMENT = os.path.join(ROOT, "docs", "cli.md")
+CLI_DOCUMENT = os.path.join(ROOT, "docs", "reference", "cli.md")
 COMMAND_SECONDS = 60
 
 
@@ -208,7 +208,7 @@ def converged(nodes, space, seconds=30):
 
 
 class Shapes:
-    """The forms of JSON that docs/cli.md shows, to compare answers with."""
+    """The forms of JSON that docs/reference/cli.md shows, to compare answers with."""
 
     MEMBERS = re.compile(r"<!-- members: (\w+)\.(\w+) \w+ -->\n(.*?)\n\n", re.DOTALL)
     MARK = re.compile(r"<!-- shape: (\S+)((?: optional:| nullable:|(?: [a-z_]+))*) -->")
@@ -249,7 +249,7 @@ class Shapes:
                 return ""
             for key in got:
                 if key not in shape:
-                    return f"{at} has '{key}', which is not in docs/cli.md"
+                    return f"{at} has '{key}', which is not in docs/reference/cli.md"
             for key, inner in shape.items():
                 if key not in got:
                     if key in optional:

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Shows that every command of meshnode does what docs/cli.md says, in the forms that it shows, both
+"""Shows that every command of meshnode does what the manual says, in the forms that it shows, both
 on the store and in a running node, and that bad input is refused with words and loses nothing."""
 
 import json
@@ -963,7 +963,7 @@ def test(checks):
         others = ("bundle-", "access-", "space-invites", "space-withdraw", "space-upgrade", "erase")
         unused = sorted(name for name in set(shapes.shapes) - shapes.used
                         if not name.startswith(others) and not name.endswith("mapped"))
-        checks.equal(unused, [], "every form in docs/cli.md was seen")
+        checks.equal(unused, [], "every form in docs/reference/cli.md was seen")
 
 
 if __name__ == "__main__":

@@ -26,7 +26,7 @@ MOMENT_SECONDS_MAX = 0.1
 
 
 class Control:
-    """The control socket, as docs/cli.md describes it."""
+    """The control socket, as docs/reference/cli.md describes it."""
 
     def __init__(self, folder):
         self.path = os.path.join(folder, "control.sock")

@@ -18,7 +18,7 @@ def read(path):
 
 
 def without_addresses(backup):
-    """The backup as releases 0.1 and 0.2 write it (docs/backup.md). It is smaller than a block."""
+    """The backup as releases 0.1 and 0.2 write it. It is smaller than a block."""
     body = backup[:ADDRESSES_AT].ljust(HEADER_BYTES, b"\0") + backup[HEADER_BYTES:-32]
     return body + hashlib.blake2b(bytes(32) + body, digest_size=32).digest()
 

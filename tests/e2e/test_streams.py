@@ -32,7 +32,7 @@ def read(path):
 
 
 def sealed(data):
-    """Whether data ends with the chained hash of docs/backup.md."""
+    """Whether data ends with the chained hash of docs/guides/backup.md."""
     digest, body = bytes(32), data[:-32]
     for at in range(0, len(body), 1 << 20):
         digest = hashlib.blake2b(digest + body[at:at + (1 << 20)], digest_size=32).digest()

@@ -12,11 +12,11 @@
 
 #include <cmocka.h>
 
+#include "access/access.h"
 #include "laws/schedule.h"
 #include "log/history.h"
-#include "replica/verify.h"
-#include "state/access.h"
 #include "tries.h"
+#include "verify/verify.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
 

@@ -10,7 +10,7 @@
 
 #include "base/error.h"
 #include "fuzz/small_store.h"
-#include "replica/verify.h"
+#include "verify/verify.h"
 #include "wire/change_trim.h"
 #include "wire/msgpack_check.h"
 

@@ -10,7 +10,7 @@
 #include "fuzz/kit.h"
 #include "fuzz/place.h"
 #include "meshnode/commands.h"
-#include "meshnode/control.h"
+#include "meshnode/daemon/control.h"
 
 enum { OUT_BYTES_MAX = 64 << 20 };
 

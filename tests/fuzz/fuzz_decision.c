@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "access/access.h"
+#include "access/decision.h"
+#include "access/device_name.h"
 #include "fuzz/kit.h"
-#include "state/access.h"
-#include "state/checkpoint.h"
-#include "state/decision.h"
-#include "state/device_name.h"
+#include "state/compact_checkpoint.h"
 #include "wire/msgpack_check.h"
 
 static void parts(struct msy_decision_list list)

@@ -11,10 +11,10 @@
 
 #include "fuzz/kit.h"
 #include "fuzz/place.h"
-#include "meshnode/cells.h"
 #include "meshnode/escape.h"
-#include "meshnode/inputs.h"
-#include "meshnode/rows.h"
+#include "meshnode/transfer/cells.h"
+#include "meshnode/transfer/inputs.h"
+#include "meshnode/transfer/rows.h"
 
 enum { AGAIN_BYTES_MAX = 8 << 20, ROWS_MAX = 2000 };
 

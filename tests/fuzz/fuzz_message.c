@@ -9,8 +9,8 @@
 
 #include "wire/message.h"
 #include "wire/message_member.h"
-#include "wire/message_names.h"
 #include "wire/message_sketch.h"
+#include "wire/message_stubs.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "fuzz/kit.h"
-#include "wire/press.h"
+#include "wire/compress.h"
 
 enum { UNITS_MAX = 64, OUT_BYTES_MAX = MSY_PRESS_PLAIN_BYTES_MAX + 1 };
 

@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "fuzz/kit.h"
-#include "replica/verify.h"
 #include "state/state.h"
 #include "store/store_ops.h"
+#include "verify/verify.h"
 
 enum { DAMAGES_MAX = 8, RECORD_BYTES_MAX = 64 << 10, READ_BYTES_MAX = 1 << 20 };
 

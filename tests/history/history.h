@@ -2,7 +2,7 @@
 /*
  * What clients asked of a mesh and were told, in the form that the checker judges. Everything is a
  * number: sessions, replicas, keys, and values, each of which is written at most once. The text
- * form is in docs/simulation.md: one line per transaction.
+ * form is in docs/guides/simulation.md: one line per transaction.
  */
 #ifndef TESTS_HISTORY_HISTORY_H
 #define TESTS_HISTORY_HISTORY_H

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Shows that the checker of histories passes what a correct model makes, and finds each anomaly by
- * its name wherever it is planted. With the path of a history (docs/simulation.md), it judges that.
- */
+/* Shows that the checker of histories passes what a correct model makes, and finds each anomaly by
+ * its name wherever it is planted. With the path of a history (docs/guides/simulation.md), it
+ * judges that. */
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>

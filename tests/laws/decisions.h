@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A world of devices that decide about each other: changes in a graph, each with at most one
- * record, and what a set of them means by the rules of state/fold.h as they are written there,
+ * record, and what a set of them means by the rules of access/rules.h as they are written there,
  * followed word by word and slowly. One rule can be left out, to see whether anybody would notice.
  */
 #ifndef TESTS_LAWS_DECISIONS_H
 #define TESTS_LAWS_DECISIONS_H
 
+#include "access/access.h"
+#include "access/rules.h"
 #include "base/entropy.h"
-#include "state/access.h"
-#include "state/fold.h"
 
 enum {
     WORLD_CHANGES_MAX = 128,

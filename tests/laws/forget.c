@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "laws/show.h"
-#include "replica/verify.h"
-#include "state/living.h"
+#include "state/compact_live_set.h"
+#include "verify/verify.h"
 
 enum {
     FORGET_BYTES_MAX = 1 << 20,
@@ -264,7 +264,7 @@ static bool give_trimmed(struct lab *lab, uint32_t to, uint32_t from, const stru
 }
 
 /* Behind a blank value it does not break off: until the erasure comes, too, that value is missing
- * (docs/erasure.md). */
+ * (docs/guides/erasure.md). */
 uint32_t forget_pull(struct lab *lab, uint32_t to, uint32_t from, uint32_t breaks_percent)
 {
     struct msy_buf bytes;

@@ -12,8 +12,8 @@
 #include "laws/lab.h"
 #include "laws/show.h"
 #include "log/history.h"
-#include "replica/verify.h"
-#include "state/without.h"
+#include "state/rewind.h"
+#include "verify/verify.h"
 
 enum { LAB_LINES_MAX = 512 };
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The oracle of the law tests: a deliberately naive model of docs/format.md that shares nothing
- * with the replica but the parser of changes. A universe holds every change that was ever made; a
- * set of them is a state; what a state shows is computed from nothing, each time, as dots minus
- * kills.
+ * The oracle of the law tests: a deliberately naive model of docs/internals/format.md that shares
+ * nothing with the replica but the parser of changes. A universe holds every change that was ever
+ * made; a set of them is a state; what a state shows is computed from nothing, each time, as dots
+ * minus kills.
  */
 #ifndef TESTS_LAWS_MODEL_H
 #define TESTS_LAWS_MODEL_H
@@ -119,7 +119,7 @@ void model_lives_fini(struct model_lives *lives);
 void model_lives_push(struct model_lives *lives, const struct model_live *live);
 void model_lives_remove(struct model_lives *lives, uint32_t at);
 
-/* The order of values of docs/format.md, section 6, over msgpack payloads. */
+/* The order of values of docs/internals/format.md, section 6, over msgpack payloads. */
 int model_value_compare(meshsync_bytes a, meshsync_bytes b);
 /* What reads show, appended to out. lives need not be sorted when brief. */
 void model_show(struct model_lives *lives, const struct model_collection *table,

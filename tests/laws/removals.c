@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
+#include "access/refusal.h"
 #include "laws/rules.h"
-#include "state/refusal.h"
 
 static struct model_set removals[LAB_REPLICAS_MAX]; /* The decisions that remove each device. */
 

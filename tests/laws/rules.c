@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
+#include "access/access.h"
+#include "access/decision.h"
 #include "base/path.h"
-#include "state/access.h"
-#include "state/decision.h"
 #include "wire/msgpack_check.h"
 
 enum { RECORDS_MAX = 512, TIPS_MAX = 8192 };

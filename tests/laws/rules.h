@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What a set of changes says of who may do what in a space of version 2, and which of them count.
- * The rules are those of state/fold.h, asked from a list of records that is read from the changes
+ * The rules are those of access/rules.h, asked from a list of records that is read from the changes
  * alone. One rule can be left out, to see whether anybody would notice.
  */
 #ifndef TESTS_LAWS_RULES_H
 #define TESTS_LAWS_RULES_H
 
+#include "access/rules.h"
 #include "laws/lab.h"
-#include "state/fold.h"
 
 enum { RULES_CHANGES_MAX = 1024 };
 

@@ -123,7 +123,7 @@ static void decide(uint32_t at, uint32_t device, struct msy_decision decision)
 }
 
 /* Nobody is appointed twice: what it had decided in between would get force, which is a known
- * limit (docs/compaction.md). */
+ * limit (docs/guides/compaction.md). */
 static void decide_some(uint32_t at, uint32_t device)
 {
     static const uint32_t actions[] = {0,
@@ -182,7 +182,7 @@ static void look_at_debts(uint32_t at)
 
 static void forget(uint32_t at)
 {
-    /* Forgetting that crosses an upgrade is a known limit (docs/access.md). */
+    /* Forgetting that crosses an upgrade is a known limit (docs/guides/access.md). */
     if (version_at(at) == 2) {
         forget_some(&lab, at);
     }

@@ -4,10 +4,9 @@
  * keys are abused sign second and third changes with numbers that are taken: at the first, within
  * branches, after long ones, with causes of their own; honest nodes build on whatever they have.
  * Whoever gets all of it, in any order, with doubles and restarts, has the same vector, heads and
- * content; the vector is the one of docs/format.md, section 9, which is worked out here from the
- * log alone; a replay of the log gives the state; a mesh ends so by itself; and each node can still
- * be read as it was at moments on the way.
- * MESHSYNC_FORKS_SEEDS runs from MESHSYNC_SEED.
+ * content; the vector is the one of docs/internals/format.md, section 9, which is worked out here
+ * from the log alone; a replay of the log gives the state; a mesh ends so by itself; and each node
+ * can still be read as it was at moments on the way. MESHSYNC_FORKS_SEEDS runs from MESHSYNC_SEED.
  */
 #include <inttypes.h>
 #include <setjmp.h>
@@ -20,8 +19,8 @@
 
 #include "laws/show.h"
 #include "log/history.h"
+#include "replica/access_exclude.h"
 #include "replica/common.h"
-#include "replica/exclude.h"
 #include "sim/forge.h"
 #include "state/cut.h"
 #include "tries.h"

@@ -3,7 +3,7 @@
  * Shows that replicas agree about who counts. Devices of a space of version 2 write while others
  * appoint, narrow and remove them, rightly or not; nodes sleep, are cloned, forked and restored
  * from backups; changes come in any order. A replica shows at any time what follows from the
- * changes that it has: the rules of state/fold.h say which of them count, and a counting op kills
+ * changes that it has: the rules of access/rules.h say which of them count, and a counting op kills
  * what it names. So all end with one digest and one answer for each device, and nothing that
  * somebody had deleted or replaced is back because a device was removed. The rules are asked here
  * from a list of records that is read from the changes alone. Left out one by one, they are missed.
@@ -17,13 +17,13 @@
 
 #include <cmocka.h>
 
+#include "access/access.h"
+#include "access/decision.h"
 #include "laws/removals.h"
 #include "laws/rules.h"
+#include "log/excluded.h"
 #include "log/history.h"
-#include "log/holes.h"
 #include "replica/common.h"
-#include "state/access.h"
-#include "state/decision.h"
 #include "tries.h"
 #include "wire/msgpack_check.h"
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that a state which differs from its log is rebuilt from the log (docs/architecture.md,
- * "What is always true", 2), whatever random histories made it: leaves are taken away, changed and
- * made up, and digests damaged, below their checksums; the repair goes in steps of any size, in
- * several passes, while changes come. MESHSYNC_REPAIRS says how many histories, MESHSYNC_SEED the
- * first.
+ * Shows that a state which differs from its log is rebuilt from the log
+ * (docs/internals/architecture.md, "What is always true", 2), whatever random histories made it:
+ * leaves are taken away, changed and made up, and digests damaged, below their checksums; the
+ * repair goes in steps of any size, in several passes, while changes come. MESHSYNC_REPAIRS says
+ * how many histories, MESHSYNC_SEED the first.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,11 +15,11 @@
 
 #include "laws/schedule.h"
 #include "laws/spent.h"
+#include "leaf/control.h"
+#include "leaf/sums.h"
 #include "replica/machine.h"
-#include "replica/verify.h"
-#include "state/control.h"
-#include "state/sums.h"
 #include "tries.h"
+#include "verify/verify.h"
 
 enum { REPAIRS_DEFAULT = 300, SEED_BASE = 70000, TICKS_MAX = 100000 };
 

@@ -16,8 +16,8 @@
 #include "laws/schedule.h"
 #include "laws/show.h"
 #include "log/history.h"
-#include "replica/verify.h"
 #include "tries.h"
+#include "verify/verify.h"
 
 enum {
     ROUTES_DEFAULT = 150, /* Histories, each by every route. */

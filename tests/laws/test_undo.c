@@ -21,6 +21,7 @@
 #include "laws/schedule.h"
 #include "replica/machine.h"
 #include "tries.h"
+#include "undo/undo.h"
 #include "wire/lineage.h"
 #include "wire/msgpack_check.h"
 

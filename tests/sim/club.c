@@ -385,7 +385,7 @@ static void decide_some(uint32_t by, uint32_t about)
         return;
     }
     const uint32_t count = club_tips_of(by, about, tips);
-    /* So is appointing twice (docs/compaction.md). */
+    /* So is appointing twice (docs/guides/compaction.md). */
     const bool appoints =
         given == ALL && draw(3) == 0 && !(club_compactable && (appointed >> about & 1) != 0);
     const meshsync_status status =

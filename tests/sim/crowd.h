@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A crowd of view machines on virtual time, and a model of how changes spread between neighbours
- * (docs/protocol.md, sections 6 and 7): pushes, one tree per origin by prunes, notes to whom was
- * not pushed, wants for what was noted and did not come. Everything follows from the seed.
+ * (docs/internals/protocol.md, sections 6 and 7): pushes, one tree per origin by prunes, notes to
+ * whom was not pushed, wants for what was noted and did not come. Everything follows from the seed.
  */
 #ifndef MSY_TESTS_SIM_CROWD_H
 #define MSY_TESTS_SIM_CROWD_H

@@ -13,8 +13,8 @@
 
 #include "base/path.h"
 #include "log/history.h"
+#include "replica/access_exclude.h"
 #include "replica/common.h"
-#include "replica/exclude.h"
 #include "sim/forge.h"
 
 enum { NODES = 4, FAULTY = 3, STEPS = 4, ORDERS = 24 };

@@ -18,10 +18,10 @@
 
 #include <meshsync/access.h>
 
+#include "leaf/control.h"
+#include "leaf/sums.h"
 #include "log/schema.h"
 #include "sim/world.h"
-#include "state/control.h"
-#include "state/sums.h"
 #include "tries.h"
 #include "wire/message.h"
 

@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
+#include "leaf/sums.h"
 #include "log/schema.h"
 #include "sim/cluster.h"
-#include "state/sums.h"
 
 enum { SETTLE_MS = 60000 };
 

@@ -72,7 +72,7 @@ static void set(uint32_t device, uint64_t rights, uint64_t level)
 }
 
 /* Who comes back takes names only from a device that it knows may delete. That none is left is a
- * known limit (docs/compaction.md). */
+ * known limit (docs/guides/compaction.md). */
 static bool can_catch_up(uint32_t device, uint32_t without)
 {
     return devices[device].rights != 0 || !devices[device].passed ||

@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "log/history.h"
-#include "replica/verify.h"
+#include "verify/verify.h"
 
 enum {
     WORLD_QUIET_MS = 5000,

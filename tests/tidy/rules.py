@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The tables that tidy.py holds the tree to."""
 
-CORE = ("base", "clock", "wire", "secure", "store", "log", "state", "replica", "peer", "presence",
-        "sync", "mesh", "couple")
+CORE = ("base", "clock", "wire", "secure", "store", "log", "leaf", "access", "state", "undo",
+        "verify", "replica", "peer", "presence", "sync", "mesh", "couple")
 TOOLS = ("base", "clock", "wire", "secure")
 # From outside, a room is known by its door. Only the tools are open.
 DATA = (*TOOLS, "store/store.h", "log/log.h")
@@ -16,8 +16,12 @@ MAY_INCLUDE = {
     "secure": ("base", "clock", "wire"),
     "store": ("base", "clock"),
     "log": (*TOOLS, "store/store.h"),
-    "state": DATA,
-    "replica": STATE,
+    "leaf": DATA,
+    "access": (*DATA, "leaf"),
+    "state": (*DATA, "leaf", "access"),
+    "undo": (*DATA, "leaf", "state"),
+    "verify": STATE,
+    "replica": (*STATE, "verify"),
     "peer": DATA,
     "presence": (*DATA, "peer/peer.h"),
     "sync": (*DATA, "peer/peer.h"),
@@ -28,8 +32,8 @@ MAY_INCLUDE = {
     "system": ("base",),
     "net": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system"),
     "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h"),
-    "api": ("base", "system", "state/state.h", "replica/replica.h", "mesh/mesh.h", "net/net.h",
-            "node/node.h"),
+    "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
+            "net/net.h", "node/node.h"),
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h"),
 }
 

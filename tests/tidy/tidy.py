@@ -472,7 +472,7 @@ def canary(path):
         text += [line.replace("@tab", "\t").replace("@space", " ")] * times
         times = 1
     source = Source(stands_for, "\n".join(text) + "\n")
-    known = {stands_for, "lib/base/buf.h", "lib/store/store.h", "lib/state/leaf.h"}
+    known = {stands_for, "lib/base/buf.h", "lib/store/store.h", "lib/leaf/leaf.h"}
     if stands_for.endswith(".c"):
         known.add(stands_for[:-2] + ".h")
     found = {gate_name for gate_name, _, _ in complaints_of(source, known)}

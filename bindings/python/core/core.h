@@ -176,7 +176,8 @@ enum core_mp {
     CORE_MP_ARRAY,
     CORE_MP_MAP
 };
-/* Extension types that have a type of their own in the library (docs/format.md, section 6). */
+/* Extension types that have a type of their own in the library (docs/internals/format.md, section
+ * 6). */
 enum { CORE_EXT_ARRAY = 5 };
 struct core_head {
     enum core_mp type;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Canonical msgpack, as docs/format.md has it: shortest forms, float64 only. Needs no GIL. */
+/* Canonical msgpack, as docs/internals/format.md has it: shortest forms, float64 only. Needs no
+ * GIL. */
 #include "core.h"
 
 #include <stdlib.h>

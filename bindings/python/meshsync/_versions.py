@@ -65,7 +65,7 @@ class Undone(NamedTuple):
     lost: int
     """Places where something cannot come back."""
     added: int
-    """Counters that had been removed, and got their numbers back: docs/undo.md."""
+    """Counters that had been removed, and got their numbers back: docs/guides/undo.md."""
     commits: int
     version: str
     """What the last of the commits made; "" without one."""

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The first hour of docs/python.md, step by step, in the terminals that it names."""
+"""The first hour of docs/reference/python.md, step by step, in the terminals that it names."""
 
 import importlib.metadata
 import importlib.util
@@ -13,7 +13,7 @@ import time
 
 import pytest
 
-PAGE = os.path.join(os.path.dirname(__file__), "..", "..", "..", "docs", "python.md")
+PAGE = os.path.join(os.path.dirname(__file__), "..", "..", "..", "docs", "reference", "python.md")
 BLOCK = re.compile(r"<!-- terminal (\d) ?(\w*) -->\n```python\n(.*?)```", re.DOTALL)
 # Runs what comes up to a line "#run", and says when it is done.
 TERMINAL = """
@@ -26,7 +26,7 @@ while True:
             sys.exit()
         lines.append(line)
     try:
-        exec(compile("".join(lines), "docs/python.md", "exec"), scope)
+        exec(compile("".join(lines), "docs/reference/python.md", "exec"), scope)
     except BaseException:
         traceback.print_exc(file=sys.stdout)
         print("#failed", flush=True)
@@ -129,7 +129,8 @@ def test_the_page_of_integrations(tmp_path):
         importlib.metadata.distribution("pymeshsync")
     except importlib.metadata.PackageNotFoundError:
         pytest.skip("pymeshsync is not installed, and so nobody finds its entry points")
-    with open(os.path.join(os.path.dirname(PAGE), "integrations.md"), encoding="utf-8") as file:
+    page = os.path.join(os.path.dirname(PAGE), "..", "guides", "integrations.md")
+    with open(page, encoding="utf-8") as file:
         blocks = re.findall(r"```python\n(.*?)```", file.read(), re.DOTALL)
     assert len(blocks) == 3
     program = "import meshsync as ms\nms.open('~/mesh').space('lab')\n" + "\n".join(blocks)

@@ -11,8 +11,8 @@
 
 #include <cmocka.h>
 
-#include "log/floor.h"
-#include "log/holes.h"
+#include "log/compact_watermark.h"
+#include "log/excluded.h"
 #include "log/log.h"
 
 enum { SPACE = 3, OTHER = 4, FORMAT = 4 };

@@ -9,10 +9,10 @@
 
 #include <cmocka.h>
 
+#include "access/access.h"
 #include "base/path.h"
 #include "couple/couple.h"
 #include "log/log.h"
-#include "state/access.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"

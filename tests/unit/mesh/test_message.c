@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "wire/message.h"
-#include "wire/message_names.h"
 #include "wire/message_sketch.h"
+#include "wire/message_stubs.h"
 #include "wire/msgpack_check.h"
 
 static struct msy_alloc alloc;

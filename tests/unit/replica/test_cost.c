@@ -13,8 +13,8 @@
 
 #include "base/path.h"
 #include "log/history.h"
-#include "replica/verify.h"
 #include "unit/replica/replica_kit.h"
+#include "verify/verify.h"
 
 static const uint8_t text_a[] = {0xa1, 'a'};
 

@@ -11,8 +11,8 @@
 
 #include <cmocka.h>
 
-#include "replica/verify.h"
 #include "unit/replica/replica_kit.h"
+#include "verify/verify.h"
 #include "wire/msgpack_check.h"
 
 enum { HOUR_MS = 3600000 };

@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "state/living.h"
+#include "state/compact_live_set.h"
 #include "unit/replica/replica_kit.h"
 
 enum { HASH_BYTES = 32, BYTES_MAX = 1 << 20, MUTATIONS = 3000 };

@@ -10,8 +10,8 @@
 
 #include "base/path.h"
 #include "log/log.h"
-#include "replica/verify.h"
 #include "unit/replica/replica_kit.h"
+#include "verify/verify.h"
 
 enum { ROWS_MAX = 64, VALUE_BYTES_MAX = 4096, KEYS = 4, TICKS = 50 };
 

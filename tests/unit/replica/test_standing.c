@@ -4,7 +4,7 @@
  * the history of their device, in whatever order they and the decisions arrive, and also when any
  * operation of the store fails on the way.
  */
-#include "replica/standing.h"
+#include "replica/access_update.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

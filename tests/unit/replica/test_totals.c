@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shows that in new and upgraded spaces the digest of a counter is made of its totals, as
- * docs/protocol.md says, and needs none of its increments; and that all other digests stay. */
+ * docs/internals/protocol.md says, and needs none of its increments; and that all other digests
+ * stay. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <string.h>
@@ -8,8 +9,8 @@
 #include <cmocka.h>
 
 #include "base/path.h"
-#include "replica/verify.h"
 #include "replica_kit.h"
+#include "verify/verify.h"
 
 struct digest {
     uint8_t bytes[32];

@@ -14,8 +14,8 @@
 
 #include <cmocka.h>
 
+#include "leaf/order.h"
 #include "log/schema.h"
-#include "state/order.h"
 #include "wire/array.h"
 #include "wire/value.h"
 
@@ -46,7 +46,7 @@ static void add_float(double number)
     add(MESHSYNC_VALUE_FLOAT, 0, number, NULL);
 }
 
-/* In ascending order, by docs/format.md, section 6. */
+/* In ascending order, by docs/internals/format.md, section 6. */
 static void fill(void)
 {
     values_count = 0;

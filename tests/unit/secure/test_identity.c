@@ -279,7 +279,7 @@ static void an_identity_is_made_once_and_kept(void **state)
     msy_identity_free(made);
 }
 
-/* The file of docs/identity.md, byte by byte. */
+/* The file of docs/internals/identity.md, byte by byte. */
 static void the_file_is_as_documented(void **state)
 {
     const struct place *place = *state;

@@ -121,7 +121,7 @@ static void what_goes_in_comes_out(void **state)
     assert_round_trip(&ticket);
 }
 
-/* The layout of docs/ticket.md, byte by byte. */
+/* The layout of docs/internals/ticket.md, byte by byte. */
 static void the_bytes_are_as_documented(void **state)
 {
     (void)state;

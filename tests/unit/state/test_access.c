@@ -4,7 +4,7 @@
  * joined by a valid ticket, and all others. Also that the replica machine asks the store once for
  * each device, and again when a control record has changed.
  */
-#include "state/access.h"
+#include "access/access.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

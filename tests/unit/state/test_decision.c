@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shows what is read from the records "access" and "invite" of version 2, that a record with one
  * wrong element is none, and that what is written has exactly the bytes that are read. */
-#include "state/decision.h"
+#include "access/decision.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
+#include "access/access.h"
 #include "base/limits.h"
-#include "state/access.h"
 
 /* Elements as msgpack, each a text of bytes. */
 struct element {

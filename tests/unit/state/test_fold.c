@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Stories of devices that appoint, let in and remove each other, with their ends, and for each rule
- * of state/fold.h one that ends otherwise when the rule is left out.
+ * of access/rules.h one that ends otherwise when the rule is left out.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shows that the records of a log mean what the rules of state/fold.h say: decisions that were
+ * Shows that the records of a log mean what the rules of access/rules.h say: decisions that were
  * written over, invitations of both versions, cuts that lie epochs back, and the recovery key; and
  * that every node gives the same answers, whatever became of the records' paths.
  */
-#include "state/judge.h"
+#include "access/permissions.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,9 +13,9 @@
 
 #include <cmocka.h>
 
+#include "access/decision.h"
+#include "access/permissions_cache.h"
 #include "base/path.h"
-#include "state/decision.h"
-#include "state/judges.h"
 #include "unit/replica/replica_kit.h"
 #include "wire/msgpack_check.h"
 

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "base/entropy.h"
-#include "state/leaf.h"
+#include "leaf/leaf.h"
 
 static const uint8_t leaf_key[] = "key";
 static const uint8_t leaf_payload[] = {0xa3, 'a', 'b', 'c'};

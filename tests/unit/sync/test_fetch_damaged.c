@@ -12,9 +12,9 @@
 
 #include "peer/machine.h"
 #include "replica/machine.h"
-#include "replica/verify.h"
 #include "sync/fetch.h"
 #include "unit/mesh/rig.h"
+#include "verify/verify.h"
 
 enum { SETTLE_MS = 120000, WAIT_MS = 20000, RECORD_BYTES_MAX = 4096, LSNS_MAX = 64 };
 

@@ -11,12 +11,12 @@
 #include <cmocka.h>
 
 #include "base/path.h"
+#include "leaf/control.h"
+#include "leaf/leaf.h"
+#include "leaf/sums.h"
 #include "peer/machine.h"
 #include "replica/machine.h"
-#include "state/control.h"
-#include "state/leaf.h"
 #include "state/state.h"
-#include "state/sums.h"
 #include "unit/mesh/rig.h"
 
 enum { SETTLE_MS = 5000, LEAVES = 40 };

@@ -209,7 +209,7 @@ static void meet_often(struct cost *cost)
     qsort(cost->bytes, MEETINGS, sizeof cost->bytes[0], compare_costs);
 }
 
-/* Row 5 of the table in docs/proof.md. */
+/* Row 5 of the table in docs/internals/testing.md. */
 static void a_hundred_of_ten_thousand_cost_little(void **state)
 {
     static const struct {

@@ -11,9 +11,9 @@
 
 #include "base/path.h"
 #include "peer/machine.h"
-#include "replica/verify.h"
 #include "state/state.h"
 #include "unit/mesh/rig.h"
+#include "verify/verify.h"
 #include "wire/change_trim.h"
 #include "wire/msgpack_check.h"
 

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "base/entropy.h"
-#include "wire/press.h"
+#include "wire/compress.h"
 
 enum { MESSAGES = 4000, DAMAGES = 20000, HEADER = 1, ROUND_MAX = 4u << 20 };
 

@@ -1,0 +1,431 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What administrators of a space of version 2 decide about devices. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "commands.h"
+#include "commands/open_tickets.h"
+#include "helpers.h"
+
+enum {
+    DECIDE_LEVEL_DEFAULT = 2,      /* Of an administrator, when no other is given. */
+    DECIDE_KEY_BYTES_MAX = 4096,   /* A recovery key, and what may stand around it. */
+    DECIDE_LOG_LINES_MAX = 1000000 /* A space has some for each device. */
+};
+
+static const struct {
+    const char *name;
+    uint64_t rights;
+} decide_roles[] = {{"reader", MESHSYNC_ROLE_READER},
+                    {"writer", MESHSYNC_ROLE_WRITER},
+                    {"member", MESHSYNC_ROLE_MEMBER}};
+enum { DECIDE_ROLES_COUNT = sizeof decide_roles / sizeof decide_roles[0] };
+
+uint64_t role_by_name(const char *name)
+{
+    for (size_t i = 0; i < DECIDE_ROLES_COUNT; i++) {
+        if (strcmp(decide_roles[i].name, name) == 0) {
+            return decide_roles[i].rights;
+        }
+    }
+    return 0;
+}
+
+const char *role_name(uint64_t rights)
+{
+    for (size_t i = 0; i < DECIDE_ROLES_COUNT; i++) {
+        if (decide_roles[i].rights == rights) {
+            return decide_roles[i].name;
+        }
+    }
+    return "some rights";
+}
+
+static const char *decide_a_role(uint64_t rights)
+{
+    return rights == MESHSYNC_ROLE_READER   ? "a reader"
+           : rights == MESHSYNC_ROLE_WRITER ? "a writer"
+                                            : "a member";
+}
+
+/* The space and the device that a command names first. */
+static int decide_find(struct cli_context *ctx, char **argv, meshsync_space **space,
+                       uint8_t device[MESHSYNC_NODE_ID_BYTES])
+{
+    int code = find_space(ctx, argv[0], space);
+    return code == CLI_EXIT_DONE ? access_who(ctx, *space, argv[1], device) : code;
+}
+
+/* ---- access grant ---- */
+
+static int decide_read_grant(struct cli_context *ctx, const char *role, meshsync_grant *grant)
+{
+    const char *level = cli_text(&ctx->args, CLI_OPT_LEVEL);
+    const bool admin = strcmp(role, "admin") == 0;
+    grant->rights = admin ? MESHSYNC_ROLE_MEMBER : role_by_name(role);
+    grant->level = admin ? DECIDE_LEVEL_DEFAULT : 0;
+    if (grant->rights == 0) {
+        return cli_usage(ctx, "'%.80s' is not reader, writer, member or admin", role);
+    }
+    if (level != NULL && !admin) {
+        return cli_usage(ctx, "--level is for an admin only");
+    }
+    if (level != NULL && (!parse_u64(level, MESHSYNC_LEVEL_MAX, &grant->level) ||
+                          grant->level < DECIDE_LEVEL_DEFAULT)) {
+        return cli_usage(ctx, "--level takes 2 to %d, not '%.80s'", MESHSYNC_LEVEL_MAX, level);
+    }
+    return CLI_EXIT_DONE;
+}
+
+int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
+{
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    meshsync_grant grant = {.size = sizeof grant, .device = device};
+    (void)argc;
+    int code = decide_read_grant(ctx, argv[2], &grant);
+    if (code == CLI_EXIT_DONE) {
+        code = decide_find(ctx, argv, &space, device);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_status status = meshsync_access_grant(space, &grant, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (!ctx->json) {
+        print_hex(ctx, device, 8);
+        io_printf(&ctx->io, " is %s of '%s' now\n",
+                  grant.level != 0 ? "an administrator" : decide_a_role(grant.rights), argv[0]);
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_object();
+    if (!json_put(line, "id", json_of_hex(device, sizeof device)) ||
+        !json_put(line, "rights", json_of_rights(grant.rights)) ||
+        !json_put(line, "level", grant.level != 0 ? json_of_u64(grant.level) : json_null())) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+/* ---- access revoke ---- */
+
+static meshsync_status decide_explain(meshsync_space *space, const uint8_t *device,
+                                      meshsync_access *access, meshsync_error *error)
+{
+    const meshsync_access_question question = {
+        .size = sizeof question, .device = device, .action = MESHSYNC_ACTION_READ};
+    *access = (meshsync_access){.size = sizeof *access};
+    return meshsync_access_explain(space, &question, access, error);
+}
+
+static bool decide_add(struct removed_devices *removed, const meshsync_access *access)
+{
+    void *grown = realloc(removed->items, (removed->count + 1) * sizeof *removed->items);
+    if (grown == NULL) {
+        return false;
+    }
+    removed->items = grown;
+    removed->items[removed->count++] = *access;
+    return true;
+}
+
+/* The device, and with --with-invited the members that depend on it. */
+static int decide_who_goes(struct cli_context *ctx, meshsync_space *space,
+                           const uint8_t device[MESHSYNC_NODE_ID_BYTES],
+                           struct removed_devices *removed)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_access access;
+    meshsync_status status = decide_explain(space, device, &access, &error);
+    while (status == MESHSYNC_OK) {
+        if (!decide_add(removed, &access)) {
+            return no_memory(ctx);
+        }
+        if (removed->count == 1) {
+            memset(access.device, 0, sizeof access.device);
+        }
+        status = cli_given(&ctx->args, CLI_OPT_WITH_INVITED)
+                     ? meshsync_access_invited(space, device, &access, &error)
+                     : MESHSYNC_E_END;
+    }
+    return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
+/* A dry run must not announce a revocation that would be refused. */
+static int decide_check_dry(struct cli_context *ctx, meshsync_space *space, const char *name,
+                            const struct removed_devices *removed)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    char text[17];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_access self = {.size = sizeof self};
+    meshsync_access *first = &removed->items[0];
+    /* This call refuses a space of version 1. */
+    meshsync_status status = meshsync_access_invited(space, first->device, &self, &error);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
+        status = meshsync_node_id(ctx->node, id);
+    }
+    if (status == MESHSYNC_OK) {
+        status = decide_explain(space, id, &self, &error);
+    }
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (first->reason == MESHSYNC_ACCESS_STRANGER ||
+        (first->rights == 0 && !cli_given(&ctx->args, CLI_OPT_WITH_INVITED))) {
+        meshsync_hex_format(first->device, 8, text);
+        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND, "%s is no member of \"%s\"", text, name);
+    }
+    for (size_t i = 0; i < removed->count; i++) {
+        const meshsync_access *other = &removed->items[i];
+        if (self.level == 0 || other->reason == MESHSYNC_ACCESS_RECOVERY ||
+            (other->level != 0 && other->level <= self.level)) {
+            meshsync_hex_format(other->device, 8, text);
+            return cli_fail(ctx, MESHSYNC_E_REFUSED,
+                            "only an administrator of \"%s\" who outranks %s can revoke it", name,
+                            text);
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
+static int decide_print_gone(struct cli_context *ctx, const char *space, bool done,
+                             const struct removed_devices *removed)
+{
+    for (size_t i = 0; i < removed->count; i++) {
+        const meshsync_access *access = &removed->items[i];
+        const bool invited = access->decided_ms == 0 || removed_has(removed, access->inviter);
+        const uint8_t *by = invited ? access->inviter : access->author;
+        if (!ctx->json) {
+            print_hex(ctx, access->device, 8);
+            io_printf(&ctx->io, done ? " is removed from '%s'" : " would be removed from '%s'",
+                      space);
+            if (i > 0) {
+                io_text(&ctx->io, invited ? ": invited by " : ": admitted by ");
+                print_hex(ctx, by, 8);
+            }
+            io_text(&ctx->io, "\n");
+            continue;
+        }
+        json_t *line = json_object();
+        if (!json_put(line, "id", json_of_hex(access->device, sizeof access->device)) ||
+            !json_put(line, "removed", json_boolean(done)) ||
+            (i > 0 && !json_put(line, invited ? "invited_by" : "admitted_by",
+                                json_of_hex(by, MESHSYNC_NODE_ID_BYTES)))) {
+            json_decref(line);
+            return no_memory(ctx);
+        }
+        if (!json_line(ctx, line)) {
+            return no_memory(ctx);
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
+int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
+{
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    struct removed_devices removed = {.count = 0};
+    const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
+    const meshsync_revoke what = cli_given(&ctx->args, CLI_OPT_WITH_INVITED)
+                                     ? MESHSYNC_REVOKE_INVITED
+                                     : MESHSYNC_REVOKE_DEVICE;
+    (void)argc;
+    int code = decide_find(ctx, argv, &space, device);
+    if (code == CLI_EXIT_DONE) {
+        code = decide_who_goes(ctx, space, device, &removed);
+    }
+    if (code == CLI_EXIT_DONE && dry && removed.count > 0) {
+        code = decide_check_dry(ctx, space, argv[0], &removed);
+    }
+    if (code == CLI_EXIT_DONE && !dry) {
+        meshsync_status status = meshsync_access_revoke(space, device, what, &error);
+        code = status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = decide_print_gone(ctx, argv[0], !dry, &removed);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = open_tickets_report(ctx, space, argv[0], &removed);
+    }
+    free(removed.items);
+    return code;
+}
+
+/* ---- access replace, access recover ---- */
+
+/* old: NULL for none. */
+static int decide_print_new(struct cli_context *ctx, const char *space, const uint8_t *device,
+                            const uint8_t *old)
+{
+    if (!ctx->json) {
+        print_hex(ctx, device, 8);
+        if (old != NULL) {
+            io_text(&ctx->io, " takes the place of ");
+            print_hex(ctx, old, 8);
+            io_printf(&ctx->io, " in '%s'\n", space);
+        } else {
+            io_printf(&ctx->io, " is an administrator of '%s' now\n", space);
+        }
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_object();
+    if (!json_put(line, "id", json_of_hex(device, MESHSYNC_NODE_ID_BYTES)) ||
+        !json_put(line, "removed",
+                  old != NULL ? json_of_hex(old, MESHSYNC_NODE_ID_BYTES) : json_null())) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+/* Reports a replacement and the tickets that stay open. old: NULL for none. */
+static int decide_report_new(struct cli_context *ctx, meshsync_space *space, const char *name,
+                             const uint8_t *device, const uint8_t *old)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_access access;
+    const struct removed_devices removed = {.items = &access, .count = 1};
+    int code = decide_print_new(ctx, name, device, old);
+    if (code != CLI_EXIT_DONE || old == NULL) {
+        return code;
+    }
+    meshsync_status status = decide_explain(space, old, &access, &error);
+    return status == MESHSYNC_OK ? open_tickets_report(ctx, space, name, &removed)
+                                 : cli_error(ctx, status, &error);
+}
+
+int cmd_access_replace(struct cli_context *ctx, int argc, char **argv)
+{
+    uint8_t old_device[MESHSYNC_NODE_ID_BYTES];
+    uint8_t new_device[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    (void)argc;
+    int code = decide_find(ctx, argv, &space, old_device);
+    if (code == CLI_EXIT_DONE) {
+        code = access_who(ctx, space, argv[2], new_device);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_status status = meshsync_access_replace(space, old_device, new_device, &error);
+    return status == MESHSYNC_OK ? decide_report_new(ctx, space, argv[0], new_device, old_device)
+                                 : cli_error(ctx, status, &error);
+}
+
+int cmd_access_recover(struct cli_context *ctx, int argc, char **argv)
+{
+    uint8_t own[MESHSYNC_NODE_ID_BYTES];
+    uint8_t old_device[MESHSYNC_NODE_ID_BYTES];
+    const uint8_t *instead = argc > 1 ? old_device : NULL;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    char *key = NULL;
+    size_t len = 0;
+    int code =
+        argc > 1 ? decide_find(ctx, argv, &space, old_device) : find_space(ctx, argv[0], &space);
+    if (code == CLI_EXIT_DONE) {
+        code = read_text(ctx, DECIDE_KEY_BYTES_MAX, &key, &len);
+    }
+    if (code == CLI_EXIT_DONE) {
+        meshsync_status status = meshsync_access_recover(space, key, instead, &error);
+        if (status == MESHSYNC_OK) {
+            status = meshsync_node_id(ctx->node, own);
+        }
+        code = status == MESHSYNC_OK ? decide_report_new(ctx, space, argv[0], own, instead)
+                                     : cli_error(ctx, status, &error);
+    }
+    if (key != NULL) {
+        explicit_bzero(key, len); /* A secret. */
+    }
+    free(key);
+    return code;
+}
+
+/* ---- access log ---- */
+
+static int decide_order(const void *a, const void *b)
+{
+    const meshsync_decision *left = a;
+    const meshsync_decision *right = b;
+    if (left->decided_ms != right->decided_ms) {
+        return left->decided_ms < right->decided_ms ? -1 : 1;
+    }
+    return left->place < right->place ? -1 : left->place > right->place;
+}
+
+static int decide_print_past(struct cli_context *ctx, const meshsync_decision *decision)
+{
+    const bool removed = decision->rights == 0;
+    if (!ctx->json) {
+        print_stamp(ctx, decision->decided_ms << 16);
+        io_text(&ctx->io, "  ");
+        print_hex(ctx, decision->author, 8);
+        io_text(&ctx->io, removed ? " removed " : " granted ");
+        print_hex(ctx, decision->device, 8);
+        if (!removed) {
+            io_printf(&ctx->io, ": %s", role_name(decision->rights));
+        }
+        if (decision->level != 0) {
+            io_printf(&ctx->io, ", administrator of level %u", (unsigned)decision->level);
+        }
+        io_text(&ctx->io, "\n");
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_object();
+    if (!json_put(line, "id", json_of_hex(decision->device, sizeof decision->device)) ||
+        !json_put(line, "by", json_of_hex(decision->author, sizeof decision->author)) ||
+        !json_put(line, "decided_ms", json_of_u64(decision->decided_ms)) ||
+        !json_put(line, "removed", json_boolean(removed)) ||
+        !json_put(line, "rights", json_of_rights(decision->rights)) ||
+        !json_put(line, "level",
+                  decision->level != 0 ? json_of_u64(decision->level) : json_null())) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+int cmd_access_log(struct cli_context *ctx, int argc, char **argv)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_decision at = {.size = sizeof at};
+    meshsync_decision *found = NULL;
+    meshsync_space *space = NULL;
+    meshsync_status status = MESHSYNC_E_END;
+    size_t count = 0;
+    size_t cap = 0;
+    (void)argc;
+    int code = find_space(ctx, argv[0], &space);
+    while (code == CLI_EXIT_DONE && count < DECIDE_LOG_LINES_MAX &&
+           (status = meshsync_decision_next(space, &at, &error)) == MESHSYNC_OK) {
+        if (count == cap) {
+            cap = cap == 0 ? 64 : 2 * cap;
+            meshsync_decision *grown = realloc(found, cap * sizeof *found);
+            if (grown == NULL) {
+                code = no_memory(ctx);
+                break;
+            }
+            found = grown;
+        }
+        found[count++] = at;
+    }
+    if (code == CLI_EXIT_DONE && status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+        code = cli_error(ctx, status, &error);
+    }
+    if (count > 0) {
+        qsort(found, count, sizeof *found, decide_order);
+    }
+    for (size_t i = 0; i < count && code == CLI_EXIT_DONE; i++) {
+        code = decide_print_past(ctx, &found[i]);
+    }
+    free(found);
+    return code;
+}

@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Who changed a key, when and why; and the options by which a write says why. */
+#include <string.h>
+
+#include "commands.h"
+#include "commands/ops.h"
+#include "helpers.h"
+
+int write_lineage(struct cli_context *ctx, meshsync_txn *txn)
+{
+    const char *inputs[CLI_GIVEN_MAX];
+    meshsync_lineage lineage = {.size = sizeof lineage,
+                                .why = cli_text(&ctx->args, CLI_OPT_WHY),
+                                .job = cli_text(&ctx->args, CLI_OPT_JOB),
+                                .run = cli_text(&ctx->args, CLI_OPT_RUN),
+                                .inputs = inputs};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    for (const char *text = NULL;
+         (text = cli_text_at(&ctx->args, CLI_OPT_INPUT, (int)lineage.inputs_count)) != NULL;) {
+        inputs[lineage.inputs_count++] = text;
+    }
+    meshsync_status status = meshsync_txn_explain(txn, &lineage, &error);
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
+/* ---- The history of a path ---- */
+
+struct history_run {
+    struct cli_context *ctx;
+    meshsync_space *space;
+    int32_t type;         /* Of the collection. */
+    uint64_t limit;       /* Changes. */
+    struct field_path at; /* What is asked for. */
+};
+
+static bool history_set_text(json_t *line, const char *name, const char *text)
+{
+    return text == NULL || json_put(line, name, json_of_bytes(meshsync_bytes_of(text)));
+}
+
+static bool history_set_lineage(json_t *line, const meshsync_lineage *lineage)
+{
+    bool good = history_set_text(line, "why", lineage->why) &&
+                history_set_text(line, "job", lineage->job) &&
+                history_set_text(line, "run", lineage->run);
+    if (good && lineage->inputs_count > 0) {
+        json_t *inputs = json_array();
+        for (size_t i = 0; i < lineage->inputs_count; i++) {
+            good = json_array_append_new(
+                       inputs, json_of_bytes(meshsync_bytes_of(lineage->inputs[i]))) == 0 &&
+                   good;
+        }
+        good = json_put(line, "inputs", inputs) && good;
+    }
+    if (good && lineage->notes_count > 0) {
+        json_t *notes = json_object();
+        for (size_t i = 0; i < lineage->notes_count; i++) {
+            good = history_set_text(notes, lineage->notes[i].name, lineage->notes[i].text) && good;
+        }
+        good = json_put(line, "notes", notes) && good;
+    }
+    return good;
+}
+
+static struct shown_op history_op(const struct history_run *run, const meshsync_history_op *op)
+{
+    return (struct shown_op){
+        .key = op->key, .value = &op->value, .event = op->type, .type = run->type};
+}
+
+static json_t *history_json(const struct history_run *run, const meshsync_history_change *change)
+{
+    json_t *line = json_object();
+    json_t *ops = json_array();
+    bool good = json_put(line, "version", json_of_token(&change->version)) &&
+                json_put(line, "hlc", json_of_stamp(change->hlc)) &&
+                json_put(line, "device", json_of_hex(change->device, sizeof change->device)) &&
+                json_put(line, "local", json_boolean(change->local != 0)) &&
+                (change->excluded == 0 || json_put(line, "excluded", json_true())) &&
+                (change->device_name[0] == '\0' ||
+                 history_set_text(line, "device_name", change->device_name)) &&
+                history_set_lineage(line, change->lineage);
+    for (size_t i = 0; i < change->ops_count && good; i++) {
+        const struct shown_op op = history_op(run, &change->ops[i]);
+        json_t *item = json_object();
+        good = op_set(item, &op) && json_array_append(ops, item) == 0;
+        json_decref(item);
+    }
+    good = json_put(line, "ops", ops) && good;
+    if (!good) {
+        json_decref(line);
+        return NULL;
+    }
+    return line;
+}
+
+static void history_print_text(struct cli_context *ctx, const char *what, const char *text)
+{
+    if (text != NULL) {
+        io_printf(&ctx->io, "    %s", what);
+        print_bytes(ctx, meshsync_bytes_of(text));
+        io_text(&ctx->io, "\n");
+    }
+}
+
+static bool history_print_op(const struct history_run *run, const meshsync_history_op *at)
+{
+    struct cli_context *ctx = run->ctx;
+    const struct shown_op op = history_op(run, at);
+    io_printf(&ctx->io, "    %s", op_word(&op));
+    if (!print_below_key(ctx, run->type, at->key)) {
+        return false;
+    }
+    if (at->type == MESHSYNC_EVENT_PUT || at->type == MESHSYNC_EVENT_ADD) {
+        io_text(&ctx->io, " ");
+        print_value_short(ctx, &at->value);
+    }
+    io_text(&ctx->io, "\n");
+    return true;
+}
+
+static bool history_print(const struct history_run *run, const meshsync_history_change *change)
+{
+    struct cli_context *ctx = run->ctx;
+    const meshsync_lineage *lineage = change->lineage;
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    if (ctx->json) {
+        return json_line(ctx, history_json(run, change));
+    }
+    meshsync_token_format(&change->version, version);
+    print_stamp(ctx, change->hlc);
+    io_text(&ctx->io, "  device ");
+    print_hex(ctx, change->device, 4);
+    if (change->device_name[0] != '\0') {
+        io_text(&ctx->io, " ");
+        print_bytes(ctx, meshsync_bytes_of(change->device_name));
+    }
+    io_printf(&ctx->io, "%s  version %s%s\n", change->local != 0 ? " (this node)" : "", version,
+              change->excluded != 0 ? "  does not count" : "");
+    bool good = true;
+    for (size_t i = 0; i < change->ops_count && good; i++) {
+        good = history_print_op(run, &change->ops[i]);
+    }
+    history_print_text(ctx, "why: ", lineage->why);
+    history_print_text(ctx, "job: ", lineage->job);
+    history_print_text(ctx, "run: ", lineage->run);
+    for (size_t i = 0; i < lineage->inputs_count; i++) {
+        history_print_text(ctx, "input: ", lineage->inputs[i]);
+    }
+    for (size_t i = 0; i < lineage->notes_count; i++) {
+        io_text(&ctx->io, "    ");
+        print_bytes(ctx, meshsync_bytes_of(lineage->notes[i].name));
+        io_text(&ctx->io, ": ");
+        print_bytes(ctx, meshsync_bytes_of(lineage->notes[i].text));
+        io_text(&ctx->io, "\n");
+    }
+    return good;
+}
+
+/* field: NULL for all that is at the key. */
+static int history_all(const struct history_run *run, const char *collection, const char *key,
+                       const char *field)
+{
+    struct cli_context *ctx = run->ctx;
+    const meshsync_path path = field_path_get(&run->at);
+    meshsync_history *history = NULL;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    uint64_t shown = 0;
+    int code = CLI_EXIT_DONE;
+    meshsync_status status = meshsync_history_open(run->space, collection, &path, &history, &error);
+    while (status == MESHSYNC_OK && code == CLI_EXIT_DONE && shown < run->limit &&
+           io_alive(&ctx->io)) {
+        meshsync_history_change change = {.size = sizeof change};
+        status = meshsync_history_next(history, &change, &error);
+        if (status == MESHSYNC_OK) {
+            code = history_print(run, &change) ? CLI_EXIT_DONE : no_memory(ctx);
+            shown++;
+        }
+    }
+    meshsync_history_close(history);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+        return cli_error(ctx, status, &error);
+    }
+    if (code != CLI_EXIT_DONE || shown > 0) {
+        return code;
+    }
+    return field == NULL ? cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                                    "nothing was ever written to '%s' in '%s'", key, collection)
+                         : cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                                    "nothing was ever written to '%s' of '%s' in '%s'", field, key,
+                                    collection);
+}
+
+/* An element of a set is one part, whatever dots it has. */
+static int history_path(struct history_run *run, int argc, char **argv)
+{
+    const char *wrong = NULL;
+    if (argc > 3 && run->type == MESHSYNC_SET) {
+        run->at.parts[run->at.count++] = meshsync_bytes_of(argv[3]);
+    } else if (argc > 3) {
+        wrong = field_path_add_dotted(&run->at, argv[3], strlen(argv[3]));
+    }
+    return wrong == NULL ? CLI_EXIT_DONE : cli_usage(run->ctx, "FIELD '%s' %s", argv[3], wrong);
+}
+
+int cmd_history(struct cli_context *ctx, int argc, char **argv)
+{
+    struct history_run run = {.ctx = ctx, .limit = UINT64_MAX};
+    meshsync_collection_info info = {.size = sizeof info};
+    const char *limit = cli_text(&ctx->args, CLI_OPT_LIMIT);
+    if (limit != NULL && (!parse_u64(limit, UINT64_MAX, &run.limit) || run.limit == 0)) {
+        return cli_usage(ctx, "--limit takes a number from 1, not '%s'", limit);
+    }
+    int code = find_space(ctx, argv[0], &run.space);
+    if (code == CLI_EXIT_DONE) {
+        code = find_collection(ctx, run.space, argv[1], &info);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    run.type = info.type;
+    field_path_init(&run.at, meshsync_bytes_of(argv[2]));
+    code = history_path(&run, argc, argv);
+    if (code == CLI_EXIT_DONE) {
+        code = history_all(&run, argv[1], argv[2], argc > 3 ? argv[3] : NULL);
+    }
+    field_path_fini(&run.at);
+    return code;
+}

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tickets: made, listed, withdrawn. */
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "commands.h"
+#include "commands/open_tickets.h"
+#include "durations.h"
+#include "helpers.h"
+
+/* Prints {"NAME":text}, or the bare text. */
+static int invite_print_text(struct cli_context *ctx, const char *name, const char *text)
+{
+    if (!ctx->json) {
+        io_printf(&ctx->io, "%s\n", text);
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_object();
+    if (!json_put(line, name, json_string(text))) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+/* ---- Making one ---- */
+
+static int invite_read_wish(struct cli_context *ctx, meshsync_invite *wish)
+{
+    const char *expires = cli_text(&ctx->args, CLI_OPT_EXPIRES);
+    const char *role = cli_text(&ctx->args, CLI_OPT_ROLE);
+    const char *uses = cli_text(&ctx->args, CLI_OPT_USES);
+    *wish = (meshsync_invite){.size = sizeof *wish, .own = cli_given(&ctx->args, CLI_OPT_MINE)};
+    if (expires != NULL) {
+        int code = read_deadline(ctx, "--expires", expires, &wish->expires_ms);
+        if (code != CLI_EXIT_DONE) {
+            return code;
+        }
+    }
+    if (role != NULL) {
+        wish->rights = role_by_name(role);
+        if (wish->rights == 0) {
+            return cli_usage(ctx, "--role takes reader, writer or member, not '%.80s'", role);
+        }
+    }
+    if (uses != NULL && (!parse_u64(uses, UINT32_MAX, &wish->uses) || wish->uses == 0)) {
+        return cli_usage(ctx, "--uses takes a number of devices, not '%.80s'", uses);
+    }
+    return CLI_EXIT_DONE;
+}
+
+/* XORs the ids of this device's invitations into id. */
+static void invite_mix_ids(struct cli_context *ctx, meshsync_space *space, uint8_t *id)
+{
+    uint8_t self[MESHSYNC_NODE_ID_BYTES];
+    meshsync_invite invite = {.size = sizeof invite};
+    const meshsync_status status = meshsync_node_id(ctx->node, self);
+    while (status == MESHSYNC_OK && meshsync_invite_next(space, &invite, NULL) == MESHSYNC_OK) {
+        const bool own = memcmp(invite.inviter, self, sizeof self) == 0;
+        for (size_t i = 0; own && i < sizeof invite.id; i++) {
+            id[i] ^= invite.id[i];
+        }
+    }
+}
+
+/* The library does not return the id of a new invitation: it is the difference between the lists
+ * before and after. If a list could not be read, id matches no invitation. */
+static meshsync_status invite_create(struct cli_context *ctx, meshsync_space *space,
+                                     const meshsync_invite *wish, char *text, uint8_t *id,
+                                     meshsync_error *error)
+{
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Against other clients. */
+    (void)pthread_mutex_lock(&lock);
+    invite_mix_ids(ctx, space, id);
+    const meshsync_status status = meshsync_invite_create(space, wish, text, error);
+    invite_mix_ids(ctx, space, id);
+    (void)pthread_mutex_unlock(&lock);
+    return status;
+}
+
+static int invite_roll_back(struct cli_context *ctx, meshsync_space *space, const uint8_t *id)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    return meshsync_invite_withdraw(space, id, &error) == MESHSYNC_OK
+               ? cli_fail(ctx, MESHSYNC_E_IO,
+                          "the ticket could not be printed, so it was withdrawn")
+               : cli_fail(ctx, MESHSYNC_E_IO,
+                          "the ticket could not be printed and is lost, but its invitation stays "
+                          "open: %s",
+                          error.message);
+}
+
+static int invite_make(struct cli_context *ctx, meshsync_space *space)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_invite wish;
+    int code = invite_read_wish(ctx, &wish);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    char *text = calloc(1, MESHSYNC_TICKET_TEXT_BYTES_MAX);
+    if (text == NULL) {
+        return no_memory(ctx);
+    }
+    uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
+    meshsync_status status = invite_create(ctx, space, &wish, text, id, &error);
+    code = status == MESHSYNC_OK ? invite_print_text(ctx, "ticket", text)
+                                 : cli_error(ctx, status, &error);
+    explicit_bzero(text, MESHSYNC_TICKET_TEXT_BYTES_MAX); /* A secret. */
+    free(text);
+    return code == CLI_EXIT_DONE && !io_deliver(&ctx->io) ? invite_roll_back(ctx, space, id) : code;
+}
+
+/* ---- Listing them ---- */
+
+static void invite_print(struct cli_context *ctx, const meshsync_invite *invite)
+{
+    print_hex(ctx, invite->id, 8);
+    io_printf(&ctx->io, "  %s  %s, made on ", invite->open != 0 ? "open  " : "closed",
+              role_name(invite->rights));
+    print_stamp(ctx, invite->made_ms << 16);
+    io_text(&ctx->io, " by ");
+    print_hex(ctx, invite->inviter, 8);
+    io_printf(&ctx->io, ", let in %" PRIu64, invite->used);
+    if (invite->uses != 0) {
+        io_printf(&ctx->io, " of %" PRIu64, invite->uses);
+    }
+    if (invite->expires_ms != 0) {
+        io_text(&ctx->io, ", until ");
+        print_stamp(ctx, invite->expires_ms << 16);
+    }
+    io_text(&ctx->io, invite->own != 0 ? ", for devices of its maker\n" : "\n");
+}
+
+json_t *invite_json(const meshsync_invite *invite)
+{
+    json_t *line = json_object();
+    bool good =
+        json_put(line, "id", json_of_hex(invite->id, sizeof invite->id)) &&
+        json_put(line, "by", json_of_hex(invite->inviter, sizeof invite->inviter)) &&
+        json_put(line, "made_ms", json_of_u64(invite->made_ms)) &&
+        json_put(line, "expires_ms",
+                 invite->expires_ms != 0 ? json_of_u64(invite->expires_ms) : json_null()) &&
+        json_put(line, "uses", invite->uses != 0 ? json_of_u64(invite->uses) : json_null()) &&
+        json_put(line, "used", json_of_u64(invite->used)) &&
+        json_put(line, "rights", json_of_rights(invite->rights)) &&
+        json_put(line, "mine", json_boolean(invite->own != 0)) &&
+        json_put(line, "open", json_boolean(invite->open != 0));
+    if (!good) {
+        json_decref(line);
+        return NULL;
+    }
+    return line;
+}
+
+static int invite_list(struct cli_context *ctx, meshsync_space *space)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_invite invite = {.size = sizeof invite};
+    meshsync_status status = MESHSYNC_OK;
+    while ((status = meshsync_invite_next(space, &invite, &error)) == MESHSYNC_OK) {
+        if (!ctx->json) {
+            invite_print(ctx, &invite);
+        } else if (!json_line(ctx, invite_json(&invite))) {
+            return no_memory(ctx);
+        }
+    }
+    return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
+/* ---- Withdrawing one ---- */
+
+static int invite_withdraw(struct cli_context *ctx, meshsync_space *space, const char *id)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_invite invite = {.size = sizeof invite};
+    uint8_t found[MESHSYNC_NODE_ID_BYTES];
+    char text[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    meshsync_status status = MESHSYNC_OK;
+    int count = 0;
+    while ((status = meshsync_invite_next(space, &invite, &error)) == MESHSYNC_OK) {
+        meshsync_hex_format(invite.id, sizeof invite.id, text);
+        if (id[0] != '\0' && strncasecmp(text, id, strlen(id)) == 0) {
+            memcpy(found, invite.id, sizeof found);
+            count++;
+        }
+    }
+    if (status != MESHSYNC_E_END) {
+        return cli_error(ctx, status, &error);
+    }
+    if (count != 1) {
+        return cli_fail(ctx, count == 0 ? MESHSYNC_E_NOT_FOUND : MESHSYNC_E_INVALID,
+                        "%d tickets have ids that begin with '%.80s'; --list shows all", count, id);
+    }
+    status = meshsync_invite_withdraw(space, found, &error);
+    meshsync_hex_format(found, sizeof found, text);
+    return status == MESHSYNC_OK ? invite_print_text(ctx, "withdrawn", text)
+                                 : cli_error(ctx, status, &error);
+}
+
+int cmd_space_invite(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    meshsync_space *space = NULL;
+    const char *withdraw = cli_text(&ctx->args, CLI_OPT_WITHDRAW);
+    int code = find_space(ctx, argv[0], &space);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    if (cli_given(&ctx->args, CLI_OPT_INVITES)) {
+        return invite_list(ctx, space);
+    }
+    return withdraw != NULL ? invite_withdraw(ctx, space, withdraw) : invite_make(ctx, space);
+}

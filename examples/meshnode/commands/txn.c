@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <inttypes.h>
+#include <string.h>
+
+#include "commands.h"
+#include "commands/txn_members.h"
+#include "transfer/rows.h"
+
+/* What the lines of a transaction did with --ttl and with their own members. */
+struct txn_tally {
+    meshsync_space *space;
+    bool expires; /* A line wrote a value, which can have a time to live. */
+    bool stays;   /* A line wrote to a counter or set, which cannot. */
+    bool warned;
+    bool warned_of_unknown;
+};
+
+static bool txn_has(const json_t *line, const char *member)
+{
+    const json_t *value = json_object_get(line, member);
+    return value != NULL && !json_is_null(value);
+}
+
+static bool txn_is_set(meshsync_space *space, const json_t *line)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    const char *name = json_string_value(json_object_get(line, "collection"));
+    return meshsync_collection_find(space, name, &info, NULL) == MESHSYNC_OK &&
+           info.type == MESHSYNC_SET;
+}
+
+/* Checks a line that was applied for members that its op does not read. */
+static int txn_check_line(struct cli_context *ctx, const json_t *line, uint64_t number,
+                          struct txn_tally *tally)
+{
+    const char *op = json_string_value(json_object_get(line, "op"));
+    const bool puts = strcmp(op, "put") == 0 || strcmp(op, "mset") == 0;
+    const bool counts = strcmp(op, "incr") == 0;
+    const bool adds = strcmp(op, "add") == 0;
+    const bool element = adds || strcmp(op, "remove") == 0;
+    const char *wrong = NULL;
+    tally->expires = tally->expires || puts;
+    tally->stays = tally->stays || counts || adds;
+    if ((counts || adds) && txn_has(line, "due_ms")) {
+        wrong = "counters and sets do not expire: omit due_ms";
+    } else if (counts && txn_has(line, "value") && !txn_has(line, "delta") &&
+               json_integer_value(json_object_get(line, "value")) != 1) {
+        wrong = "incr takes its amount as delta, not as value";
+    } else if (element && json_array_size(json_object_get(line, "field")) +
+                                  json_string_length(json_object_get(line, "field")) >
+                              0) {
+        wrong = "a set has no fields: omit field, and give the element as value";
+    } else if (strcmp(op, "del") == 0 && txn_has(line, "value") && !txn_has(line, "field") &&
+               txn_is_set(tally->space, line)) {
+        wrong = "del would delete the whole set: omit value, or use remove for one element";
+    }
+    if (wrong != NULL) {
+        return cli_fail(ctx, MESHSYNC_E_INVALID, "line %" PRIu64 ": %s; nothing was written",
+                        number, wrong);
+    }
+    const char *unread = !puts && txn_has(line, "due_ms")    ? "due_ms"
+                         : !counts && txn_has(line, "delta") ? "delta"
+                         : counts && txn_has(line, "value")  ? "value"
+                                                             : NULL;
+    if (unread != NULL && !tally->warned) {
+        tally->warned = true;
+        cli_warn(ctx, "line %" PRIu64 ": %s has no effect on %s", number, unread, op);
+    }
+    return CLI_EXIT_DONE;
+}
+
+/* Refuses an unknown member that looks like an instruction, and warns once about any other. */
+static int txn_check_members(struct cli_context *ctx, json_t *line, uint64_t number,
+                             struct txn_tally *tally)
+{
+    const char *op = json_string_value(json_object_get(line, "op"));
+    const char *name = NULL;
+    json_t *value = NULL;
+    json_object_foreach(line, name, value)
+    {
+        if (txn_member_is_known(line, op, name)) {
+            continue;
+        }
+        /* null asks for nothing, and neither does "if_absent":false. */
+        const bool unset =
+            json_is_null(value) ||
+            (json_is_false(value) && (strcmp(name, "if_absent") == 0 || strcmp(name, "mass") == 0));
+        const char *remedy = unset ? NULL : txn_member_remedy(op, name);
+        if (remedy != NULL) {
+            return cli_fail(ctx, MESHSYNC_E_INVALID,
+                            "line %" PRIu64
+                            ": \"%.64s\" is not a member of %s: %s; nothing was written",
+                            number, name, op, remedy);
+        }
+        if (!tally->warned_of_unknown) {
+            tally->warned_of_unknown = true;
+            cli_warn(ctx, "line %" PRIu64 ": \"%.64s\" and any other unknown members are ignored",
+                     number, name);
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
+static int txn_check_ttl(struct cli_context *ctx, uint64_t ttl_ms, const struct txn_tally *tally)
+{
+    const bool limited = ttl_ms != 0 && ttl_ms != MESHSYNC_TTL_NONE;
+    if (limited && tally->stays && !tally->expires) {
+        return cli_usage(ctx, "counters and sets do not expire: omit --ttl; nothing was written");
+    }
+    if ((limited && tally->stays) || (ttl_ms != 0 && !tally->expires)) {
+        cli_warn(ctx, "--ttl has an effect only on put and mset lines");
+    }
+    return CLI_EXIT_DONE;
+}
+
+/* Reads all lines into the transaction; nothing is committed here. */
+static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_space *space,
+                    meshsync_txn *txn, uint64_t *ops_count)
+{
+    struct line_reader reader;
+    char *line = NULL;
+    size_t len = 0;
+    const char *wrong = NULL;
+    uint64_t ttl_ms = 0;
+    int code = read_ttl(ctx, &ttl_ms);
+    int got = 0;
+    struct txn_tally tally = {.space = space};
+    line_reader_init(&reader, &ctx->io, encoding);
+    while (code == CLI_EXIT_DONE && (got = line_reader_next(&reader, &line, &len, &wrong)) > 0) {
+        if (strspn(line, " \t") == len) {
+            continue;
+        }
+        struct json_wrong parse_error;
+        struct row_error error = {.status = MESHSYNC_OK};
+        json_t *json = json_read(line, len, &parse_error);
+        if (json == NULL) {
+            code = cli_fail(ctx, MESHSYNC_E_INVALID,
+                            "line %" PRIu64 ": no valid JSON: %s; nothing was written",
+                            reader.number, parse_error.words);
+        } else if (!row_apply_op(txn, ttl_ms, json, &error)) {
+            code = cli_fail(ctx, error.status, "line %" PRIu64 ": %s; nothing was written",
+                            reader.number, error.words);
+        } else {
+            code = txn_check_members(ctx, json, reader.number, &tally);
+            code = code == CLI_EXIT_DONE ? txn_check_line(ctx, json, reader.number, &tally) : code;
+        }
+        json_decref(json);
+        *ops_count += 1;
+    }
+    if (code == CLI_EXIT_DONE && got < 0) {
+        code = cli_fail(ctx, MESHSYNC_E_INVALID, "line %" PRIu64 ": %s; nothing was written",
+                        reader.number, wrong);
+    }
+    line_reader_fini(&reader);
+    return code == CLI_EXIT_DONE ? txn_check_ttl(ctx, ttl_ms, &tally) : code;
+}
+
+static int txn_answer(struct cli_context *ctx, const meshsync_token *token, uint64_t ops_count)
+{
+    if (!ctx->json) {
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_object();
+    if (!json_put(line, "version", json_of_token(token)) ||
+        !json_put(line, "ops", json_of_u64(ops_count))) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+int cmd_txn(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    struct write_ack ack;
+    meshsync_space *space = NULL;
+    meshsync_txn *txn = NULL;
+    meshsync_token token = {.len = 0};
+    uint64_t ops_count = 0;
+    const char *encoding = NULL;
+    int code = read_encoding(ctx, &encoding);
+    if (code == CLI_EXIT_DONE) {
+        code = read_ack(ctx, &ack);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = find_space(ctx, argv[0], &space);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_status status = meshsync_txn_begin(space, &txn, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    code = write_lineage(ctx, txn);
+    if (code == CLI_EXIT_DONE) {
+        code = txn_read(ctx, encoding, space, txn, &ops_count);
+    }
+    if (code == CLI_EXIT_DONE && !io_alive(&ctx->io)) {
+        code = cli_fail(ctx, MESHSYNC_E_CANCELLED, "stopped; nothing was written");
+    }
+    if (code != CLI_EXIT_DONE) {
+        meshsync_txn_abort(txn);
+        return code;
+    }
+    code = commit_only(ctx, txn, &ack, &token);
+    if (code == CLI_EXIT_DONE) {
+        code = await_peers(ctx, space, &ack, &token);
+    }
+    return code == CLI_EXIT_DONE ? txn_answer(ctx, &token, ops_count) : code;
+}

@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "transfer/cells.h"
+
+#include <math.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* What spreadsheets write for true and false, by their language, and what people do. */
+static const char *const cell_bools[][2] = {
+    {"true", "false"},       {"1", "0"},          {"yes", "no"},
+    {"WAHR", "FALSCH"},      {"VRAI", "FAUX"},    {"VERDADERO", "FALSO"},
+    {"VERDADEIRO", "FALSO"}, {"VERO", "FALSO"},   {"WAAR", "ONWAAR"},
+    {"SANT", "FALSKT"},      {"SAND", "FALSK"},   {"SANN", "USANN"},
+    {"TOSI", "EPÄTOSI"},     {"PRAWDA", "FAŁSZ"}, {"PRAVDA", "NEPRAVDA"},
+    {"IGAZ", "HAMIS"},       {"DOĞRU", "YANLIŞ"}, {"ИСТИНА", "ЛОЖЬ"},
+};
+
+/* Characters that mean the same as one of ASCII when they stand in a number or around a cell. */
+static const struct {
+    const char *text;
+    char plain;
+} cell_likes[] = {
+    {"\ufeff", ' '}, {"\u00a0", ' '}, {"\u202f", ' '},
+    {"\u2009", ' '}, {"\u2212", '-'}, {"\u2019", '\''},
+};
+
+/* Length of what stands for the character plain at the front, 0: something else does. */
+static size_t cell_like(const char *text, size_t len, char *plain)
+{
+    if (len > 0 && (uint8_t)text[0] < 0x80) {
+        *plain = text[0];
+        return 1;
+    }
+    for (size_t i = 0; i < sizeof cell_likes / sizeof cell_likes[0]; i++) {
+        size_t like = strlen(cell_likes[i].text);
+        if (len >= like && memcmp(text, cell_likes[i].text, like) == 0) {
+            *plain = cell_likes[i].plain;
+            return like;
+        }
+    }
+    *plain = len > 0 ? text[0] : '\0';
+    return 0;
+}
+
+/* Of one space at the front, 0: there is none. */
+static size_t cell_space(const char *text, size_t len)
+{
+    char plain = '\0';
+    size_t step = cell_like(text, len, &plain);
+    return plain == ' ' || plain == '\t' ? step : 0;
+}
+
+size_t cell_trim(const char **text, size_t len)
+{
+    size_t step = 0;
+    while ((step = cell_space(*text, len)) > 0) {
+        *text += step;
+        len -= step;
+    }
+    size_t end = 0; /* Of the last character that is no space. */
+    for (size_t i = 0; i<len; i += step> 0 ? step : 1) {
+        step = cell_space(*text + i, len - i);
+        end = step > 0 ? end : i + 1;
+    }
+    return end;
+}
+
+bool cell_is(const char *text, size_t len, const char *word)
+{
+    len = cell_trim(&text, len);
+    return strlen(word) == len && (len == 0 || strncasecmp(text, word, len) == 0);
+}
+
+const char *cell_show(const char *text, size_t len, char shown[CELL_SHOWN_BYTES])
+{
+    size_t count = len < CELL_SHOWN_BYTES - 1 ? len : CELL_SHOWN_BYTES - 1;
+    while (count > 0 && count < len && ((uint8_t)text[count] & 0xc0) == 0x80) {
+        count--; /* No character is cut in two. */
+    }
+    for (size_t i = 0; i < count; i++) {
+        shown[i] = (uint8_t)text[i] < ' ' || text[i] == 0x7f ? '?' : text[i];
+    }
+    shown[count] = '\0';
+    return shown;
+}
+
+void cell_list(char *list, size_t list_size, const char *text, size_t len)
+{
+    static const char more[] = ", ...";
+    char shown[CELL_SHOWN_BYTES];
+    size_t at = strlen(list);
+    if (at + CELL_SHOWN_BYTES + 2 * sizeof more < list_size) {
+        (void)snprintf(list + at, list_size - at, "%s'%s'", at > 0 ? ", " : "",
+                       cell_show(text, len, shown));
+    } else if (at < sizeof more || strcmp(list + at + 1 - sizeof more, more) != 0) {
+        (void)snprintf(list + at, list_size - at, "%s", more);
+    }
+}
+
+bool cell_is_sum(const char *text, size_t len)
+{
+    static const char *const words[] = {"total",  "totals", "grand total", "sum",    "summe",
+                                        "gesamt", "somme",  "suma",        "totale", "totaal"};
+    len = cell_trim(&text, len);
+    len -= len > 0 && text[len - 1] == ':' ? 1 : 0;
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (cell_is(text, len, words[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool cell_refuse(char words[CELL_WORDS_BYTES], const char *text, size_t len, const char *why)
+{
+    char shown[CELL_SHOWN_BYTES];
+    (void)snprintf(words, CELL_WORDS_BYTES, "the value '%s' %s", cell_show(text, len, shown), why);
+    return false;
+}
+
+bool cell_bool(const char *text, size_t len, bool *value, char words[CELL_WORDS_BYTES])
+{
+    for (size_t i = 0; i < sizeof cell_bools / sizeof cell_bools[0]; i++) {
+        for (int k = 0; k < 2; k++) {
+            if (cell_is(text, len, cell_bools[i][k])) {
+                *value = k == 0;
+                return true;
+            }
+        }
+    }
+    return cell_refuse(words, text, len, "is neither true nor false");
+}
+
+/* ---- Numbers ---- */
+
+enum number_form { NUMBER_GOOD, NUMBER_NONE, NUMBER_UNCLEAR };
+
+/* The text with ASCII alone; false: it is too long, or has something that no number has. */
+static bool number_plain(const char *text, size_t len, char plain[CELL_NUMBER_BYTES_MAX])
+{
+    size_t count = 0;
+    len = cell_trim(&text, len);
+    while (len > 0) {
+        size_t step = cell_like(text, len, &plain[count]);
+        if (step == 0 || plain[count] == '\0' ||
+            strchr("0123456789+-.,' eE", plain[count]) == NULL ||
+            ++count == CELL_NUMBER_BYTES_MAX) {
+            return false;
+        }
+        text += step;
+        len -= step;
+    }
+    plain[count] = '\0';
+    return count > 0;
+}
+
+static size_t number_count(const char *text, size_t len, char wanted)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < len; i++) {
+        count += text[i] == wanted ? 1 : 0;
+    }
+    return count;
+}
+
+/* Are the digits grouped by threes, by one mark? Moves them together. *len: of the text. */
+static bool number_ungroup(char *digits, size_t *len)
+{
+    size_t count = 0;
+    size_t group = 0;
+    char mark = '\0';
+    for (size_t i = 0; i < *len; i++) {
+        if (digits[i] >= '0' && digits[i] <= '9') {
+            digits[count++] = digits[i];
+            group++;
+            continue;
+        }
+        bool good = mark == '\0' ? group >= 1 && group <= 3 : digits[i] == mark && group == 3;
+        if (!good || strchr(".,' ", digits[i]) == NULL) {
+            return false;
+        }
+        mark = digits[i];
+        group = 0;
+    }
+    *len = count;
+    return mark == '\0' || group == 3;
+}
+
+/* Which mark is the decimal one in the digits before an exponent? *decimal 0: none. */
+static enum number_form number_decimal(const char *digits, size_t len,
+                                       const struct cell_style *style, char *decimal)
+{
+    size_t points = number_count(digits, len, '.');
+    size_t commas = number_count(digits, len, ',');
+    *decimal = style->decimal;
+    if (style->decimal != '\0' || points + commas == 0) {
+        return NUMBER_GOOD;
+    }
+    if (points > 0 && commas > 0) {
+        for (size_t i = 0; i < len; i++) { /* The last of them. */
+            *decimal = digits[i] == '.' || digits[i] == ',' ? digits[i] : *decimal;
+        }
+        return NUMBER_GOOD;
+    }
+    char mark = points > 0 ? '.' : ',';
+    if (points + commas > 1) {
+        return NUMBER_GOOD; /* A number has one decimal mark: these are between thousands. */
+    }
+    *decimal = mark;
+    /* Where commas separate the fields, a bare point is as 'export' writes it. */
+    size_t before = (size_t)((const char *)memchr(digits, mark, len) - digits);
+    bool thousands = before >= 1 && before <= 3 && digits[0] != '0' && len - before == 4 &&
+                     digits[len] == '\0'; /* No exponent. */
+    return thousands && !(mark == '.' && style->separator == ',') ? NUMBER_UNCLEAR : NUMBER_GOOD;
+}
+
+static enum number_form number_read(const char *text, size_t len, const struct cell_style *style,
+                                    char number[CELL_NUMBER_BYTES_MAX])
+{
+    char plain[CELL_NUMBER_BYTES_MAX] = {0};
+    char decimal = '\0';
+    if (!number_plain(text, len, plain)) {
+        return NUMBER_NONE;
+    }
+    char *digits = plain + (plain[0] == '-' || plain[0] == '+' ? 1 : 0);
+    size_t digits_len = strcspn(digits, "eE");
+    const char *exponent = digits + digits_len;
+    char *end = NULL;
+    enum number_form form = number_decimal(digits, digits_len, style, &decimal);
+    if (form != NUMBER_GOOD) {
+        return form;
+    }
+    const char *point = decimal != '\0' ? memchr(digits, decimal, digits_len) : NULL;
+    size_t whole = point != NULL ? (size_t)(point - digits) : digits_len;
+    size_t fraction = point != NULL ? digits_len - whole - 1 : 0;
+    size_t kept = whole;
+    bool good = number_ungroup(digits, &kept) && kept + fraction > 0 &&
+                (fraction == 0 || strspn(point + 1, "0123456789") == fraction);
+    if (*exponent != '\0') {
+        (void)strtol(exponent + 1, &end, 10);
+        good = good && exponent[1] != ' ' && end != exponent + 1 && *end == '\0';
+    }
+    (void)snprintf(number, CELL_NUMBER_BYTES_MAX, "%s%.*s%s%.*s%s", plain[0] == '-' ? "-" : "",
+                   (int)kept, digits, fraction > 0 ? "." : "", (int)fraction,
+                   point != NULL ? point + 1 : "", exponent);
+    return good ? NUMBER_GOOD : NUMBER_NONE;
+}
+
+static bool number_refuse(enum number_form form, const char *text, size_t len,
+                          char words[CELL_WORDS_BYTES])
+{
+    return cell_refuse(words, text, len,
+                       form == NUMBER_UNCLEAR
+                           ? "may have thousands or decimals: --decimal . or --decimal , says which"
+                           : "is no number");
+}
+
+bool cell_float(const char *text, size_t len, const struct cell_style *style,
+                char number[CELL_NUMBER_BYTES_MAX], char words[CELL_WORDS_BYTES])
+{
+    static const char *const others[] = {"nan", "inf", "-inf"};
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        if (cell_is(text, len, others[i])) {
+            (void)snprintf(number, CELL_NUMBER_BYTES_MAX, "%s", others[i]);
+            return true;
+        }
+    }
+    enum number_form form = number_read(text, len, style, number);
+    return form == NUMBER_GOOD || number_refuse(form, text, len, words);
+}
+
+bool cell_int(const char *text, size_t len, const struct cell_style *style,
+              char number[CELL_NUMBER_BYTES_MAX], char words[CELL_WORDS_BYTES])
+{
+    enum number_form form = number_read(text, len, style, number);
+    if (form != NUMBER_GOOD) {
+        return number_refuse(form, text, len, words);
+    }
+    char *point = strpbrk(number, ".eE");
+    if (point == NULL) {
+        return true;
+    }
+    /* 42.0 is 42. Spreadsheets shorten long numbers to 1.23457E+11, which lost digits. */
+    double value = strtod(number, NULL);
+    bool short_enough = fabs(value) < 1e11;
+    if (short_enough && value == floor(value)) {
+        (void)snprintf(number, CELL_NUMBER_BYTES_MAX, "%.0f", value);
+        return true;
+    }
+    return cell_refuse(words, text, len,
+                       short_enough ? "is no whole number"
+                                    : "was shortened by a spreadsheet: write all its digits");
+}

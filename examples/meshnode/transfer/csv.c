@@ -1,0 +1,231 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Comma-separated values as RFC 4180 has them, and as others write them. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "transfer/input_budget.h"
+#include "transfer/inputs.h"
+
+const char csv_too_wide[] = "the record has more than 524,288 fields, which is the limit";
+static const char csv_too_long[] = "the field is longer than 32 MiB, or memory ran out";
+
+void csv_reader_init(struct csv_reader *reader, struct byte_reader *in, char separator)
+{
+    *reader = (struct csv_reader){.in = in, .separator = separator};
+}
+
+void csv_reader_fini(struct csv_reader *reader)
+{
+    for (size_t i = 0; i < reader->fields_cap; i++) {
+        text_fini(&reader->fields[i]);
+    }
+    held_free(reader->fields, reader->fields_cap * sizeof *reader->fields);
+    reader->fields = NULL;
+}
+
+/* The next field of the record, empty; NULL: no memory. */
+static struct text *csv_field(struct csv_reader *reader)
+{
+    if (reader->fields_count == reader->fields_cap) {
+        size_t cap = reader->fields_cap == 0 ? 16 : reader->fields_cap * 2;
+        struct text *fields =
+            held_resize(reader->fields, reader->fields_cap * sizeof *fields, cap * sizeof *fields);
+        if (fields == NULL) {
+            return NULL;
+        }
+        memset(fields + reader->fields_cap, 0, (cap - reader->fields_cap) * sizeof *fields);
+        reader->fields = fields;
+        reader->fields_cap = cap;
+    }
+    struct text *field = &reader->fields[reader->fields_count++];
+    field->len = 0;
+    if (field->data != NULL) {
+        field->data[0] = '\0';
+    }
+    return field;
+}
+
+static bool csv_at_end(const struct csv_reader *reader, int byte)
+{
+    return byte == (uint8_t)reader->separator || byte == '\n' || byte == '\r' || byte == BYTES_END;
+}
+
+/* Appends the input up to the end of the field, quotes included. */
+static const char *csv_rest(struct csv_reader *reader, struct text *field)
+{
+    while (!csv_at_end(reader, byte_peek(reader->in))) {
+        if (!text_push(field, (char)byte_take(reader->in))) {
+            return csv_too_long;
+        }
+    }
+    return NULL;
+}
+
+/* Appends a quoted text as it is written, from its opening quote to its closing one. *plain: it has
+ * no separator or line break. */
+static const char *csv_quoted(struct csv_reader *reader, struct text *field, bool *plain)
+{
+    bool open = false;
+    do {
+        const int byte = byte_take(reader->in);
+        if (byte == BYTES_END) {
+            return "the file ends inside a quoted field; if quotes are ordinary text, add --quote "
+                   "none";
+        }
+        if (!text_push(field, (char)byte)) {
+            return csv_too_long;
+        }
+        open = open != (byte == '"');
+        reader->multiline = reader->multiline || byte == '\n' || byte == '\r';
+        *plain = *plain && !csv_at_end(reader, byte);
+    } while (open || byte_peek(reader->in) == '"');
+    return NULL;
+}
+
+/* Keeps the text between the quotes at these offsets, with one quote for each pair. */
+static void csv_unquote(struct text *field, size_t opening, size_t closing)
+{
+    field->len = 0;
+    for (size_t i = opening + 1; i < closing; i++) {
+        field->data[field->len++] = field->data[i];
+        i += field->data[i] == '"' ? 1 : 0;
+    }
+    field->data[field->len] = '\0';
+}
+
+static const char *csv_read_field(struct csv_reader *reader, struct text *field)
+{
+    while (byte_peek(reader->in) == ' ' && reader->separator != ' ') {
+        if (!text_push(field, (char)byte_take(reader->in))) {
+            return csv_too_long;
+        }
+    }
+    if (reader->literal || byte_peek(reader->in) != '"') {
+        return csv_rest(reader, field);
+    }
+    const size_t opening = field->len;
+    bool plain = true;
+    const char *wrong = csv_quoted(reader, field, &plain);
+    const size_t end = field->len;
+    wrong = wrong != NULL ? wrong : csv_rest(reader, field);
+    if (wrong != NULL) {
+        return wrong;
+    }
+    if (end + strspn(field->data + end, " ") == field->len) {
+        csv_unquote(field, opening, end - 1);
+        return NULL;
+    }
+    /* An unquoted field may start with a quotation: "Big" screen. If it also ends with a quote, it
+     * may be a badly quoted one instead, except between tabs, where most writers never quote. */
+    return plain && (reader->separator == '\t' || field->data[field->len - 1] != '"')
+               ? NULL
+               : "text follows a closing quote; write a quote inside a quoted field as \"\", or "
+                 "add --quote none if quotes are ordinary text";
+}
+
+static int csv_record(struct csv_reader *reader, const char **wrong)
+{
+    reader->fields_count = 0;
+    reader->multiline = false;
+    for (;;) {
+        if (reader->fields_count == CSV_FIELDS_MAX) {
+            *wrong = csv_too_wide;
+            return -1;
+        }
+        struct text *field = csv_field(reader);
+        if (field == NULL) {
+            *wrong = HELD_WORDS;
+            return -1;
+        }
+        if (reader->spaced && reader->fields_count > 1 && byte_peek(reader->in) == ' ') {
+            (void)byte_take(reader->in);
+        }
+        *wrong = csv_read_field(reader, field);
+        if (*wrong == NULL && byte_peek(reader->in) == BYTES_END) {
+            *wrong = byte_wrong(reader->in);
+            return *wrong == NULL ? 1 : -1;
+        }
+        if (*wrong != NULL) {
+            *wrong = byte_wrong(reader->in) != NULL ? byte_wrong(reader->in) : *wrong;
+            return -1;
+        }
+        if (byte_peek(reader->in) != (uint8_t)reader->separator) {
+            byte_skip_line(reader->in);
+            return 1;
+        }
+        (void)byte_take(reader->in);
+    }
+}
+
+bool csv_at_comment(const struct csv_reader *reader)
+{
+    for (size_t i = 0; reader->comments != NULL && reader->comments[i] != NULL; i++) {
+        if (byte_starts(reader->in, reader->comments[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int csv_reader_next(struct csv_reader *reader, const char **wrong)
+{
+    *wrong = NULL;
+    while (byte_peek(reader->in) == '\n' || byte_peek(reader->in) == '\r' ||
+           csv_at_comment(reader)) {
+        byte_skip_line(reader->in);
+    }
+    reader->line = reader->in->line;
+    if (byte_peek(reader->in) != BYTES_END) {
+        return csv_record(reader, wrong);
+    }
+    *wrong = byte_wrong(reader->in);
+    return *wrong == NULL ? 0 : -1;
+}
+
+bool csv_blank(const struct csv_reader *reader, size_t from)
+{
+    for (size_t i = from; i < reader->fields_count; i++) {
+        if (reader->fields[i].len > 0 &&
+            !cell_is(reader->fields[i].data, reader->fields[i].len, "")) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool csv_pad(struct csv_reader *reader, size_t count)
+{
+    while (reader->fields_count < count) {
+        if (csv_field(reader) == NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void csv_write_quoted(struct io *io, const char *data, size_t len)
+{
+    size_t from = 0;
+    io_text(io, "\"");
+    for (size_t i = 0; i < len; i++) {
+        if (data[i] == '"') {
+            io_out(io, data + from, i + 1 - from);
+            from = i; /* The quote is written again. */
+        }
+    }
+    io_out(io, data + from, len - from);
+    io_text(io, "\"");
+}
+
+void csv_write_field(struct io *io, const char *data, size_t len, char separator)
+{
+    bool quoted = len == 0 || data[0] == ' ' || data[len - 1] == ' ';
+    for (size_t i = 0; i < len && !quoted; i++) {
+        quoted = data[i] == separator || data[i] == '"' || data[i] == '\n' || data[i] == '\r';
+    }
+    if (quoted) {
+        csv_write_quoted(io, data, len);
+    } else {
+        io_out(io, data, len);
+    }
+}

@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "transfer/duplicates.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    SEEN_HASHES_MIN = 256,
+    SEEN_FILTER_BITS = 1 << 21, /* Tells most places apart up to half a million. */
+    SEEN_FILTER_PROBES = 3
+};
+
+void seen_init(struct seen *seen, meshsync_space *space, const char *collection)
+{
+    *seen = (struct seen){.space = space, .collection = collection};
+}
+
+void seen_fini(struct seen *seen)
+{
+    free(seen->hashes);
+    free(seen->filter);
+    free(seen->lsns);
+    seen->lsns = NULL;
+    seen->hashes = NULL;
+    seen->filter = NULL;
+}
+
+/* Each part with its length before it, so that numbers as keys are in order, too. */
+static size_t seen_place(const meshsync_path *path, uint8_t place[SEEN_PLACE_BYTES_MAX])
+{
+    size_t len = 0;
+    for (size_t i = 0; i < path->parts_count; i++) {
+        const meshsync_bytes part = path->parts[i];
+        if (len + 2 + part.len > SEEN_PLACE_BYTES_MAX) {
+            break; /* No such path could be put. */
+        }
+        place[len++] = (uint8_t)(part.len >> 8);
+        place[len++] = (uint8_t)part.len;
+        if (part.len > 0) {
+            memcpy(place + len, part.data, part.len);
+        }
+        len += part.len;
+    }
+    return len;
+}
+
+/* FNV-1a, mixed; never 0. */
+static uint64_t seen_hash(const uint8_t *place, size_t len)
+{
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+    for (size_t i = 0; i < len; i++) {
+        hash = (hash ^ place[i]) * UINT64_C(0x100000001b3);
+    }
+    hash ^= hash >> 32;
+    return hash != 0 ? hash : 1;
+}
+
+/* Where the hash is, or has its place. */
+static uint64_t *seen_slot(uint64_t *hashes, size_t cap, uint64_t hash)
+{
+    size_t at = (size_t)hash & (cap - 1);
+    while (hashes[at] != 0 && hashes[at] != hash) {
+        at = (at + 1) & (cap - 1);
+    }
+    return &hashes[at];
+}
+
+static bool seen_grow(struct seen *seen)
+{
+    size_t cap = seen->cap == 0 ? SEEN_HASHES_MIN : seen->cap * 2;
+    uint64_t *hashes = calloc(cap, sizeof *hashes);
+    if (hashes == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < seen->cap; i++) {
+        if (seen->hashes[i] != 0) {
+            *seen_slot(hashes, cap, seen->hashes[i]) = seen->hashes[i];
+        }
+    }
+    free(seen->hashes);
+    seen->hashes = hashes;
+    seen->cap = cap;
+    return true;
+}
+
+/* The word of the filter that has the hash's index-th bit, and that bit. */
+static uint64_t *seen_bit(const struct seen *seen, uint64_t hash, int index, uint64_t *bit)
+{
+    uint64_t at = (hash >> (21 * index)) % SEEN_FILTER_BITS;
+    *bit = UINT64_C(1) << (at % 64);
+    return &seen->filter[at / 64];
+}
+
+/* False: it is surely not committed. */
+static bool seen_maybe(const struct seen *seen, uint64_t hash)
+{
+    bool maybe = seen->lsns_count > 0;
+    for (int i = 0; i < SEEN_FILTER_PROBES && maybe && seen->filter != NULL; i++) {
+        uint64_t bit = 0;
+        maybe = (*seen_bit(seen, hash, i, &bit) & bit) != 0;
+    }
+    return maybe;
+}
+
+static int seen_order(const void *a, const void *b)
+{
+    uint64_t left = *(const uint64_t *)a;
+    uint64_t right = *(const uint64_t *)b;
+    return (left > right) - (left < right);
+}
+
+/* Did a change of the import write what lives there? With lsn: which change did? */
+static meshsync_status seen_in_store(const struct seen *seen, const meshsync_path *path,
+                                     bool *before, uint64_t *lsn, meshsync_error *error)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    meshsync_sibling sibling;
+    meshsync_status status = meshsync_snapshot_open(seen->space, &snapshot, error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_get(snapshot, seen->collection, path, &entry, error);
+    }
+    for (uint32_t i = 0; status == MESHSYNC_OK && !*before; i++) {
+        status = meshsync_sibling_at(snapshot, i, &sibling, error);
+        if (status == MESHSYNC_OK) {
+            *lsn = sibling.lsn;
+            *before = seen->lsns_count > 0 &&
+                      bsearch(lsn, seen->lsns, seen->lsns_count, sizeof *lsn, seen_order) != NULL;
+        }
+    }
+    meshsync_snapshot_close(snapshot);
+    bool nothing = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_END;
+    return nothing ? MESHSYNC_OK : status;
+}
+
+/* A value of the import at a place above this one would make way for it. */
+static meshsync_status seen_above(struct seen *seen, const meshsync_path *path, bool *before,
+                                  meshsync_error *error)
+{
+    uint8_t place[SEEN_PLACE_BYTES_MAX];
+    meshsync_status status = MESHSYNC_OK;
+    uint64_t lsn = 0;
+    for (size_t count = 2; count < path->parts_count && status == MESHSYNC_OK && !*before;
+         count++) {
+        const meshsync_path above = {path->parts, count};
+        uint64_t hash = seen_hash(place, seen_place(&above, place));
+        *before = *seen_slot(seen->hashes, seen->cap, hash) != 0;
+        if (!*before && seen_maybe(seen, hash)) {
+            status = seen_in_store(seen, &above, before, &lsn, error);
+        }
+    }
+    return status;
+}
+
+meshsync_status seen_add(struct seen *seen, const meshsync_path *path, bool *before,
+                         meshsync_error *error)
+{
+    uint8_t place[SEEN_PLACE_BYTES_MAX];
+    size_t len = seen_place(path, place);
+    uint64_t hash = seen_hash(place, len);
+    *before = false;
+    if (2 * (seen->count + 1) > seen->cap && !seen_grow(seen)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    uint64_t *slot = seen_slot(seen->hashes, seen->cap, hash);
+    size_t shorter = len < seen->highest_len ? len : seen->highest_len;
+    int order = memcmp(place, seen->highest, shorter);
+    meshsync_status status = MESHSYNC_OK;
+    uint64_t lsn = 0;
+    memcpy(seen->last, place, len);
+    seen->last_len = len;
+    if (order > 0 || (order == 0 && len > seen->highest_len)) {
+        memcpy(seen->highest, place, len);
+        seen->highest_len = len;
+    } else if (*slot != 0) {
+        *before = true;
+    } else if (seen_maybe(seen, hash)) {
+        status = seen_in_store(seen, path, before, &lsn, error);
+    }
+    if (status == MESHSYNC_OK && !*before) {
+        status = seen_above(seen, path, before, error);
+    }
+    seen->count += *slot == 0 ? 1 : 0;
+    *slot = hash;
+    return status;
+}
+
+/* The change that wrote the last place: the newest there, for it took the place of all others. */
+static meshsync_status seen_change(const struct seen *seen, uint64_t *lsn, meshsync_error *error)
+{
+    meshsync_bytes parts[MESHSYNC_PATH_PARTS_MAX];
+    meshsync_path path = {parts, 0};
+    bool before = false;
+    for (size_t at = 0; at < seen->last_len; path.parts_count++) {
+        size_t len = (size_t)seen->last[at] << 8 | seen->last[at + 1];
+        parts[path.parts_count] = (meshsync_bytes){seen->last + at + 2, len};
+        at += 2 + len;
+    }
+    return seen_in_store(seen, &path, &before, lsn, error);
+}
+
+meshsync_status seen_commit(struct seen *seen, meshsync_error *error)
+{
+    uint64_t lsn = 0;
+    meshsync_status status = seen->count > 0 ? seen_change(seen, &lsn, error) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || lsn == 0) {
+        return status; /* Nothing was put, or another command removed it at once. */
+    }
+    if (seen->lsns_count == seen->lsns_cap) {
+        size_t cap = seen->lsns_cap == 0 ? 64 : seen->lsns_cap * 2;
+        uint64_t *lsns = realloc(seen->lsns, cap * sizeof *lsns);
+        if (lsns == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        seen->lsns = lsns;
+        seen->lsns_cap = cap;
+    }
+    if (seen->filter == NULL && seen->lsns_count == 0) {
+        seen->filter = calloc(SEEN_FILTER_BITS / 64, sizeof *seen->filter);
+    }
+    seen->lsns[seen->lsns_count++] = lsn;
+    for (size_t i = 0; i < seen->cap; i++) {
+        for (int k = 0; k < SEEN_FILTER_PROBES && seen->filter != NULL && seen->hashes[i] != 0;
+             k++) {
+            uint64_t bit = 0;
+            uint64_t *word = seen_bit(seen, seen->hashes[i], k, &bit);
+            *word |= bit;
+        }
+        seen->hashes[i] = 0;
+    }
+    seen->count = 0;
+    return MESHSYNC_OK;
+}

@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "transfer/encoding.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "values/values.h"
+
+/* Longest character of any encoding, with what switches between its parts. */
+enum { SOURCE_CHARACTER_BYTES_MAX = 8 };
+
+/* What a file begins with. The longer mark stands before the one that it begins with. */
+static const struct {
+    uint8_t bytes[4];
+    size_t len;
+    const char *encoding; /* NULL: UTF-8. */
+} source_marks[] = {
+    {{0xef, 0xbb, 0xbf}, 3, NULL},       {{0xff, 0xfe, 0, 0}, 4, "UTF-32LE"},
+    {{0, 0, 0xfe, 0xff}, 4, "UTF-32BE"}, {{0xff, 0xfe}, 2, "UTF-16LE"},
+    {{0xfe, 0xff}, 2, "UTF-16BE"},
+};
+
+/* Files that hold a table or JSON, but not as text. */
+static const struct {
+    uint8_t bytes[4];
+    size_t len;
+    const char *words;
+} source_others[] = {
+    {{'P', 'K', 3, 4},
+     4,
+     "this is no text but a ZIP archive, as .xlsx and .ods files are: save the "
+     "table as CSV, or unpack the archive"},
+    {{0xd0, 0xcf, 0x11, 0xe0}, 4, "this is no text but an old Excel file: save the table as CSV"},
+    {{0x1f, 0x8b}, 2, "this is no text but compressed by gzip: unpack it with 'gunzip -c'"},
+    {{0x28, 0xb5, 0x2f, 0xfd}, 4, "this is no text but compressed by zstd: unpack it first"},
+};
+
+void source_init(struct source *source, struct io *io, const char *encoding)
+{
+    *source = (struct source){.io = io, .encoding = encoding};
+}
+
+void source_fini(struct source *source)
+{
+    if (source->converts) {
+        (void)iconv_close(source->converter);
+        source->converts = false;
+    }
+    free(source->raw);
+    source->raw = NULL;
+}
+
+/* A name goes to the C library only when it is one: "//" would choose another way to convert. */
+static bool source_open(const char *encoding, iconv_t *converter)
+{
+    if (encoding[0] == '\0' || strchr(encoding, '/') != NULL) {
+        return false;
+    }
+    *converter = iconv_open("UTF-8", encoding);
+    return *converter != (iconv_t)-1;
+}
+
+bool source_knows(const char *encoding)
+{
+    iconv_t converter;
+    if (!source_open(encoding, &converter)) {
+        return false;
+    }
+    (void)iconv_close(converter);
+    return true;
+}
+
+static void source_fill(struct source *source)
+{
+    size_t left = source->raw_len - source->raw_at;
+    memmove(source->raw, source->raw + source->raw_at, left);
+    ssize_t n = io_read(source->io, source->raw + left, SOURCE_RAW_BYTES - left);
+    source->raw_at = 0;
+    source->raw_len = left + (n > 0 ? (size_t)n : 0);
+    source->ended = n <= 0;
+    if (n < 0) {
+        (void)snprintf(source->wrong, sizeof source->wrong, "the input could not be read");
+    }
+}
+
+/* UTF-16 without a mark shows in its zeros: every text that is read here begins with ASCII. */
+static const char *source_unmarked(const uint8_t *raw, size_t len)
+{
+    if (len >= 4 && raw[0] != 0 && raw[1] == 0 && raw[2] != 0 && raw[3] == 0) {
+        return "UTF-16LE";
+    }
+    if (len >= 4 && raw[0] == 0 && raw[1] != 0 && raw[2] == 0 && raw[3] != 0) {
+        return "UTF-16BE";
+    }
+    return NULL;
+}
+
+/* Finds out how the text is encoded. */
+static void source_begin(struct source *source)
+{
+    source->begun = true;
+    source->raw = malloc(SOURCE_RAW_BYTES);
+    if (source->raw == NULL) {
+        (void)snprintf(source->wrong, sizeof source->wrong, "out of memory");
+        return;
+    }
+    while (source->raw_len < sizeof source_marks[0].bytes && !source->ended) {
+        source_fill(source);
+    }
+    for (size_t i = 0; i < sizeof source_others / sizeof source_others[0]; i++) {
+        if (source->raw_len >= source_others[i].len &&
+            memcmp(source->raw, source_others[i].bytes, source_others[i].len) == 0) {
+            (void)snprintf(source->wrong, sizeof source->wrong, "%s", source_others[i].words);
+            return;
+        }
+    }
+    const char *unmarked = source_unmarked(source->raw, source->raw_len);
+    source->marked = unmarked != NULL;
+    source->encoding = unmarked != NULL ? unmarked : source->encoding;
+    for (size_t i = 0; i < sizeof source_marks / sizeof source_marks[0]; i++) {
+        if (source->raw_len >= source_marks[i].len &&
+            memcmp(source->raw, source_marks[i].bytes, source_marks[i].len) == 0) {
+            source->raw_at = source_marks[i].len;
+            source->encoding = source_marks[i].encoding;
+            source->marked = true;
+            break;
+        }
+    }
+    if (source->encoding != NULL) {
+        source->converts = source_open(source->encoding, &source->converter);
+        if (!source->converts) {
+            (void)snprintf(source->wrong, sizeof source->wrong,
+                           "the C library of this system cannot read the encoding %.32s",
+                           source->encoding);
+        }
+    }
+}
+
+/* The next byte is no text in the encoding at hand. */
+static ssize_t source_refuse(struct source *source)
+{
+    const char *encoding = source->converts ? source->encoding : "UTF-8";
+    (void)snprintf(source->wrong, sizeof source->wrong, "the byte 0x%02X is no %.32s%s",
+                   source->raw[source->raw_at], encoding,
+                   source->marked ? ", as which the file is marked: it is damaged, or mixed"
+                                  : ": --encoding NAME says how the file was saved, as "
+                                    "'windows-1252' for western Europe");
+    return -1;
+}
+
+/* Both of these give 0 when not even one character is whole yet. */
+static ssize_t source_copy(struct source *source, void *data, size_t len)
+{
+    size_t left = source->raw_len - source->raw_at;
+    size_t good = utf8_prefix(source->raw + source->raw_at, left < len ? left : len);
+    memcpy(data, source->raw + source->raw_at, good);
+    source->raw_at += good;
+    return (ssize_t)good;
+}
+
+static ssize_t source_convert(struct source *source, void *data, size_t len)
+{
+    char *from = (char *)source->raw + source->raw_at;
+    size_t from_left = source->raw_len - source->raw_at;
+    char *to = data;
+    size_t to_left = len;
+    /* How it ended shows in what is left: a bad character, an unfinished one or no more room. */
+    (void)iconv(source->converter, &from, &from_left, &to, &to_left);
+    source->raw_at = source->raw_len - from_left;
+    return (ssize_t)(len - to_left);
+}
+
+ssize_t source_read(struct source *source, void *data, size_t len)
+{
+    if (!source->begun) {
+        source_begin(source);
+    }
+    while (source->wrong[0] == '\0') {
+        ssize_t n =
+            source->converts ? source_convert(source, data, len) : source_copy(source, data, len);
+        if (n > 0) {
+            return n;
+        }
+        size_t left = source->raw_len - source->raw_at;
+        if (left >= SOURCE_CHARACTER_BYTES_MAX || (left > 0 && source->ended)) {
+            return source_refuse(source);
+        }
+        if (source->ended) {
+            return 0;
+        }
+        source_fill(source);
+    }
+    return -1;
+}

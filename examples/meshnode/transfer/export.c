@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Rows that import reads back: {"key","value","type","field"} as JSON lines or CSV. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "commands.h"
+#include "commands/reading.h"
+#include "transfer/inputs.h"
+
+enum { EXPORT_DIGITS_MAX = 15 }; /* Spreadsheets round longer numbers. */
+
+struct export_run {
+    struct reading reading;
+    const char *collection;
+    int32_t type; /* enum meshsync_collection_type. */
+    struct cell_style style;
+    size_t fields; /* Written of the row at hand. */
+    bool sheet;    /* --spreadsheet. */
+    struct sheet_row row;
+    uint64_t encoded; /* Texts too long to protect otherwise, written as base64url. */
+    bool long_text;   /* One was too long for it. */
+    uint64_t runs;    /* Texts that a spreadsheet would run as formulas. */
+    uint64_t timed;   /* Values whose end CSV has no column for. */
+};
+
+static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
+{
+    json_t *line = json_object();
+    bool good = json_put(line, "key", json_of_part(entry->key, 0));
+    if (run->type == MESHSYNC_MAP && good) {
+        good = json_put(line, "field", json_of_parts(entry->key, 1));
+    }
+    if (entry->kind == ENTRY_ELEMENT) {
+        good = good && json_put(line, "value", json_of_part(entry->key, 1));
+    } else if (entry->kind != ENTRY_CONTAINER) {
+        good = good && json_set_value(line, &entry->value) && reading_set_due(&run->reading, line);
+    }
+    if (!good) {
+        json_decref(line);
+        return false;
+    }
+    return json_line(run->reading.ctx, line);
+}
+
+/* Before each field of a row. */
+static void export_separate(struct export_run *run)
+{
+    io_out(&run->reading.ctx->io, &run->style.separator, run->fields++ > 0 ? 1 : 0);
+}
+
+static void export_field(struct export_run *run, const char *text, size_t len)
+{
+    export_separate(run);
+    csv_write_field(&run->reading.ctx->io, text, len, run->style.separator);
+}
+
+/* Writes the field as "b64:" and base64url. False: no memory. */
+static bool export_write_base64(struct export_run *run, meshsync_bytes bytes)
+{
+    char *encoded = base64_text(bytes.data, bytes.len);
+    char *text = NULL;
+    int len = encoded != NULL ? asprintf(&text, "b64:%s", encoded) : -1;
+    free(encoded);
+    if (len < 0) {
+        return false;
+    }
+    if (run->sheet) {
+        csv_write_quoted(&run->reading.ctx->io, text, (size_t)len);
+    } else {
+        csv_write_field(&run->reading.ctx->io, text, (size_t)len, run->style.separator);
+    }
+    free(text);
+    return true;
+}
+
+static bool export_base64(struct export_run *run, meshsync_bytes bytes)
+{
+    export_separate(run);
+    return export_write_base64(run, bytes);
+}
+
+static bool export_text(struct export_run *run, const char *text, size_t len)
+{
+    if (!run->sheet) {
+        run->runs += sheet_runs(text, len) ? 1 : 0;
+        export_field(run, text, len);
+        return true;
+    }
+    run->row.first = run->fields == 0;
+    export_separate(run);
+    if (sheet_write_field(&run->reading.ctx->io, &run->row, text, len)) {
+        return true;
+    }
+    run->long_text = sheet_runs(text, len);
+    run->encoded += run->long_text ? 0 : 1;
+    return !run->long_text &&
+           export_write_base64(run, (meshsync_bytes){(const uint8_t *)text, len});
+}
+
+/* Text as it is; what is no text, or would be taken for base64url, as "b64:" and base64url. */
+static bool export_cell(struct export_run *run, meshsync_bytes bytes)
+{
+    bool marked = bytes.len >= 4 && memcmp(bytes.data, "b64:", 4) == 0;
+    return !marked && utf8_valid(bytes.data, bytes.len)
+               ? export_text(run, (const char *)bytes.data, bytes.len)
+               : export_base64(run, bytes);
+}
+
+static bool export_cell_value(struct export_run *run, const meshsync_value *value)
+{
+    const char *implied = NULL;
+    if (value->type == MESHSYNC_VALUE_STRING || value->type == MESHSYNC_VALUE_BYTES ||
+        value->type == MESHSYNC_VALUE_JSON) {
+        return export_cell(run, value->bytes);
+    }
+    if (value->type == MESHSYNC_VALUE_MSGPACK || value->type == MESHSYNC_VALUE_OPAQUE) {
+        return export_base64(run, value->bytes);
+    }
+    json_t *json = json_of_value(value, &implied);
+    char *text =
+        json_is_text(json) ? strdup(json_string_value(json)) : json_text(json, JSON_ONE_LINE);
+    json_decref(json);
+    if (text == NULL) {
+        return false;
+    }
+    bool good = true;
+    char *point = value->type == MESHSYNC_VALUE_FLOAT ? strchr(text, '.') : NULL;
+    if (point != NULL && run->style.decimal != '\0') {
+        *point = run->style.decimal;
+    }
+    /* Spreadsheets round long integers and run -inf; arrays and rows are text with commas. */
+    const bool as_text = (value->type == MESHSYNC_VALUE_INT && strlen(text) > EXPORT_DIGITS_MAX) ||
+                         strcmp(text, "-inf") == 0 || text[0] == '{';
+    if (run->sheet && as_text) {
+        good = export_text(run, text, strlen(text));
+    } else {
+        export_field(run, text, strlen(text));
+    }
+    free(text);
+    return good;
+}
+
+/* The names of the columns. */
+static void export_names(struct export_run *run)
+{
+    static const char *const names[] = {"key", "field", "value", "type"};
+    struct io *io = &run->reading.ctx->io;
+    io_text(io, run->sheet ? "\ufeff" : ""); /* Tells Excel that it is UTF-8. */
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (i != 1 || run->type == MESHSYNC_MAP) {
+            export_field(run, names[i], strlen(names[i]));
+        }
+    }
+    io_text(io, "\r\n");
+}
+
+static bool export_csv(struct export_run *run, const meshsync_entry *entry)
+{
+    uint8_t part[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    run->fields = 0;
+    run->row = (struct sheet_row){.separator = run->style.separator};
+    if (meshsync_entry_part(entry->key, 0, part, &len) != MESHSYNC_OK ||
+        !export_cell(run, (meshsync_bytes){part, len})) {
+        return false;
+    }
+    if (run->type == MESHSYNC_MAP) {
+        struct owned_bytes field = field_dotted(entry->key, 1);
+        bool good = field.memory != NULL && export_cell(run, field.bytes);
+        owned_bytes_fini(&field);
+        if (!good) {
+            return false;
+        }
+    }
+    const char *type = value_type_name(entry->value.type);
+    bool good = true;
+    if (entry->kind == ENTRY_CONTAINER) {
+        export_field(run, "", 0);
+        type = "empty";
+    } else if (entry->kind == ENTRY_ELEMENT) {
+        good = meshsync_entry_part(entry->key, 1, part, &len) == MESHSYNC_OK &&
+               export_cell(run, (meshsync_bytes){part, len});
+        type = "element";
+    } else {
+        good = export_cell_value(run, &entry->value);
+        run->timed += reading_due(&run->reading) != 0 ? 1 : 0;
+    }
+    if (good) {
+        export_field(run, type, strlen(type));
+        io_text(&run->reading.ctx->io, "\r\n");
+    }
+    return good;
+}
+
+/* Why a row could not be written. */
+static int export_fail(struct export_run *run, const meshsync_entry *entry)
+{
+    uint8_t part[MESHSYNC_PATH_BYTES_MAX];
+    char shown[CELL_SHOWN_BYTES];
+    size_t len = 0;
+    if (!run->long_text || meshsync_entry_part(entry->key, 0, part, &len) != MESHSYNC_OK) {
+        return no_memory(run->reading.ctx);
+    }
+    return cli_fail(run->reading.ctx, MESHSYNC_E_INVALID,
+                    "at the key '%s' is a text that a spreadsheet would take for a formula, and it "
+                    "is too long for --spreadsheet (about 8,000 characters): export without it, "
+                    "and let the spreadsheet import the columns as text",
+                    cell_show((const char *)part, len, shown));
+}
+
+/* Tells how often something was met, if at all. */
+static void export_note(const struct export_run *run, const char *what, uint64_t count,
+                        const char *cure)
+{
+    char number[32];
+    char line[192];
+    if (count > 0 && !run->reading.ctx->json) {
+        (void)snprintf(line, sizeof line, "meshnode: export: %s: %s; %s\n", what,
+                       group_digits(count, number), cure);
+        io_flush(&run->reading.ctx->io);
+        io_err(&run->reading.ctx->io, line);
+    }
+}
+
+static int export_all(struct export_run *run, bool csv)
+{
+    struct cli_context *ctx = run->reading.ctx;
+    const meshsync_scan_options options = {.size = sizeof options, .deep = 1};
+    meshsync_scan *scan = NULL;
+    int code = CLI_EXIT_DONE;
+    meshsync_status status = meshsync_scan_open(run->reading.snapshot, run->collection, &options,
+                                                &scan, &run->reading.error);
+    if (csv) {
+        export_names(run);
+    }
+    while (status == MESHSYNC_OK && code == CLI_EXIT_DONE && io_alive(&ctx->io)) {
+        meshsync_entry entry;
+        status = meshsync_scan_next(scan, &entry, &run->reading.error);
+        if (status == MESHSYNC_OK && !(csv ? export_csv(run, &entry) : export_jsonl(run, &entry))) {
+            code = export_fail(run, &entry);
+        }
+    }
+    meshsync_scan_close(scan);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? code
+                                                             : reading_fail(&run->reading, status);
+}
+
+int cmd_export(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    const char *format = cli_text(&ctx->args, CLI_OPT_FORMAT_OUT);
+    bool csv = format != NULL && strcmp(format, "csv") == 0;
+    if (format != NULL && !csv && strcmp(format, "jsonl") != 0) {
+        return cli_usage(ctx, "--format takes jsonl or csv, not '%s'", format);
+    }
+    struct export_run run = {.collection = argv[1],
+                             .style = {.separator = ','},
+                             .sheet = cli_given(&ctx->args, CLI_OPT_SPREADSHEET)};
+    if (!csv && (run.sheet || cli_given(&ctx->args, CLI_OPT_SEPARATOR) ||
+                 cli_given(&ctx->args, CLI_OPT_DECIMAL))) {
+        return cli_usage(ctx, "--spreadsheet, --separator and --decimal go with --format csv");
+    }
+    int code = csv_style_read(ctx, &run.style);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_collection_info info = {.size = sizeof info};
+    code = reading_open(&run.reading, ctx, argv[0]);
+    if (code == CLI_EXIT_DONE) {
+        code = find_collection(ctx, run.reading.space, argv[1], &info);
+    }
+    if (code == CLI_EXIT_DONE) {
+        run.type = info.type;
+        code = export_all(&run, csv);
+        export_note(&run, "texts that a spreadsheet would run as formulas", run.runs,
+                    "with --spreadsheet they stay texts there");
+        export_note(&run, "texts too long to protect from the spreadsheet, written as base64url",
+                    run.encoded, "import reads them back");
+        export_note(&run, "values with a time to live, which CSV leaves out", run.timed,
+                    "--format jsonl keeps it");
+    }
+    reading_close(&run.reading);
+    return code;
+}

@@ -1,0 +1,441 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "commands.h"
+#include "transfer/import.h"
+
+enum {
+    IMPORT_ROWS_MAX = 1000,         /* Of one transaction. */
+    IMPORT_OPS_MAX = 16384,         /* The same, for maps of many fields. */
+    IMPORT_BYTES_MAX = 1024 * 1024, /* The same, of input. */
+    IMPORT_PROGRESS_MS = 250
+};
+
+static void import_progress(struct import *import, bool last)
+{
+    struct cli_context *ctx = import->ctx;
+    bool verbose = cli_given(&ctx->args, CLI_OPT_VERBOSE);
+    uint64_t now_ms = monotonic_ms();
+    uint64_t every_ms = ctx->io.err_is_tty ? IMPORT_PROGRESS_MS : 4 * IMPORT_PROGRESS_MS;
+    if ((!ctx->io.err_is_tty && !verbose) || (!last && now_ms - import->shown_ms < every_ms)) {
+        return;
+    }
+    char rows[32];
+    char bytes[32];
+    char line[128];
+    import->shown_ms = now_ms;
+    (void)snprintf(line, sizeof line, "%s%s rows, %s%s%s", ctx->io.err_is_tty ? "\r" : "",
+                   group_digits(import->rows + import->rows_pending, rows),
+                   show_bytes(import->bytes, bytes), ctx->io.err_is_tty ? "\033[K" : "",
+                   ctx->io.err_is_tty && !last ? "" : "\n");
+    io_raw(&ctx->io, IO_ERR, line);
+    import->progress_open = ctx->io.err_is_tty && !last;
+}
+
+int import_fail(struct import *import, meshsync_status status, const char *words)
+{
+    char rows[32];
+    if (import->target.txn != NULL) {
+        meshsync_txn_abort(import->target.txn);
+        import->target.txn = NULL;
+    }
+    if (import->progress_open) {
+        io_raw(&import->ctx->io, IO_ERR, "\r\033[K");
+    }
+    if (import->rows == 0) {
+        return cli_fail(import->ctx, status, "line %" PRIu64 ": %s; no row was committed",
+                        import->line, words);
+    }
+    return cli_fail(import->ctx, status,
+                    "line %" PRIu64 ": %s; %s rows, up to line %" PRIu64
+                    ", are committed, none after it",
+                    import->line, words, group_digits(import->rows, rows), import->line_committed);
+}
+
+static int import_commit(struct import *import, int32_t ack)
+{
+    if (import->target.txn == NULL) {
+        return CLI_EXIT_DONE;
+    }
+    const meshsync_commit_options options = {
+        .size = sizeof options,
+        .ack = ack,
+        .mass = cli_given(&import->ctx->args, CLI_OPT_MASS) ? 1 : 0};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_status status =
+        meshsync_txn_commit(import->target.txn, &options, &import->token, &error);
+    import->target.txn = NULL;
+    if (status != MESHSYNC_OK) {
+        return import_fail(import, status,
+                           error.message[0] != '\0' ? error.message : meshsync_strerror(status));
+    }
+    import->rows += import->rows_pending;
+    import->txns++;
+    import->rows_pending = 0;
+    import->line_committed = import->line;
+    import_progress(import, false);
+    if (!io_alive(&import->ctx->io)) {
+        return import_fail(import, MESHSYNC_E_CANCELLED, "stopped");
+    }
+    return CLI_EXIT_DONE;
+}
+
+/* A row that would take the place of another one of the file. */
+static int import_repeated(struct import *import, const json_t *row)
+{
+    char words[MESHSYNC_PATH_BYTES_MAX + 160];
+    char *key =
+        json_text(json_object_get(row, import->key != NULL ? import->key : "key"), JSON_ONE_LINE);
+    (void)snprintf(words, sizeof words,
+                   "an earlier row has the key %s%s, too: choose another --key, or let the later "
+                   "row replace it with --replace",
+                   key != NULL ? key : "",
+                   json_object_get(row, "field") != NULL ? " and this field, or one above it" : "");
+    free(key);
+    return import_fail(import, MESHSYNC_E_INVALID, words);
+}
+
+/* Later rows are compared with what is in the store, so that must be there. */
+static int import_full(struct import *import)
+{
+    int code = import_commit(import, MESHSYNC_ACK_DURABLE);
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_status status =
+        code == CLI_EXIT_DONE ? seen_commit(&import->seen, &error) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return import_fail(import, status,
+                           error.message[0] != '\0' ? error.message : meshsync_strerror(status));
+    }
+    return code;
+}
+
+int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes)
+{
+    struct row_error error = {.status = MESHSYNC_OK};
+    import->line = line;
+    import->bytes = input_bytes;
+    if (import->target.txn == NULL) {
+        meshsync_error failure = {.status = MESHSYNC_OK};
+        meshsync_status status = meshsync_txn_begin(import->space, &import->target.txn, &failure);
+        if (status != MESHSYNC_OK) {
+            return import_fail(import, status, failure.message);
+        }
+        int code = write_lineage(import->ctx, import->target.txn);
+        if (code != CLI_EXIT_DONE) {
+            meshsync_txn_abort(import->target.txn);
+            import->target.txn = NULL;
+            return code;
+        }
+        import->target.ops_count = 0;
+        import->bytes_pending_at = input_bytes;
+    }
+    import->target.repeated = false;
+    bool good = import->key != NULL ? row_apply_keyed(&import->target, row, import->key, &error)
+                                    : row_apply_exported(&import->target, row, &error);
+    if (!good) {
+        return import_fail(import, error.status, error.words);
+    }
+    if (import->target.repeated && !cli_given(&import->ctx->args, CLI_OPT_REPLACE)) {
+        return import_repeated(import, row);
+    }
+    import->replaced += import->target.repeated ? 1 : 0;
+    import->rows_pending++;
+    bool full = import->rows_pending >= IMPORT_ROWS_MAX ||
+                import->target.ops_count >= IMPORT_OPS_MAX ||
+                input_bytes - import->bytes_pending_at >= IMPORT_BYTES_MAX;
+    return full ? import_full(import) : CLI_EXIT_DONE;
+}
+
+static int import_jsonl(struct import *import)
+{
+    struct line_reader reader;
+    char *line = NULL;
+    size_t len = 0;
+    const char *wrong = NULL;
+    int code = CLI_EXIT_DONE;
+    int got = 0;
+    line_reader_init(&reader, &import->ctx->io, import->encoding);
+    while (code == CLI_EXIT_DONE && (got = line_reader_next(&reader, &line, &len, &wrong)) > 0) {
+        if (strspn(line, " \t") == len) {
+            continue;
+        }
+        struct json_wrong parse_error;
+        json_t *row = json_read(line, len, &parse_error);
+        import->line = reader.number;
+        if (row == NULL) {
+            char words[JSON_WORDS_BYTES + 96];
+            bool first = import->rows + import->rows_pending == 0;
+            (void)snprintf(words, sizeof words, "no valid JSON: %s%s", parse_error.words,
+                           first ? " (an array over several lines needs --format json, a table "
+                                   "--format csv)"
+                                 : "");
+            code = import_fail(import, MESHSYNC_E_INVALID, words);
+            break;
+        }
+        if (json_is_array(row)) {
+            code = import_fail(import, MESHSYNC_E_INVALID,
+                               "the row is no object but an array: rows in one need --format json");
+            json_decref(row);
+            break;
+        }
+        uint64_t unread = reader.len - reader.at;
+        code = import_row(import, row, reader.number, reader.bytes - unread);
+        json_decref(row);
+    }
+    if (got < 0) {
+        import->line = reader.number;
+        code = import_fail(import, MESHSYNC_E_INVALID, wrong);
+    }
+    import->marked = reader.source.marked;
+    line_reader_fini(&reader);
+    return code;
+}
+
+static int import_json(struct import *import)
+{
+    struct byte_reader bytes;
+    struct item_reader items;
+    json_t *row = NULL;
+    const char *wrong = NULL;
+    int code = CLI_EXIT_DONE;
+    int got = 0;
+    if (!byte_reader_init(&bytes, &import->ctx->io, import->encoding)) {
+        return no_memory(import->ctx);
+    }
+    item_reader_init(&items, &bytes, import->key != NULL,
+                     cli_text(&import->ctx->args, CLI_OPT_LIST));
+    while (code == CLI_EXIT_DONE && (got = item_reader_next(&items, &row, &wrong)) > 0) {
+        code = import_row(import, row, items.line, bytes.bytes);
+        json_decref(row);
+    }
+    if (code == CLI_EXIT_DONE && got < 0) {
+        import->line = items.line;
+        code = import_fail(import, MESHSYNC_E_INVALID, wrong);
+    }
+    import->marked = bytes.source.marked;
+    import->list_unused = items.list != NULL && !items.list_found;
+    item_reader_fini(&items);
+    byte_reader_fini(&bytes);
+    return code;
+}
+
+/* What people should know of a table that was read, on standard error. */
+static void import_notes(struct import *import)
+{
+    char line[CSV_COLUMNS_BYTES + 128];
+    char number[32];
+    if (import->titles > 0) {
+        (void)snprintf(line, sizeof line,
+                       "meshnode: import: titles, and names of columns again, passed over: %s\n",
+                       group_digits(import->titles, number));
+        io_err(&import->ctx->io, line);
+    }
+    if (import->unread[0] != '\0') {
+        (void)snprintf(line, sizeof line, "meshnode: import: columns that were not read: %s\n",
+                       import->unread);
+        io_err(&import->ctx->io, line);
+    }
+    if (import->sums) {
+        io_err(&import->ctx->io, "meshnode: import: the last row looks like sums of the others; "
+                                 "it was taken like them\n");
+    }
+}
+
+static int import_answer(struct import *import)
+{
+    struct cli_context *ctx = import->ctx;
+    uint64_t spent_ms = monotonic_ms() - import->begin_ms;
+    if (!ctx->json) {
+        char rows[32];
+        char txns[32];
+        char bytes[32];
+        char replaced[32];
+        io_printf(&ctx->io, "%s %s in %s %s, %s, %.2f s", group_digits(import->rows, rows),
+                  import->rows == 1 ? "row" : "rows", group_digits(import->txns, txns),
+                  import->txns == 1 ? "transaction" : "transactions",
+                  show_bytes(import->bytes, bytes), (double)spent_ms / 1000);
+        if (import->replaced > 0) {
+            io_printf(&ctx->io, "; %s of them replaced earlier ones",
+                      group_digits(import->replaced, replaced));
+        }
+        io_text(&ctx->io, "\n");
+        import_notes(import);
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_object();
+    bool good =
+        json_put(line, "rows", json_of_u64(import->rows)) &&
+        json_put(line, "transactions", json_of_u64(import->txns)) &&
+        json_put(line, "bytes", json_of_u64(import->bytes)) &&
+        json_put(line, "ms", json_of_u64(spent_ms)) &&
+        json_put(line, "version", json_of_token(&import->token)) &&
+        (import->replaced == 0 || json_put(line, "replaced", json_of_u64(import->replaced))) &&
+        (import->titles == 0 || json_put(line, "titles", json_of_u64(import->titles))) &&
+        (import->unread[0] == '\0' || json_put(line, "not_read", json_string(import->unread))) &&
+        (!import->sums || json_put(line, "sums", json_true()));
+    if (!good) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
+/* "jsonl", "json" or "csv": from --format, or from the end of the file's name. NULL: neither. */
+static const char *import_format(const struct cli_context *ctx, const char *file)
+{
+    static const char *const ends[][2] = {{".jsonl", "jsonl"}, {".ndjson", "jsonl"},
+                                          {".json", "json"},   {".csv", "csv"},
+                                          {".tsv", "csv"},     {".tab", "csv"}};
+    const char *format = cli_text(&ctx->args, CLI_OPT_FORMAT_IN);
+    if (format != NULL) {
+        bool known = strcmp(format, "jsonl") == 0 || strcmp(format, "json") == 0 ||
+                     strcmp(format, "csv") == 0;
+        return known ? format : NULL;
+    }
+    const char *dot = strrchr(file, '.');
+    for (size_t i = 0; dot != NULL && i < sizeof ends / sizeof ends[0]; i++) {
+        if (strcasecmp(dot, ends[i][0]) == 0) {
+            return ends[i][1];
+        }
+    }
+    return strcmp(file, "-") == 0 ? "jsonl" : NULL;
+}
+
+/* An option that has no meaning for the format is a mistake that should not pass unseen. */
+static int import_check(struct cli_context *ctx, const char *format)
+{
+    const struct cli_args *args = &ctx->args;
+    bool csv = cli_given(args, CLI_OPT_SEPARATOR) || cli_given(args, CLI_OPT_DECIMAL);
+    if (csv && strcmp(format, "csv") != 0) {
+        return cli_usage(ctx, "--separator and --decimal go with csv, and this is %s", format);
+    }
+    if (cli_given(args, CLI_OPT_SPREADSHEET) && strcmp(format, "csv") != 0) {
+        return cli_usage(ctx, "--spreadsheet goes with csv, and this is %s", format);
+    }
+    if ((cli_given(args, CLI_OPT_SKIP_LINES) || cli_given(args, CLI_OPT_COMMENT)) &&
+        strcmp(format, "csv") != 0) {
+        return cli_usage(ctx, "--skip-lines and --comment go with csv, and this is %s", format);
+    }
+    if ((cli_given(args, CLI_OPT_QUOTE) || cli_given(args, CLI_OPT_SHORT_ROWS)) &&
+        strcmp(format, "csv") != 0) {
+        return cli_usage(ctx, "--quote and --short-rows go with csv, and this is %s", format);
+    }
+    if (cli_given(args, CLI_OPT_LIST) && strcmp(format, "json") != 0) {
+        return cli_usage(ctx, "--list goes with json, and this is %s", format);
+    }
+    return CLI_EXIT_DONE;
+}
+
+/* Reports options that had no effect, and rows that may not be meant as data. */
+static void import_warn(const struct import *import)
+{
+    struct cli_context *ctx = import->ctx;
+    const int32_t type = import->target.type;
+    char number[32];
+    if (import->untyped && cli_given(&ctx->args, CLI_OPT_DECIMAL)) {
+        cli_warn(
+            ctx,
+            "--decimal has no effect: with --key, or without a 'type' column, every field is text");
+    }
+    if ((type == MESHSYNC_COUNTER || type == MESHSYNC_SET) &&
+        cli_given(&ctx->args, CLI_OPT_REPLACE)) {
+        cli_warn(ctx, "--replace has no effect on a %s: every row is added",
+                 collection_type_name(type));
+    }
+    if ((type == MESHSYNC_COUNTER || type == MESHSYNC_SET) && cli_given(&ctx->args, CLI_OPT_TTL)) {
+        cli_warn(ctx, "--ttl has no effect: counters and sets do not expire");
+    }
+    if (import->marked && import->encoding != NULL) {
+        cli_warn(ctx, "--encoding has no effect: the first bytes of the file show its encoding");
+    }
+    if (import->list_unused) {
+        cli_warn(ctx, "--list has no effect: the file is one array, not an object with lists");
+    }
+    if (import->header_like_line != 0) {
+        cli_warn(ctx,
+                 "line %" PRIu64 " resembles a header but was imported as a row; if it is the "
+                 "header, import the file with --skip-lines %" PRIu64,
+                 import->header_like_line, import->header_like_line - 1);
+    }
+    if (import->merged_line != 0) {
+        cli_warn(ctx,
+                 "line %" PRIu64
+                 ": lines that look like rows were imported as one quoted field; --quote none "
+                 "reads them as rows, --quote double confirms the field",
+                 import->merged_line);
+    }
+    if (import->commented_rows > 0) {
+        cli_warn(
+            ctx,
+            "rows that look like comments were imported as data: %s; --comment TEXT skips them",
+            group_digits(import->commented_rows, number));
+    }
+}
+
+static int import_file(struct import *import, const char *format)
+{
+    int code = CLI_EXIT_DONE;
+    if (strcmp(format, "csv") == 0) {
+        code = import_csv(import);
+    } else {
+        code = strcmp(format, "json") == 0 ? import_json(import) : import_jsonl(import);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = import_commit(import, import->ack.ack);
+    }
+    if (code == CLI_EXIT_DONE) {
+        import_progress(import, true);
+        import_warn(import);
+        code = await_peers(import->ctx, import->space, &import->ack, &import->token);
+    }
+    return code == CLI_EXIT_DONE ? import_answer(import) : code;
+}
+
+int cmd_import(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    struct import import = {.ctx = ctx, .key = cli_text(&ctx->args, CLI_OPT_KEY)};
+    meshsync_collection_info info = {.size = sizeof info};
+    const char *format = import_format(ctx, argv[2]);
+    if (format == NULL) {
+        return cli_usage(ctx,
+                         "--format jsonl, json or csv is needed for '%s'; a workbook must "
+                         "be saved as CSV",
+                         argv[2]);
+    }
+    int code = import_check(ctx, format);
+    if (code == CLI_EXIT_DONE) {
+        code = read_encoding(ctx, &import.encoding);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = read_ack(ctx, &import.ack);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = read_ttl(ctx, &import.target.ttl_ms);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = find_space(ctx, argv[0], &import.space);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = find_collection(ctx, import.space, argv[1], &info);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    if ((info.type == MESHSYNC_COUNTER || info.type == MESHSYNC_SET) && import.target.ttl_ms != 0 &&
+        import.target.ttl_ms != MESHSYNC_TTL_NONE) {
+        return cli_usage(ctx, "counters and sets do not expire: omit --ttl; no row was committed");
+    }
+    seen_init(&import.seen, import.space, argv[1]);
+    import.target.collection = argv[1];
+    import.target.type = info.type;
+    import.target.seen = &import.seen;
+    import.begin_ms = monotonic_ms();
+    code = import_file(&import, format);
+    seen_fini(&import.seen);
+    return code;
+}

@@ -1,0 +1,264 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Splits one big JSON array or object into its items, so that only one of them is in memory. The
+ * items themselves are read by json_read(), which also judges them.
+ */
+#include "transfer/inputs.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "transfer/cells.h"
+
+void item_reader_init(struct item_reader *reader, struct byte_reader *in, bool inner,
+                      const char *list)
+{
+    *reader = (struct item_reader){.in = in,
+                                   .list = list,
+                                   .inner = inner || list != NULL,
+                                   .first = true,
+                                   .place = ITEMS_START};
+}
+
+void item_reader_fini(struct item_reader *reader)
+{
+    text_fini(&reader->text);
+}
+
+static int items_skip(struct item_reader *reader)
+{
+    int byte = byte_peek(reader->in);
+    while (byte == ' ' || byte == '\t' || byte == '\r' || byte == '\n') {
+        (void)byte_take(reader->in);
+        byte = byte_peek(reader->in);
+    }
+    return byte;
+}
+
+static const char items_too_long[] = "the value is longer than 32 MiB, or memory ran out";
+
+/* Passes one value, collecting its text with keep. Whether it is well formed is seen when it is
+ * parsed. */
+static const char *items_collect(struct item_reader *reader, bool keep)
+{
+    uint64_t depth = 0;
+    bool in_string = false;
+    bool empty = true;
+    reader->text.len = 0;
+    reader->line = reader->in->line;
+    for (;;) {
+        int byte = byte_peek(reader->in);
+        if (byte == BYTES_END) {
+            return depth > 0 || in_string || empty ? "the file ends too early" : NULL;
+        }
+        bool ends = byte == ',' || byte == ']' || byte == '}' || byte == ':';
+        if (!in_string && depth == 0 && ends) {
+            return empty ? "a value is missing, or there is a comma too many" : NULL;
+        }
+        (void)byte_take(reader->in);
+        empty = false;
+        if (keep && !text_push(&reader->text, (char)byte)) {
+            return items_too_long;
+        }
+        if (in_string && byte == '\\') {
+            int next = byte_take(reader->in);
+            if (keep && next != BYTES_END && !text_push(&reader->text, (char)next)) {
+                return items_too_long;
+            }
+        } else if (byte == '"') {
+            in_string = !in_string;
+        } else if (!in_string && (byte == '{' || byte == '[')) {
+            depth++;
+        } else if (!in_string && (byte == '}' || byte == ']')) {
+            depth--;
+        }
+    }
+}
+
+static const char *items_parse(struct item_reader *reader, json_t **json)
+{
+    const char *wrong = items_collect(reader, true);
+    if (wrong != NULL) {
+        return wrong;
+    }
+    struct json_wrong error;
+    *json = json_read(reader->text.data, reader->text.len, &error);
+    if (*json != NULL) {
+        return NULL;
+    }
+    for (size_t i = 0; i < error.at; i++) {
+        char byte = reader->text.data[i];
+        reader->line += byte == '\n' || (byte == '\r' && reader->text.data[i + 1] != '\n') ? 1 : 0;
+    }
+    (void)snprintf(reader->words, sizeof reader->words, "no valid JSON: %s", error.words);
+    return reader->words;
+}
+
+static const char *items_begin(struct item_reader *reader)
+{
+    int byte = items_skip(reader);
+    reader->line = reader->in->line;
+    if (byte != '[' && byte != '{') {
+        return "the file must hold an array or an object, with nothing before it";
+    }
+    (void)byte_take(reader->in);
+    reader->place = byte == '[' ? ITEMS_ARRAY : ITEMS_OBJECT;
+    return NULL;
+}
+
+/* Comes to the next item of what ends with closing: 1, 0 at its end, -1. */
+static int items_step(struct item_reader *reader, int closing, const char **wrong)
+{
+    int byte = items_skip(reader);
+    reader->line = reader->in->line;
+    if (byte == closing) {
+        (void)byte_take(reader->in);
+        return 0;
+    }
+    if (!reader->first) {
+        if (byte != ',') {
+            *wrong = byte == BYTES_END ? "the file ends too early" : "a comma is missing";
+            return -1;
+        }
+        (void)byte_take(reader->in);
+        (void)items_skip(reader);
+    }
+    reader->first = false;
+    return 1;
+}
+
+/* An array that a member of the object holds, its bracket being taken: the way into it when it has
+ * the rows. Lists without objects are no rows. 2: look again. */
+static int items_list(struct item_reader *reader, const char *name, const char **wrong)
+{
+    bool wanted = reader->list == NULL || strcmp(reader->list, name) == 0;
+    bool rows = items_skip(reader) == '{';
+    if (rows) {
+        reader->lists_count++;
+        cell_list(reader->lists, sizeof reader->lists, name, strlen(name));
+    }
+    if (rows && reader->list == NULL && reader->lists_count > 1) {
+        (void)snprintf(reader->words, sizeof reader->words,
+                       "the file has several lists, %s: --list NAME takes the rows of one",
+                       reader->lists);
+        *wrong = reader->words;
+        return -1;
+    }
+    bool taken = wanted && (rows || reader->list != NULL || items_skip(reader) == ']');
+    reader->list_found = reader->list_found || taken;
+    reader->first = true;
+    reader->place = taken ? ITEMS_INNER_ARRAY : ITEMS_PASSED;
+    return 2;
+}
+
+/* A member of the object: an item of its own, or with inner the way into its array. 2: look
+ * again. */
+static int items_member(struct item_reader *reader, json_t **item, const char **wrong)
+{
+    json_t *name = NULL;
+    json_t *value = NULL;
+    *wrong = items_parse(reader, &name);
+    if (*wrong == NULL && (!json_is_text(name) || items_skip(reader) != ':')) {
+        *wrong = "a member must be a name, a colon and a value";
+    }
+    if (*wrong != NULL) {
+        json_decref(name);
+        return -1;
+    }
+    (void)byte_take(reader->in);
+    if (items_skip(reader) == '[' && reader->inner) {
+        (void)byte_take(reader->in);
+        int got = items_list(reader, json_string_value(name), wrong);
+        json_decref(name);
+        return got;
+    }
+    *wrong = reader->inner ? items_collect(reader, false) : items_parse(reader, &value);
+    if (*wrong != NULL || reader->inner) {
+        json_decref(name);
+        json_decref(value);
+        return *wrong != NULL ? -1 : 2; /* With inner, other members only describe the array. */
+    }
+    *item = json_object();
+    bool good = json_put(*item, "key", name);
+    good = json_put(*item, "value", value) && good;
+    *wrong = good ? NULL : "out of memory";
+    return good ? 1 : -1;
+}
+
+/* The object is over: did it have what was looked for? */
+static const char *items_missed(struct item_reader *reader)
+{
+    if (!reader->inner || reader->list_found) {
+        return NULL;
+    }
+    if (reader->list == NULL) {
+        return "the object has no member that is an array of rows (JSON lines need --format jsonl)";
+    }
+    (void)snprintf(reader->words, sizeof reader->words,
+                   "there is no list '%.48s'; the lists are %s", reader->list,
+                   reader->lists[0] != '\0' ? reader->lists : "none");
+    return reader->words;
+}
+
+/* The end of what is open: 0 when it was the outermost, 2: look again. */
+static int items_close(struct item_reader *reader, const char **wrong)
+{
+    if (reader->place == ITEMS_INNER_ARRAY || reader->place == ITEMS_PASSED) {
+        reader->place = ITEMS_OBJECT;
+        reader->first = false;
+        return 2;
+    }
+    *wrong = reader->place == ITEMS_OBJECT ? items_missed(reader) : NULL;
+    if (*wrong != NULL) {
+        return -1;
+    }
+    reader->place = ITEMS_DONE;
+    if (items_skip(reader) != BYTES_END) {
+        reader->line = reader->in->line;
+        *wrong = "something follows the end of the JSON (JSON lines need --format jsonl)";
+        return -1;
+    }
+    return 0;
+}
+
+static int items_next(struct item_reader *reader, json_t **item, const char **wrong)
+{
+    if (reader->place == ITEMS_START) {
+        *wrong = items_begin(reader);
+        if (*wrong != NULL) {
+            return -1;
+        }
+    }
+    if (reader->place == ITEMS_DONE) {
+        return 0;
+    }
+    int got = items_step(reader, reader->place == ITEMS_OBJECT ? '}' : ']', wrong);
+    if (got <= 0) {
+        return got < 0 ? -1 : items_close(reader, wrong);
+    }
+    if (reader->place == ITEMS_OBJECT) {
+        return items_member(reader, item, wrong);
+    }
+    if (reader->place == ITEMS_PASSED) {
+        *wrong = items_collect(reader, false);
+        return *wrong == NULL ? 2 : -1;
+    }
+    *wrong = items_parse(reader, item);
+    return *wrong == NULL ? 1 : -1;
+}
+
+int item_reader_next(struct item_reader *reader, json_t **item, const char **wrong)
+{
+    int got = 2;
+    while (got == 2) {
+        *item = NULL;
+        *wrong = NULL;
+        got = items_next(reader, item, wrong);
+    }
+    if (got < 0) {
+        json_decref(*item);
+        *item = NULL;
+        *wrong = byte_wrong(reader->in) != NULL ? byte_wrong(reader->in) : *wrong;
+    }
+    return got;
+}

@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lines of an input of any length, each of bounded length. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "helpers.h"
+#include "transfer/input_budget.h"
+
+enum { LINES_READ_BYTES = 64 * 1024 };
+
+void line_reader_init(struct line_reader *reader, struct io *io, const char *encoding)
+{
+    *reader = (struct line_reader){.at = 0};
+    source_init(&reader->source, io, encoding);
+}
+
+void line_reader_fini(struct line_reader *reader)
+{
+    source_fini(&reader->source);
+    held_free(reader->data, reader->cap);
+    reader->data = NULL;
+    reader->cap = 0;
+}
+
+/* A long line is over: others may need the room. */
+static void lines_shrink(struct line_reader *reader)
+{
+    if (reader->cap > HELD_FREE_BYTES && reader->len == 0) {
+        held_free(reader->data, reader->cap);
+        reader->data = NULL;
+        reader->cap = 0;
+    }
+}
+
+/* Moves what is left to the front and reads more behind it. Words on failure. */
+static const char *lines_fill(struct line_reader *reader)
+{
+    if (reader->data != NULL && reader->at > 0) {
+        memmove(reader->data, reader->data + reader->at, reader->len - reader->at);
+        reader->len -= reader->at;
+        reader->at = 0;
+        lines_shrink(reader);
+    }
+    if (reader->len > LINE_BYTES_MAX) {
+        return "the line is longer than 32 MiB";
+    }
+    if (reader->cap - reader->len < LINES_READ_BYTES) {
+        size_t most = LINE_BYTES_MAX + 2 * LINES_READ_BYTES;
+        size_t cap = reader->cap == 0 ? 2 * LINES_READ_BYTES : reader->cap * 2;
+        cap = cap < most ? cap : most;
+        char *data = held_resize(reader->data, reader->cap, cap);
+        if (data == NULL) {
+            return HELD_WORDS;
+        }
+        reader->data = data;
+        reader->cap = cap;
+    }
+    /* One byte stays free for the zero behind the last line. */
+    ssize_t n =
+        source_read(&reader->source, reader->data + reader->len, reader->cap - reader->len - 1);
+    if (n < 0) {
+        return reader->source.wrong;
+    }
+    reader->ended = n == 0;
+    reader->len += (size_t)n;
+    reader->bytes += (uint64_t)n;
+    return NULL;
+}
+
+/* The first line end at or after from, or NULL. */
+static char *lines_end(char *from, size_t len)
+{
+    char *feed = len > 0 ? memchr(from, '\n', len) : NULL;
+    char *back = len > 0 ? memchr(from, '\r', feed != NULL ? (size_t)(feed - from) : len) : NULL;
+    return back != NULL ? back : feed;
+}
+
+int line_reader_next(struct line_reader *reader, char **line, size_t *len, const char **wrong)
+{
+    size_t searched = 0;
+    for (;;) {
+        char *from = reader->data != NULL ? reader->data + reader->at : NULL;
+        size_t left = reader->len - reader->at;
+        if (reader->after_cr && from != NULL && left > 0) {
+            reader->after_cr = false;
+            if (*from == '\n') {
+                reader->at++;
+                continue;
+            }
+        }
+        char *end = from != NULL ? lines_end(from + searched, left - searched) : NULL;
+        if (end == NULL && reader->ended && left > 0) {
+            end = from + left;
+        }
+        if (end != NULL) {
+            *line = from;
+            *len = (size_t)(end - from);
+            reader->at += *len + (end < reader->data + reader->len ? 1 : 0);
+            reader->number++;
+            reader->after_cr = end < from + left && *end == '\r';
+            *end = '\0';
+            return 1;
+        }
+        if (reader->ended) {
+            return 0;
+        }
+        searched = left;
+        *wrong = lines_fill(reader);
+        if (*wrong != NULL) {
+            reader->number++;
+            return -1;
+        }
+    }
+}

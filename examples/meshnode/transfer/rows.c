@@ -1,0 +1,373 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "transfer/rows.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "transfer/cells.h"
+
+/* Of a list of names in a message. */
+enum { ROW_MEMBERS_BYTES = 160 };
+#define ROW_DUE_MS_MIN INT64_C(100000000000) /* In 1973. */
+
+bool row_wrong(struct row_error *error, const char *member, const char *words)
+{
+    error->status = MESHSYNC_E_INVALID;
+    (void)snprintf(error->words, sizeof error->words, "\"%.64s\" %s", member, words);
+    return false;
+}
+
+bool row_check(struct row_error *error, meshsync_status status, const meshsync_error *from)
+{
+    if (status == MESHSYNC_OK) {
+        return true;
+    }
+    error->status = status;
+    (void)snprintf(error->words, sizeof error->words, "%s",
+                   from->status == status && from->message[0] != '\0' ? from->message
+                                                                      : meshsync_strerror(status));
+    return false;
+}
+
+static bool row_put(struct row_target *target, const struct field_path *fields,
+                    const meshsync_value *value, struct row_error *error)
+{
+    meshsync_error failure = {.status = MESHSYNC_OK};
+    const meshsync_path path = field_path_get(fields);
+    bool before = false;
+    target->ops_count++;
+    meshsync_status status =
+        meshsync_txn_put(target->txn, target->collection, &path, value, NULL, &failure);
+    if (status == MESHSYNC_OK && target->seen != NULL) {
+        status = seen_add(target->seen, &path, &before, &failure);
+    }
+    target->repeated = target->repeated || before;
+    return row_check(error, status, &failure);
+}
+
+static bool row_touch(struct row_target *target, const struct field_path *fields,
+                      struct row_error *error)
+{
+    meshsync_error failure = {.status = MESHSYNC_OK};
+    const meshsync_path path = field_path_get(fields);
+    target->ops_count++;
+    return row_check(error, meshsync_txn_touch(target->txn, target->collection, &path, &failure),
+                     &failure);
+}
+
+static bool row_delta(const json_t *json, const char *member, int64_t *delta,
+                      struct row_error *error)
+{
+    struct owned_value value;
+    const char *wrong = value_from_json(json, "int", &value);
+    *delta = value.value.integer;
+    owned_value_fini(&value);
+    return wrong == NULL || row_wrong(error, member, wrong);
+}
+
+/* Says when the values of the next row end. due: its member "due_ms", or NULL. */
+static bool row_end(const struct row_target *target, const json_t *due, struct row_error *error)
+{
+    meshsync_error failure = {.status = MESHSYNC_OK};
+    if (due == NULL || json_is_null(due)) {
+        return row_check(error, meshsync_txn_set_ttl(target->txn, target->ttl_ms, &failure),
+                         &failure);
+    }
+    /* Seconds would be a time in 1970, and every such row would be gone at once. */
+    if (json_integer_value(due) < ROW_DUE_MS_MIN) {
+        return row_wrong(error, "due_ms", "must be a whole number of milliseconds since 1970");
+    }
+    meshsync_status status =
+        meshsync_txn_set_due(target->txn, (uint64_t)json_integer_value(due), &failure);
+    return row_check(error, status, &failure);
+}
+
+static bool row_add(struct row_target *target, const struct field_path *fields, int64_t delta,
+                    struct row_error *error)
+{
+    meshsync_error failure = {.status = MESHSYNC_OK};
+    const meshsync_path path = field_path_get(fields);
+    target->ops_count++;
+    return row_check(
+        error, meshsync_txn_add(target->txn, target->collection, &path, delta, &failure), &failure);
+}
+
+static bool row_element(struct row_target *target, meshsync_bytes key, const json_t *json, bool add,
+                        struct row_error *error)
+{
+    meshsync_error failure = {.status = MESHSYNC_OK};
+    struct owned_bytes element;
+    const char *wrong = json == NULL ? "is missing" : bytes_from_json(json, &element);
+    if (wrong != NULL) {
+        if (json != NULL) {
+            owned_bytes_fini(&element);
+        }
+        return row_wrong(error, "value", wrong);
+    }
+    target->ops_count++;
+    meshsync_status status =
+        add ? meshsync_txn_set_add(target->txn, target->collection, key, element.bytes, &failure)
+            : meshsync_txn_set_remove(target->txn, target->collection, key, element.bytes,
+                                      &failure);
+    owned_bytes_fini(&element);
+    return row_check(error, status, &failure);
+}
+
+static bool row_value(struct row_target *target, const struct field_path *fields, const json_t *row,
+                      struct row_error *error)
+{
+    struct owned_value value;
+    const json_t *type = json_object_get(row, "type");
+    if (type != NULL && !json_is_text(type)) {
+        return row_wrong(error, "type", "must be a string");
+    }
+    const char *wrong =
+        value_from_json(json_object_get(row, "value"), json_string_value(type), &value);
+    bool good = wrong == NULL ? row_put(target, fields, &value.value, error)
+                              : row_wrong(error, "value", wrong);
+    owned_value_fini(&value);
+    return good;
+}
+
+static bool row_delete(struct row_target *target, const struct field_path *fields,
+                       struct row_error *error)
+{
+    meshsync_error failure = {.status = MESHSYNC_OK};
+    const meshsync_path path = field_path_get(fields);
+    target->ops_count++;
+    return row_check(error,
+                     meshsync_txn_delete(target->txn, target->collection, &path, NULL, &failure),
+                     &failure);
+}
+
+/* A member of an object below a map: an object goes on, everything else is a leaf. */
+static bool row_members(struct row_target *target, struct field_path *path, json_t *object,
+                        struct row_error *error)
+{
+    const char *name = NULL;
+    json_t *member = NULL;
+    if (json_object_size(object) == 0) {
+        return row_touch(target, path, error);
+    }
+    json_object_foreach(object, name, member)
+    {
+        json_t *part = json_string(name);
+        const char *wrong = part != NULL ? field_path_add_json(path, part) : "out of memory";
+        json_decref(part);
+        if (wrong != NULL) {
+            return row_wrong(error, name, wrong);
+        }
+        bool good = true;
+        if (json_is_object(member)) {
+            good = row_members(target, path, member, error); /* At most 31 deep: see parts. */
+        } else {
+            struct owned_value value;
+            wrong = value_from_json(member, NULL, &value);
+            good = wrong == NULL ? row_put(target, path, &value.value, error)
+                                 : row_wrong(error, name, wrong);
+            owned_value_fini(&value);
+        }
+        path->count--;
+        free(path->memory[path->count]);
+        if (!good) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool row_exported(struct row_target *target, struct field_path *path, const json_t *row,
+                         struct row_error *error)
+{
+    json_t *value = json_object_get(row, "value");
+    const json_t *due = json_object_get(row, "due_ms");
+    int64_t delta = 0;
+    if ((target->type == MESHSYNC_COUNTER || target->type == MESHSYNC_SET) && due != NULL &&
+        !json_is_null(due)) {
+        return row_wrong(error, "due_ms", "cannot apply: counters and sets do not expire");
+    }
+    if (target->type == MESHSYNC_SET && path->count > 1) {
+        return row_wrong(error, "field", "cannot apply: a set has no fields");
+    }
+    switch ((meshsync_collection_type)target->type) {
+    case MESHSYNC_REGISTER: return row_value(target, path, row, error);
+    case MESHSYNC_COUNTER:
+        return row_delta(value, "value", &delta, error) && row_add(target, path, delta, error);
+    case MESHSYNC_SET:
+        return value == NULL ? row_touch(target, path, error)
+                             : row_element(target, path->parts[0], value, true, error);
+    case MESHSYNC_MAP:
+        if (value == NULL) {
+            return row_touch(target, path, error);
+        }
+        if (json_is_object(value) && json_object_get(row, "field") == NULL) {
+            return row_members(target, path, value, error);
+        }
+        return row_value(target, path, row, error);
+    }
+    return row_wrong(error, "collection", "has a type that this version does not know");
+}
+
+bool row_apply_exported(struct row_target *target, const json_t *row, struct row_error *error)
+{
+    if (!json_is_object(row)) {
+        return row_wrong(error, "row", "is no JSON object");
+    }
+    if (!row_end(target, json_object_get(row, "due_ms"), error)) {
+        return false;
+    }
+    struct owned_bytes key;
+    const json_t *key_json = json_object_get(row, "key");
+    if (key_json == NULL) {
+        return row_wrong(error, "key", "is missing; --key FIELD names the member to use");
+    }
+    const char *wrong = bytes_from_json(key_json, &key);
+    if (wrong != NULL) {
+        owned_bytes_fini(&key);
+        return row_wrong(error, "key", wrong);
+    }
+    struct field_path path;
+    field_path_init(&path, key.bytes);
+    const json_t *field = json_object_get(row, "field");
+    wrong = field != NULL ? field_path_add_json(&path, field) : NULL;
+    bool good =
+        wrong == NULL ? row_exported(target, &path, row, error) : row_wrong(error, "field", wrong);
+    field_path_fini(&path);
+    owned_bytes_fini(&key);
+    return good;
+}
+
+static bool row_keyed(struct row_target *target, struct field_path *path, json_t *row,
+                      struct row_error *error)
+{
+    if (target->type == MESHSYNC_MAP) {
+        return row_members(target, path, row, error);
+    }
+    if (target->type != MESHSYNC_REGISTER) {
+        return row_wrong(error, "key",
+                         "can be chosen for registers and maps only; counters and sets take rows "
+                         "of key and value");
+    }
+    struct owned_value value;
+    const char *wrong = value_from_json(row, "json", &value);
+    bool good = wrong == NULL ? row_put(target, path, &value.value, error)
+                              : row_wrong(error, "value", wrong);
+    owned_value_fini(&value);
+    return good;
+}
+
+/* The member that should be the key is not there: tells which are. */
+static bool row_keyless(struct row_error *error, const char *key_member, json_t *row)
+{
+    char words[ROW_MEMBERS_BYTES + 64] = "is missing; the members are ";
+    const size_t at = strlen(words);
+    const char *name = NULL;
+    json_t *member = NULL;
+    json_object_foreach(row, name, member)
+    {
+        cell_list(words + at, ROW_MEMBERS_BYTES, name, strlen(name));
+    }
+    return row_wrong(error, key_member, json_object_size(row) > 0 ? words : "is missing");
+}
+
+bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_member,
+                     struct row_error *error)
+{
+    char digits[24];
+    if (!json_is_object(row)) {
+        return row_wrong(error, "row", "is no JSON object");
+    }
+    const json_t *key = json_object_get(row, key_member);
+    const char *number = json_number_text(key);
+    bool integer = json_is_integer(key) || (number != NULL && strpbrk(number, ".eE") == NULL);
+    if (key == NULL) {
+        return row_keyless(error, key_member, row);
+    }
+    if (!json_is_text(key) && !integer) {
+        return row_wrong(error, key_member, "is neither a string nor an integer");
+    }
+    meshsync_bytes bytes = {(const uint8_t *)json_string_value(key), json_string_length(key)};
+    if (json_is_integer(key)) {
+        (void)snprintf(digits, sizeof digits, "%" JSON_INTEGER_FORMAT, json_integer_value(key));
+        number = digits;
+    }
+    bytes = number != NULL ? meshsync_bytes_of(number) : bytes;
+    if (bytes.len == 0) {
+        return row_wrong(error, key_member, "is empty: a row without a key has no place");
+    }
+    struct field_path path;
+    field_path_init(&path, bytes);
+    bool good = row_end(target, NULL, error) && row_keyed(target, &path, row, error);
+    field_path_fini(&path);
+    return good;
+}
+
+enum row_op { ROW_PUT, ROW_DEL, ROW_INCR, ROW_ADD, ROW_REMOVE, ROW_MSET, ROW_MDEL, ROW_OPS };
+
+static const char *const row_op_names[ROW_OPS] = {"put",    "del",  "incr", "add",
+                                                  "remove", "mset", "mdel"};
+
+static bool row_run_op(struct row_target *target, enum row_op op, struct field_path *path,
+                       const json_t *line, struct row_error *error)
+{
+    int64_t delta = 1;
+    const json_t *delta_json = json_object_get(line, "delta");
+    switch (op) {
+    case ROW_MSET:
+    case ROW_MDEL:
+        if (path->count < 2) {
+            return row_wrong(error, "field", "must be an array of one part or more");
+        }
+        return op == ROW_MSET ? row_value(target, path, line, error)
+                              : row_delete(target, path, error);
+    case ROW_PUT: return row_value(target, path, line, error);
+    case ROW_DEL: return row_delete(target, path, error);
+    case ROW_INCR:
+        return (delta_json == NULL || row_delta(delta_json, "delta", &delta, error)) &&
+               row_add(target, path, delta, error);
+    case ROW_ADD:
+    case ROW_REMOVE:
+        return row_element(target, path->parts[0], json_object_get(line, "value"), op == ROW_ADD,
+                           error);
+    case ROW_OPS: break;
+    }
+    return row_wrong(error, "op", "must be put, del, incr, add, remove, mset or mdel");
+}
+
+bool row_apply_op(meshsync_txn *txn, uint64_t ttl_ms, const json_t *line, struct row_error *error)
+{
+    if (!json_is_object(line)) {
+        return row_wrong(error, "line", "is no JSON object");
+    }
+    const char *name = json_string_value(json_object_get(line, "op"));
+    int op = 0;
+    while (op < ROW_OPS && (name == NULL || strcmp(name, row_op_names[op]) != 0)) {
+        op++;
+    }
+    struct row_target target = {.txn = txn, .ttl_ms = ttl_ms};
+    const json_t *collection = json_object_get(line, "collection");
+    target.collection = json_string_value(collection);
+    if (!json_is_text(collection)) {
+        return row_wrong(error, "collection", collection == NULL ? "is missing" : "is no string");
+    }
+    if (!row_end(&target, json_object_get(line, "due_ms"), error)) {
+        return false;
+    }
+    struct owned_bytes key;
+    const char *wrong = bytes_from_json(json_object_get(line, "key"), &key);
+    if (wrong != NULL) {
+        owned_bytes_fini(&key);
+        return row_wrong(error, "key", wrong);
+    }
+    struct field_path path;
+    field_path_init(&path, key.bytes);
+    const json_t *field = json_object_get(line, "field");
+    wrong = field != NULL ? field_path_add_json(&path, field) : NULL;
+    bool good = wrong == NULL ? row_run_op(&target, (enum row_op)op, &path, line, error)
+                              : row_wrong(error, "field", wrong);
+    field_path_fini(&path);
+    owned_bytes_fini(&key);
+    return good;
+}

@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Texts that a spreadsheet would take for a formula, a number, a date or a truth value. In a table
+ * for spreadsheets each of them is the formula that gives exactly this text: ="007".
+ *
+ * A spreadsheet may split on another character than the file's separator. It then ignores the
+ * quotes around a field, and starts a cell after each comma, semicolon, tab or line break in it.
+ * So no formula sign may follow one of those: a;=b is written as ="a;"&"=b".
+ */
+#include <ctype.h>
+#include <stdint.h>
+#include <string.h>
+
+#include "transfer/inputs.h"
+
+enum {
+    SHEET_PIECE_MAX = 255,    /* Characters of a text within a formula, as Excel counts them. */
+    SHEET_FORMULA_MAX = 8192, /* Characters of a formula. */
+    SHEET_LETTERS_MAX = 64    /* Bytes of letters: no date or number in any language has more. */
+};
+
+static bool sheet_sign(const char *text, size_t len)
+{
+    static const char *const wide[] = {"\uff1d", "\uff0b", "\uff0d", "\uff20"};
+    for (size_t i = 0; len >= 3 && text[0] == wide[0][0] && i < sizeof wide / sizeof wide[0]; i++) {
+        if (memcmp(text, wide[i], 3) == 0) {
+            return true;
+        }
+    }
+    return len > 0 && (text[0] == '=' || text[0] == '+' || text[0] == '-' || text[0] == '@');
+}
+
+/* Length of a first character that a spreadsheet may trim: a control, a Unicode space or a byte
+ * order mark. 0: it is another. */
+static size_t sheet_blank(const char *text, size_t len)
+{
+    const uint8_t *at = (const uint8_t *)text;
+    if (len >= 2 && at[0] == 0xc2) {
+        return at[1] <= 0xa0 ? 2 : 0;
+    }
+    if (len >= 3 && (at[0] & 0xf0) == 0xe0) {
+        const uint32_t code = (at[0] & 0xfu) << 12 | (at[1] & 0x3fu) << 6 | (at[2] & 0x3fu);
+        const bool blank = (code >= 0x2000 && code <= 0x200b) || code == 0x2028 || code == 0x2029 ||
+                           code == 0x202f || code == 0x205f || code == 0x1680 || code == 0x3000 ||
+                           code == 0xfeff;
+        return blank ? 3 : 0;
+    }
+    return len > 0 && at[0] <= ' ' ? 1 : 0;
+}
+
+/* Offset of the first character that is not blank. */
+static size_t sheet_start(const char *text, size_t len)
+{
+    size_t at = 0;
+    for (size_t step = 0; (step = sheet_blank(text + at, len - at)) > 0;) {
+        at += step;
+    }
+    return at;
+}
+
+bool sheet_runs(const char *text, size_t len)
+{
+    const size_t at = sheet_start(text, len);
+    return sheet_sign(text + at, len - at);
+}
+
+/* Could a cell still start with the character after the first of text? before: it could with that
+ * first one. */
+static bool sheet_cell_starts(bool before, const char *text, size_t len)
+{
+    const char c = text[0];
+    return c == ',' || c == ';' || c == '\t' || c == '\n' || c == '\r' ||
+           (before && (c == '"' || sheet_blank(text, len) > 0));
+}
+
+/* Also those of other scripts, which spreadsheets read, too. */
+static bool sheet_digit(const char *text, size_t len)
+{
+    static const char *const zeros[] = {"0", "\uff10", "\u0660", "\u06f0", "\u0966", "\u0e50"};
+    for (size_t i = 0; i < sizeof zeros / sizeof zeros[0]; i++) {
+        size_t last = strlen(zeros[i]) - 1;
+        if (len > last && memcmp(text, zeros[i], last) == 0 &&
+            (uint8_t)(text[last] - zeros[i][last]) <= 9) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/*
+ * How dates are written depends on the language of the spreadsheet. So every short text with a
+ * digit counts, and one with #, as in #N/A. Several lines, or a JSON object, are no number or
+ * date.
+ */
+static bool sheet_changes(const char *text, size_t len)
+{
+    char words[CELL_WORDS_BYTES];
+    bool truth = false;
+    bool digits = false;
+    size_t letters = 0;
+    for (size_t i = 0; i < len && letters <= SHEET_LETTERS_MAX; i++) {
+        if (text[i] == '\n' || text[i] == '\r') {
+            digits = false;
+            break;
+        }
+        digits = digits || text[i] == '#' || sheet_digit(text + i, len - i);
+        letters += (uint8_t)text[i] >= 'A' ? 1 : 0;
+    }
+    return (digits && letters <= SHEET_LETTERS_MAX && text[0] != '{') || sheet_runs(text, len) ||
+           cell_bool(text, len, &truth, words);
+}
+
+/* Bytes of the UTF-8 character that begins with this one. */
+static size_t sheet_step(char first)
+{
+    uint8_t byte = (uint8_t)first;
+    return byte < 0xc0 ? 1 : byte < 0xe0 ? 2 : byte < 0xf0 ? 3 : 4;
+}
+
+/* Three at most; returns where the next goes. */
+static size_t sheet_signs(char *formula, size_t at, const char *signs)
+{
+    for (; *signs != '\0'; signs++) {
+        formula[at++] = *signs;
+    }
+    return at;
+}
+
+/* Length of the formula that gives the text, 0: it would be too long. */
+static size_t sheet_formula(const char *text, size_t len, char formula[3 * SHEET_FORMULA_MAX])
+{
+    size_t at = sheet_signs(formula, 0, "=\"");
+    size_t count = 2;    /* Characters, as UTF-16 has them. */
+    size_t piece = 0;    /* Those of the piece at hand. */
+    bool starts = false; /* As sheet_cell_starts() says. */
+    for (size_t i = 0; i < len;) {
+        size_t step = sheet_step(text[i]);
+        size_t wide = text[i] == '"' || step == 4 ? 2 : 1;
+        if (piece + wide > SHEET_PIECE_MAX || (starts && sheet_sign(text + i, len - i))) {
+            at = sheet_signs(formula, at, "\"&\"");
+            count += 3;
+            piece = 0;
+        }
+        starts = sheet_cell_starts(starts, text + i, len - i);
+        piece += wide;
+        count += wide;
+        if (count + 4 > SHEET_FORMULA_MAX || step > len - i) { /* Room for &, and the end. */
+            return 0;
+        }
+        if (text[i] == '"') {
+            formula[at++] = '"';
+        }
+        memcpy(formula + at, text + i, step);
+        at += step;
+        i += step;
+    }
+    formula[at++] = '"';
+    return at;
+}
+
+/* Would a part of the text start a formula after a split on the wrong character? */
+static bool sheet_splits(const struct sheet_row *row, const char *text, size_t len)
+{
+    bool starts = row->first;
+    for (size_t i = 0; i < len; i += sheet_step(text[i])) {
+        if (starts && sheet_sign(text + i, len - i)) {
+            return true;
+        }
+        starts = sheet_cell_starts(starts, text + i, len - i);
+    }
+    /* Such a cell goes on with the separator and the next field. */
+    return starts && (sheet_blank(&row->separator, 1) > 0 || sheet_sign(&row->separator, 1));
+}
+
+/* After such a split, a formula in the first field takes in the rest of the line. Could this text
+ * continue it? Any other makes it a syntax error. */
+static bool sheet_continues(const struct sheet_row *row, const char *text, size_t len)
+{
+    const size_t at = sheet_start(text, len);
+    return row->formula && at < len && ispunct((uint8_t)text[at]) && text[at] != '{' &&
+           text[at] != '[';
+}
+
+bool sheet_write_field(struct io *io, struct sheet_row *row, const char *text, size_t len)
+{
+    char formula[3 * SHEET_FORMULA_MAX];
+    if (!sheet_changes(text, len) && !sheet_splits(row, text, len) &&
+        !sheet_continues(row, text, len)) {
+        csv_write_quoted(io, text, len);
+        return true;
+    }
+    const size_t formula_len = sheet_formula(text, len, formula);
+    if (formula_len > 0) {
+        csv_write_quoted(io, formula, formula_len);
+        row->formula = row->formula || row->first;
+    }
+    return formula_len > 0;
+}
+
+/* The text that such a formula gives, which may take its place; NULL: only its length. */
+static bool sheet_text(const char *formula, size_t len, char *text, size_t *text_len)
+{
+    *text_len = 0;
+    if (len < 3 || memcmp(formula, "=\"", 2) != 0) {
+        return false;
+    }
+    for (size_t i = 2; i < len; i++) {
+        if (formula[i] == '"') {
+            i++;
+            if (i == len) {
+                return true;
+            }
+            if (formula[i] == '&' && i + 1 < len && formula[i + 1] == '"') {
+                i++;
+                continue; /* The next piece. */
+            }
+            if (formula[i] != '"') {
+                return false;
+            }
+        }
+        if (text != NULL) {
+            text[*text_len] = formula[i];
+        }
+        ++*text_len;
+    }
+    return false;
+}
+
+void sheet_read_field(struct text *field)
+{
+    size_t len = 0;
+    if (sheet_text(field->data, field->len, NULL, &len)) {
+        (void)sheet_text(field->data, field->len, field->data, &len);
+        field->len = len;
+        field->data[len] = '\0';
+    }
+}

@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli.h"
+#include "values/json_text.h"
+
+/* Begins the string that holds a number's text. No UTF-8 has this byte. */
+#define JSON_NUMBER_MARK '\xff'
+
+struct json_in {
+    const char *begin, *at, *end;
+    int depth;
+    struct json_wrong *wrong;
+};
+
+static json_t *read_wrong(struct json_in *in, const char *words)
+{
+    char near[24];
+    size_t left = (size_t)(in->end - in->at);
+    size_t len = 0;
+    while (len < left && len < sizeof near - 4 && (uint8_t)in->at[len] >= ' ') {
+        near[len] = in->at[len];
+        len++;
+    }
+    while (len > 0 && len < left && ((uint8_t)in->at[len] & 0xc0) == 0x80) {
+        len--; /* No character is cut in two. */
+    }
+    near[len] = '\0';
+    in->wrong->at = (size_t)(in->at - in->begin);
+    (void)snprintf(in->wrong->words, sizeof in->wrong->words, "%s%s%s%s", words,
+                   left == 0 ? " at the end"
+                   : len > 0 ? " near '"
+                             : "",
+                   near, len > 0 ? "'" : "");
+    return NULL;
+}
+
+static int read_peek(struct json_in *in)
+{
+    while (in->at < in->end && strchr(" \t\r\n", *in->at) != NULL && *in->at != '\0') {
+        in->at++;
+    }
+    return in->at < in->end ? (uint8_t)*in->at : -1;
+}
+
+/* Takes the character when it comes next. */
+static bool read_take(struct json_in *in, char wanted)
+{
+    bool there = read_peek(in) == wanted;
+    in->at += there ? 1 : 0;
+    return there;
+}
+
+/* in->at is at the opening quote. Escapes are jansson's work. */
+static json_t *read_string(struct json_in *in)
+{
+    const char *from = in->at + 1;
+    const char *to = from;
+    bool escaped = false;
+    while (to < in->end && *to != '"') {
+        if ((uint8_t)*to < ' ') {
+            in->at = to;
+            return read_wrong(in, "a text has a line end or another control character in it");
+        }
+        escaped = escaped || *to == '\\';
+        to += *to == '\\' && to + 1 < in->end ? 2 : 1;
+    }
+    if (to >= in->end) {
+        return read_wrong(in, "a text has no closing quote");
+    }
+    json_error_t error;
+    json_t *json = escaped ? json_loadb(in->at, (size_t)(to + 1 - in->at),
+                                        JSON_DECODE_ANY | JSON_ALLOW_NUL, &error)
+                           : json_stringn(from, (size_t)(to - from));
+    if (json == NULL) {
+        return read_wrong(in, "a text is no valid UTF-8, or has an escape that does not exist,");
+    }
+    in->at = to + 1;
+    return json;
+}
+
+static size_t read_digits(const char **at, const char *end)
+{
+    size_t count = 0;
+    while (*at < end && **at >= '0' && **at <= '9') {
+        (*at)++;
+        count++;
+    }
+    return count;
+}
+
+static json_t *read_number(struct json_in *in)
+{
+    const char *at = in->at + (*in->at == '-' ? 1 : 0);
+    const char *digits = at;
+    size_t whole = read_digits(&at, in->end);
+    if (whole == 0) {
+        return read_wrong(in, "this is no number");
+    }
+    if (whole > 1 && *digits == '0') {
+        return read_wrong(in, "a number begins with 0: as \"text\" it keeps its zeros,");
+    }
+    bool integer = true;
+    if (at < in->end && *at == '.') {
+        at++;
+        integer = false;
+        if (read_digits(&at, in->end) == 0) {
+            return read_wrong(in, "a number ends with its point");
+        }
+    }
+    if (at < in->end && (*at == 'e' || *at == 'E')) {
+        at++;
+        integer = false;
+        at += at < in->end && (*at == '+' || *at == '-') ? 1 : 0;
+        if (read_digits(&at, in->end) == 0) {
+            return read_wrong(in, "a number has no digits in its exponent");
+        }
+    }
+    size_t len = (size_t)(at - in->at);
+    int64_t number = 0;
+    char small[24];
+    if (integer && len < sizeof small) {
+        memcpy(small, in->at, len);
+        small[len] = '\0';
+        if (parse_i64(small, &number)) {
+            in->at = at;
+            return json_integer(number);
+        }
+    }
+    char *marked = malloc(len + 1);
+    if (marked == NULL) {
+        return read_wrong(in, "out of memory");
+    }
+    marked[0] = JSON_NUMBER_MARK;
+    memcpy(marked + 1, in->at, len);
+    json_t *json = json_stringn_nocheck(marked, len + 1);
+    free(marked);
+    in->at = at;
+    return json != NULL ? json : read_wrong(in, "out of memory");
+}
+
+static json_t *read_word(struct json_in *in)
+{
+    static const char *const words[] = {"null", "true", "false"};
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        size_t len = strlen(words[i]);
+        if ((size_t)(in->end - in->at) >= len && memcmp(in->at, words[i], len) == 0) {
+            in->at += len;
+            return i == 0 ? json_null() : json_boolean(i == 1);
+        }
+    }
+    if (*in->at == '}' || *in->at == ']' || *in->at == ',') {
+        return read_wrong(in, "a value is missing, or there is a comma too many,");
+    }
+    if (*in->at == '/' || *in->at == '#' || *in->at == '`') {
+        return read_wrong(in, "JSON has no comments or code fences: remove the one");
+    }
+    if (in->end - in->at >= 3 && (memcmp(in->at, "NaN", 3) == 0 || memcmp(in->at, "Inf", 3) == 0)) {
+        return read_wrong(in, "JSON has no NaN or Infinity: write null or a string");
+    }
+    return read_wrong(in, "this is neither a number, \"text\", true, false, null, [ nor {");
+}
+
+static json_t *read_value(struct json_in *in);
+
+/* One member behind { or a comma. */
+static bool read_member(struct json_in *in, json_t *object)
+{
+    if (read_peek(in) != '"') {
+        (void)read_wrong(in, "a name in quotes is missing, or there is a comma too many,");
+        return false;
+    }
+    const char *begin = in->at;
+    json_t *name = read_string(in);
+    json_t *value = NULL;
+    const char *text = json_string_value(name);
+    if (name != NULL && strlen(text) != json_string_length(name)) {
+        (void)read_wrong(in, "a name has a zero byte in it");
+    } else if (name != NULL && json_object_get(object, text) != NULL) {
+        in->at = begin;
+        (void)read_wrong(in, "a name comes twice in one object");
+    } else if (name != NULL && !read_take(in, ':')) {
+        (void)read_wrong(in, "a colon is missing");
+    } else if (name != NULL) {
+        value = read_value(in);
+    }
+    bool good = value != NULL && json_object_set_new(object, text, value) == 0;
+    json_decref(name);
+    return good;
+}
+
+/* in->at is behind the opening bracket. */
+static json_t *read_container(struct json_in *in, char closing)
+{
+    json_t *json = closing == '}' ? json_object() : json_array();
+    bool good = json != NULL;
+    bool more = good && !read_take(in, closing);
+    while (more) {
+        if (closing == '}') {
+            good = read_member(in, json);
+        } else {
+            json_t *item = read_value(in);
+            good = item != NULL && json_array_append_new(json, item) == 0;
+        }
+        more = good && read_take(in, ',');
+        if (good && !more && !read_take(in, closing)) {
+            (void)read_wrong(in, closing == '}' ? "a comma or } is missing"
+                                                : "a comma or ] is missing");
+            good = false;
+        }
+    }
+    if (!good) {
+        json_decref(json);
+        return NULL;
+    }
+    return json;
+}
+
+/* As deep as JSON_DEPTH_MAX. */
+static json_t *read_value(struct json_in *in)
+{
+    int byte = read_peek(in);
+    if (byte < 0) {
+        return read_wrong(in, "a value is missing");
+    }
+    if (byte == '"') {
+        return read_string(in);
+    }
+    if (byte != '{' && byte != '[') {
+        return byte == '-' || (byte >= '0' && byte <= '9') ? read_number(in) : read_word(in);
+    }
+    if (in->depth == JSON_DEPTH_MAX) {
+        return read_wrong(in, "it is nested deeper than 2,048 levels");
+    }
+    in->depth++;
+    in->at++;
+    json_t *json = read_container(in, byte == '{' ? '}' : ']');
+    in->depth--;
+    return json;
+}
+
+json_t *json_read(const char *text, size_t len, struct json_wrong *wrong)
+{
+    struct json_in in = {.begin = text, .at = text, .end = text + len, .wrong = wrong};
+    (void)snprintf(wrong->words, sizeof wrong->words, "out of memory");
+    wrong->at = 0;
+    if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) {
+        in.at += 3; /* Files that were put together have byte order marks within. */
+    }
+    json_t *json = read_value(&in);
+    if (json != NULL && read_peek(&in) >= 0) {
+        json_decref(json);
+        return read_wrong(&in, "something follows the end");
+    }
+    return json;
+}
+
+const char *json_number_text(const json_t *json)
+{
+    const char *text = json_string_value(json);
+    return text != NULL && text[0] == JSON_NUMBER_MARK ? text + 1 : NULL;
+}
+
+bool json_is_text(const json_t *json)
+{
+    return json_is_string(json) && json_number_text(json) == NULL;
+}
+
+bool json_is_numeric(const json_t *json)
+{
+    return json_is_number(json) || json_number_text(json) != NULL;
+}

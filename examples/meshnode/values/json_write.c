@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include <float.h>
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "values/json_text.h"
+
+struct json_out {
+    json_sink_fn sink;
+    void *user;
+    enum json_layout layout;
+    int depth;
+};
+
+/* Exponents between these are written out as zeros, as jansson does. */
+enum { REAL_PLAIN_MIN = -4, REAL_PLAIN_MAX = 16 };
+
+const char *real_text(double real, char text[REAL_TEXT_BYTES])
+{
+    char digits[REAL_TEXT_BYTES];
+    /* 15 digits are always kept by a double, 17 always tell it; fewer near zero. */
+    int precision = fabs(real) < DBL_MIN ? 1 : DBL_DIG;
+    do {
+        (void)snprintf(digits, sizeof digits, "%.*e", precision - 1, real);
+    } while (strtod(digits, NULL) != real && ++precision <= DBL_DECIMAL_DIG);
+    char *mark = strchr(digits, 'e');
+    long exponent = strtol(mark + 1, NULL, 10);
+    if (exponent >= REAL_PLAIN_MIN && exponent <= REAL_PLAIN_MAX) {
+        long decimals = precision - 1 - exponent;
+        (void)snprintf(text, REAL_TEXT_BYTES, "%.*f", decimals > 1 ? (int)decimals : 1, real);
+        char *last = text + strlen(text) - 1;
+        while (*last == '0' && last[-1] != '.') {
+            *last-- = '\0';
+        }
+        return text;
+    }
+    char *last = mark - 1;
+    while (last > digits && *last == '0') {
+        last--;
+    }
+    last -= *last == '.' ? 1 : 0;
+    (void)snprintf(text, REAL_TEXT_BYTES, "%.*se%ld", (int)(last + 1 - digits), digits, exponent);
+    return text;
+}
+
+static void write_text(struct json_out *out, const char *text)
+{
+    out->sink(out->user, text, strlen(text));
+}
+
+static void write_string(struct json_out *out, const char *text, size_t len)
+{
+    static const char letters[] = "btn\0fr"; /* Of the characters 8 to 13; 11 has none. */
+    size_t from = 0;
+    write_text(out, "\"");
+    for (size_t i = 0; i < len; i++) {
+        uint8_t byte = (uint8_t)text[i];
+        if (byte >= ' ' && byte != '"' && byte != '\\') {
+            continue;
+        }
+        char escape[8] = {'\\', (char)byte, '\0'};
+        if (byte >= 8 && byte <= 13 && letters[byte - 8] != '\0') {
+            escape[1] = letters[byte - 8];
+        } else if (byte < ' ') {
+            (void)snprintf(escape, sizeof escape, "\\u%04X", (unsigned)byte);
+        }
+        out->sink(out->user, text + from, i - from);
+        write_text(out, escape);
+        from = i + 1;
+    }
+    out->sink(out->user, text + from, len - from);
+    write_text(out, "\"");
+}
+
+static void write_line_end(struct json_out *out)
+{
+    if (out->layout == JSON_INDENTED) {
+        write_text(out, "\n");
+        for (int i = 0; i < out->depth; i++) {
+            write_text(out, "  ");
+        }
+    }
+}
+
+static void write_value(struct json_out *out, const json_t *json);
+
+static void write_object(struct json_out *out, const json_t *json)
+{
+    const char *name = NULL;
+    json_t *member = NULL;
+    bool first = true;
+    write_text(out, "{");
+    out->depth++;
+    json_t *object = (json_t *)(uintptr_t)json; /* Walking changes nothing in it. */
+    json_object_foreach(object, name, member)
+    {
+        write_text(out, first ? "" : ",");
+        write_line_end(out);
+        write_string(out, name, strlen(name));
+        write_text(out, out->layout == JSON_INDENTED ? ": " : ":");
+        write_value(out, member);
+        first = false;
+    }
+    out->depth--;
+    if (!first) {
+        write_line_end(out);
+    }
+    write_text(out, "}");
+}
+
+static void write_array(struct json_out *out, const json_t *json)
+{
+    size_t count = json_array_size(json);
+    write_text(out, "[");
+    out->depth++;
+    for (size_t i = 0; i < count; i++) {
+        write_text(out, i == 0 ? "" : ",");
+        write_line_end(out);
+        write_value(out, json_array_get(json, i));
+    }
+    out->depth--;
+    if (count > 0) {
+        write_line_end(out);
+    }
+    write_text(out, "]");
+}
+
+/* As deep as JSON_DEPTH_MAX, or as paths have parts. */
+static void write_value(struct json_out *out, const json_t *json)
+{
+    char number[REAL_TEXT_BYTES];
+    const char *text = json_number_text(json);
+    switch (json_typeof(json)) {
+    case JSON_OBJECT: write_object(out, json); return;
+    case JSON_ARRAY: write_array(out, json); return;
+    case JSON_STRING:
+        if (text == NULL) {
+            write_string(out, json_string_value(json), json_string_length(json));
+        } else {
+            write_text(out, text);
+        }
+        return;
+    case JSON_INTEGER:
+        (void)snprintf(number, sizeof number, "%" JSON_INTEGER_FORMAT, json_integer_value(json));
+        write_text(out, number);
+        return;
+    case JSON_REAL: write_text(out, real_text(json_real_value(json), number)); return;
+    case JSON_TRUE: write_text(out, "true"); return;
+    case JSON_FALSE: write_text(out, "false"); return;
+    case JSON_NULL: write_text(out, "null"); return;
+    }
+}
+
+void json_write(const json_t *json, enum json_layout layout, json_sink_fn sink, void *user)
+{
+    struct json_out out = {.sink = sink, .user = user, .layout = layout};
+    write_value(&out, json);
+}
+
+struct json_memory {
+    char *data;
+    size_t len, cap;
+    bool failed;
+};
+
+static void write_to_memory(void *user, const void *data, size_t len)
+{
+    struct json_memory *memory = user;
+    if (memory->failed) {
+        return;
+    }
+    if (memory->len + len + 1 > memory->cap) {
+        size_t cap = 2 * (memory->len + len) + 64;
+        char *more = realloc(memory->data, cap);
+        if (more == NULL) {
+            memory->failed = true;
+            return;
+        }
+        memory->data = more;
+        memory->cap = cap;
+    }
+    memcpy(memory->data + memory->len, data, len);
+    memory->len += len;
+    memory->data[memory->len] = '\0';
+}
+
+char *json_text(const json_t *json, enum json_layout layout)
+{
+    struct json_memory memory = {.data = NULL};
+    if (json == NULL) {
+        return NULL;
+    }
+    json_write(json, layout, write_to_memory, &memory);
+    if (memory.failed) {
+        free(memory.data);
+        return NULL;
+    }
+    return memory.data;
+}

@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Msgpack as JSON, for people and for programs that have no msgpack, such as shell scripts. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "values/values.h"
+
+/* The library takes no value that is nested more deeply. */
+enum { UNPACK_DEPTH_MAX = 64, UNPACK_EXT_ARRAY = 5 };
+
+struct unpack_level {
+    json_t *into; /* Belongs to the level above. */
+    uint64_t left;
+    bool map;
+};
+struct unpack_item {
+    json_t *json;
+    uint64_t count; /* What stands in an array or map; else 0. */
+    bool map;
+};
+
+static const uint8_t *unpack_take(meshsync_bytes *left, uint64_t len)
+{
+    static const uint8_t none[1];
+    if (len > left->len) {
+        return NULL;
+    }
+    const uint8_t *data = len == 0 ? none : left->data;
+    left->data += len;
+    left->len -= (size_t)len;
+    return data;
+}
+
+/* A number of 1, 2, 4 or 8 bytes, the highest first. */
+static bool unpack_number(meshsync_bytes *left, int log2, uint64_t *number)
+{
+    const size_t width = (size_t)1 << log2;
+    const uint8_t *data = unpack_take(left, width);
+    *number = 0;
+    for (size_t i = 0; data != NULL && i < width; i++) {
+        *number = *number << 8 | data[i];
+    }
+    return data != NULL;
+}
+
+static json_t *unpack_data(meshsync_bytes *left, uint64_t len, bool text)
+{
+    const uint8_t *data = unpack_take(left, len);
+    const meshsync_bytes bytes = {data, (size_t)len};
+    return data == NULL ? NULL : text ? json_of_bytes(bytes) : json_b64_object(bytes);
+}
+
+/* An array as everywhere; else {"ext": type, "b64": content}: times, and what others have. */
+static json_t *unpack_ext(meshsync_bytes *left, uint64_t len)
+{
+    const uint8_t *type = unpack_take(left, 1);
+    if (type != NULL && *type == UNPACK_EXT_ARRAY && len <= left->len) {
+        const meshsync_value value = {.type = MESHSYNC_VALUE_ARRAY,
+                                      .bytes = {left->data, (size_t)len}};
+        json_t *array = json_of_array(&value);
+        if (array != NULL) {
+            (void)unpack_take(left, len);
+            return array;
+        }
+    }
+    json_t *json = type == NULL ? NULL : unpack_data(left, len, false);
+    if (json != NULL && !json_put(json, "ext", json_integer((int8_t)*type))) {
+        json_decref(json);
+        return NULL;
+    }
+    return json;
+}
+
+static json_t *unpack_scalar(meshsync_bytes *left, int byte)
+{
+    uint64_t number = 0;
+    const char *type = NULL;
+    if (byte == 0xcb && unpack_number(left, 3, &number)) {
+        meshsync_value value = {.type = MESHSYNC_VALUE_FLOAT};
+        memcpy(&value.real, &number, sizeof value.real);
+        return json_of_value(&value, &type);
+    }
+    if (byte >= 0xcc && byte <= 0xcf && unpack_number(left, byte - 0xcc, &number)) {
+        return json_of_u64(number);
+    }
+    if (byte >= 0xd0 && byte <= 0xd3 && unpack_number(left, byte - 0xd0, &number)) {
+        const int unused = 64 - (8 << (byte - 0xd0));
+        return json_of_i64((int64_t)(number << unused) / (INT64_C(1) << unused));
+    }
+    if (byte >= 0xc4 && byte <= 0xc6 && unpack_number(left, byte - 0xc4, &number)) {
+        return unpack_data(left, number, false);
+    }
+    if (byte >= 0xc7 && byte <= 0xc9 && unpack_number(left, byte - 0xc7, &number)) {
+        return unpack_ext(left, number);
+    }
+    if (byte >= 0xd4 && byte <= 0xd8) {
+        return unpack_ext(left, (uint64_t)1 << (byte - 0xd4));
+    }
+    if (byte >= 0xd9 && byte <= 0xdb && unpack_number(left, byte - 0xd9, &number)) {
+        return unpack_data(left, number, true);
+    }
+    return byte == 0xc0                   ? json_null()
+           : byte == 0xc2 || byte == 0xc3 ? json_boolean(byte & 1)
+                                          : NULL;
+}
+
+/* Reads one value; what is in an array or map comes after it. json is NULL when it cannot be. */
+static struct unpack_item unpack_item(meshsync_bytes *left)
+{
+    struct unpack_item item = {.json = NULL};
+    const uint8_t *first = unpack_take(left, 1);
+    const int byte = first == NULL ? 0xc1 : *first;
+    const bool many = byte >= 0xdc && byte <= 0xdf; /* A count of 2 or 4 bytes. */
+    if (byte < 0x80 || byte >= 0xe0) {
+        item.json = json_integer((int8_t)byte);
+    } else if (byte >= 0xa0 && byte < 0xc0) {
+        item.json = unpack_data(left, byte & 31, true);
+    } else if (byte < 0xa0 || (many && unpack_number(left, 1 + (byte & 1), &item.count))) {
+        item.map = byte < 0x90 || byte >= 0xde;
+        item.count = many ? item.count : (uint64_t)(byte & 15);
+        item.json = item.count > left->len ? NULL : item.map ? json_object() : json_array();
+    } else {
+        item.json = unpack_scalar(left, byte);
+    }
+    return item;
+}
+
+/* Takes over the item, also on failure. */
+static bool unpack_into(struct unpack_level *level, const json_t *name, json_t *json)
+{
+    level->left -= 1;
+    if (!level->map) {
+        return json_array_append_new(level->into, json) == 0;
+    }
+    const char *text = json_string_value(name); /* NULL: JSON has no such key. */
+    if (text == NULL || strlen(text) != json_string_length(name)) {
+        json_decref(json);
+        return false;
+    }
+    return json_object_set_new(level->into, text, json) == 0;
+}
+
+json_t *json_of_msgpack(meshsync_bytes bytes)
+{
+    struct unpack_level levels[UNPACK_DEPTH_MAX];
+    size_t depth = 0;
+    json_t *root = NULL;
+    bool good = true;
+    do {
+        json_t *name = depth > 0 && levels[depth - 1].map ? unpack_item(&bytes).json : NULL;
+        const struct unpack_item item = unpack_item(&bytes);
+        good = item.json != NULL && (item.count == 0 || depth < UNPACK_DEPTH_MAX);
+        if (depth == 0) {
+            root = item.json;
+        } else if (item.json != NULL) {
+            good = unpack_into(&levels[depth - 1], name, item.json) && good;
+        }
+        json_decref(name);
+        if (good && item.count > 0) {
+            levels[depth++] = (struct unpack_level){item.json, item.count, item.map};
+        }
+        while (depth > 0 && levels[depth - 1].left == 0) {
+            depth -= 1;
+        }
+    } while (good && depth > 0);
+    if (good && bytes.len == 0) {
+        return root;
+    }
+    json_decref(root);
+    return NULL;
+}

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "access/terms.h"
+
+#include "secure/crypto.h"
+#include "wire/msgpack_check.h"
+
+enum { TERMS_VERSION = 1, TERMS_ELEMENTS = 5, TERMS_TOTALS = 1, TERMS_LENIENT = 2 };
+
+/* [1, recovery key or nil, sealed, old keys, random, compactable, flags] */
+meshsync_status msy_terms_write(const struct msy_terms *terms,
+                                const uint8_t random[MSY_TERMS_RANDOM_BYTES], struct msy_buf *out)
+{
+    const size_t start = msy_buf_begin(out);
+    (void)msy_mp_put_array(out, TERMS_ELEMENTS + 2);
+    (void)msy_mp_put_uint(out, TERMS_VERSION);
+    (void)(terms->has_recovery
+               ? msy_mp_put_bin(out, msy_bytes(terms->recovery, sizeof terms->recovery))
+               : msy_mp_put_nil(out));
+    (void)msy_mp_put_uint(out, 0);
+    (void)msy_mp_put_uint(out, 0);
+    (void)msy_mp_put_bin(out, msy_bytes(random, MSY_TERMS_RANDOM_BYTES));
+    (void)msy_mp_put_uint(out, terms->compactable ? 1 : 0);
+    (void)msy_mp_put_uint(out, (terms->totals ? TERMS_TOTALS : 0U) |
+                                   (terms->lenient ? TERMS_LENIENT : 0U));
+    return msy_buf_end(out, start);
+}
+
+void msy_terms_nonce(meshsync_bytes bytes, uint8_t nonce[MSY_TERMS_NONCE_BYTES])
+{
+    static const char words[] = "meshsync terms 1";
+    const meshsync_bytes parts[] = {{(const uint8_t *)words, sizeof words - 1}, bytes};
+    msy_hash(nonce, MSY_TERMS_NONCE_BYTES, parts, 2);
+}
+
+bool msy_terms_read(meshsync_bytes bytes, struct msy_terms *terms)
+{
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    memset(terms, 0, sizeof *terms);
+    msy_cursor_init(&cursor, bytes);
+    if (!msy_mp_array(&cursor, &count) || count < TERMS_ELEMENTS ||
+        !msy_mp_uint(&cursor, &version) || version != TERMS_VERSION) {
+        return false;
+    }
+    terms->has_recovery = !msy_mp_nil(&cursor);
+    if (terms->has_recovery && !msy_mp_bin_copy(&cursor, terms->recovery, sizeof terms->recovery)) {
+        return false;
+    }
+    meshsync_bytes passed;
+    uint64_t forgets = 0;
+    uint64_t flags = 0;
+    for (uint32_t i = 2; i < TERMS_ELEMENTS; i++) {
+        (void)msy_mp_raw(&cursor, &passed); /* Without these the next fails, too. */
+    }
+    terms->compactable = count > TERMS_ELEMENTS && msy_mp_uint(&cursor, &forgets) && forgets == 1;
+    const bool flagged = count > TERMS_ELEMENTS + 1 && msy_mp_uint(&cursor, &flags);
+    terms->totals = flagged && (flags & TERMS_TOTALS) != 0;
+    terms->lenient = flagged && (flags & TERMS_LENIENT) != 0;
+    return true;
+}

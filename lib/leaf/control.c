@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "leaf/control.h"
+
+#include "base/path.h"
+#include "log/log.h"
+#include "secure/crypto.h"
+#include "wire/change.h"
+#include "wire/msgpack_check.h"
+#include "wire/value.h"
+
+meshsync_bytes msy_key_collection(uint8_t key[5 + MESHSYNC_NAME_BYTES_MAX], uint32_t space,
+                                  meshsync_bytes name)
+{
+    msy_put_be32(key, space);
+    key[4] = 0;
+    if (name.len > 0) {
+        memcpy(key + 5, name.data, name.len);
+    }
+    return msy_bytes(key, 5 + name.len);
+}
+
+meshsync_bytes msy_key_collection_number(uint8_t key[9], uint32_t space, uint32_t number)
+{
+    msy_put_be32(key, space);
+    key[4] = 1;
+    msy_put_be32(key + 5, number);
+    return msy_bytes(key, 9);
+}
+
+meshsync_status msy_control_number(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
+                                   uint32_t *number)
+{
+    uint8_t key[5 + MESHSYNC_NAME_BYTES_MAX];
+    meshsync_bytes value;
+    if (name.len > MESHSYNC_NAME_BYTES_MAX) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    meshsync_status status =
+        msy_store_get(txn, MSY_TABLE_NAMES, msy_key_collection(key, space, name), &value);
+    if (status == MESHSYNC_OK) {
+        if (value.len != 4) {
+            return MESHSYNC_E_STORE_CORRUPT;
+        }
+        *number = msy_get_be32(value.data);
+    }
+    return status;
+}
+
+meshsync_status msy_control_name(struct msy_store_txn *txn, uint32_t space, uint32_t number,
+                                 meshsync_bytes *name)
+{
+    uint8_t key[9];
+    return msy_store_get(txn, MSY_TABLE_NAMES, msy_key_collection_number(key, space, number), name);
+}
+
+meshsync_status msy_control_leaf(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,
+                                 struct msy_leaf *leaf)
+{
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    uint32_t number = 0;
+    meshsync_bytes value;
+    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &number);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const meshsync_bytes key = msy_key_state(bytes, space, number, path);
+    status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
+    return status == MESHSYNC_OK ? msy_store_doubt_leaf(txn, key, msy_leaf_read(leaf, key, value))
+                                 : status;
+}
+
+meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
+                                    meshsync_bytes *payload)
+{
+    struct msy_record record;
+    if (entry->payload.data != NULL) {
+        *payload = entry->payload;
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_history_record_raw(txn, entry->lsn, &record);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    if (entry->payload_at > record.change.len ||
+        entry->payload_len > record.change.len - entry->payload_at) {
+        return msy_store_suspect(txn, entry->lsn, MESHSYNC_E_STORE_CORRUPT);
+    }
+    *payload = msy_bytes(record.change.data + entry->payload_at, entry->payload_len);
+    const struct msy_store_part part = {entry->lsn, *payload, entry->payload_crc};
+    return msy_store_is_sound(txn, &part)
+               ? MESHSYNC_OK
+               : msy_store_suspect(txn, entry->lsn, MESHSYNC_E_STORE_CORRUPT);
+}
+
+bool msy_control_array(meshsync_bytes payload, meshsync_bytes *array)
+{
+    meshsync_value value;
+    msy_value_decode(payload, &value);
+    *array = value.bytes;
+    return value.type == MESHSYNC_VALUE_MSGPACK;
+}
+
+bool msy_control_is(meshsync_bytes path, const char *word)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes first;
+    return msy_path_next(&path, scratch, &first) && msy_bytes_equal(first, msy_key_name(word));
+}
+
+bool msy_control_always(meshsync_bytes collection, meshsync_bytes path)
+{
+    static const char *const words[] = {"access", "genesis", "invite", "member", "ahead", "merge"};
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes word;
+    bool found = false;
+    if (collection.len > 0 || !msy_path_next(&path, scratch, &word)) {
+        return false;
+    }
+    for (size_t i = 0; i < sizeof words / sizeof words[0] && !found; i++) {
+        found = msy_bytes_equal(word, msy_key_name(words[i]));
+    }
+    return found;
+}
+
+bool msy_control_second(meshsync_bytes path, meshsync_bytes payload)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    struct msy_cursor cursor;
+    meshsync_bytes word;
+    meshsync_bytes array;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    if (!msy_path_next(&path, scratch, &word)) {
+        return false;
+    }
+    if (msy_bytes_equal(word, msy_key_name("access")) ||
+        msy_bytes_equal(word, msy_key_name("upgrade"))) {
+        return true;
+    }
+    if (!msy_bytes_equal(word, msy_key_name("invite")) || !msy_control_array(payload, &array)) {
+        return false;
+    }
+    msy_cursor_init(&cursor, array);
+    return msy_mp_array(&cursor, &count) && msy_mp_uint(&cursor, &version) && version > 1;
+}
+
+meshsync_status msy_control_header(const struct msy_record *record,
+                                   struct msy_change_header *header)
+{
+    uint8_t hash[MSY_CHANGE_HASH_BYTES];
+    meshsync_bytes header_bytes;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    if (msy_change_parse_header(record->change, header, &header_bytes, &signature, &body) !=
+        MESHSYNC_OK) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    msy_change_hash(&msy_hasher_default, header_bytes, signature, hash);
+    return memcmp(hash, record->hash, sizeof hash) == 0 ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
+}
+
+/* A walk over the state meets a large change for each of its values, so its checksum would make the
+ * walk quadratic. There the header proves the hash, and the index the record's place. */
+meshsync_status msy_control_named(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                  struct msy_record *record, struct msy_change_header *scratch)
+{
+    enum { CHECKED_BYTES_MAX = 4096 };
+    uint64_t indexed = lsn;
+    meshsync_status status = msy_history_record_raw(txn, lsn, record);
+    if (status == MESHSYNC_OK && record->all.len <= CHECKED_BYTES_MAX) {
+        indexed = msy_record_sound(record, lsn) ? lsn : 0;
+    } else if (status == MESHSYNC_OK) {
+        status = msy_control_header(record, scratch);
+        if (status == MESHSYNC_OK) {
+            status =
+                msy_history_find(txn, space, &scratch->actor, scratch->seq, record->hash, &indexed);
+        }
+    }
+    const bool damaged =
+        status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && indexed != lsn);
+    return msy_store_suspect(txn, lsn, damaged ? MESHSYNC_E_STORE_CORRUPT : status);
+}
+
+meshsync_status msy_control_stamp(struct msy_store_txn *txn, uint64_t lsn, uint64_t *hlc)
+{
+    struct msy_record record;
+    struct msy_change_header header;
+    meshsync_status status = msy_history_record(txn, lsn, &record);
+    header.hlc = 0; /* Nobody knows that of a forgotten change. */
+    if (status == MESHSYNC_OK && !msy_record_forgotten(&record)) {
+        status = msy_store_suspect(txn, lsn, msy_control_header(&record, &header));
+    }
+    *hlc = status == MESHSYNC_OK ? header.hlc : 0;
+    return status;
+}
+
+meshsync_status msy_control_order(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
+                                  struct msy_sibling_order *order)
+{
+    struct msy_record record;
+    struct msy_change_header header;
+    meshsync_status status = msy_history_record(txn, entry->lsn, &record);
+    if (status == MESHSYNC_OK) {
+        status = msy_control_header(&record, &header);
+    }
+    if (status == MESHSYNC_OK) {
+        order->hlc = header.hlc;
+        order->actor = header.actor;
+        order->seq = header.seq;
+        order->index = entry->index;
+        order->hash_prefix = msy_get_be64(record.hash);
+    }
+    return status;
+}

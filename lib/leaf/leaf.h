@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A leaf holds the data of one path: a small set of values with their dots, and the sums of a
+ * counter. A leaf stores dots as (LSN, index); the log has their actor, seq and stamp. Pure
+ * functions of bytes.
+ */
+#ifndef MSY_LEAF_LEAF_H
+#define MSY_LEAF_LEAF_H
+
+#include <stdbool.h>
+
+#include "base/buf.h"
+#include "clock/dot.h"
+
+enum { MSY_LEAF_HASH_BYTES = 16 };
+
+struct msy_leaf_entry {
+    uint64_t lsn;
+    uint32_t index;
+    uint32_t kind;                        /* enum msy_op_kind, or a kind of a later version. */
+    uint8_t op_hash[MSY_LEAF_HASH_BYTES]; /* First bytes of the op hash, for the digest. */
+    meshsync_bytes payload; /* Raw msgpack, not owned; data NULL: only the log has it. */
+    uint32_t payload_len;
+    uint32_t payload_at;  /* For payloads in the log: offset in the change's bytes, */
+    uint32_t payload_crc; /* and its CRC32C. */
+};
+
+/* The sums that resets have removed from one actor's total. Only the greatest counts. */
+struct msy_leaf_reset {
+    struct msy_actor actor;
+    uint64_t seq;
+    uint64_t plus;
+    uint64_t minus;
+};
+
+struct msy_leaf {
+    uint64_t last_lsn;              /* The last change that touched the path; 0: none. */
+    struct msy_leaf_entry *entries; /* Ascending by (lsn, index). */
+    uint32_t entries_count, entries_cap;
+    struct msy_leaf_reset *resets; /* Ascending by actor. */
+    uint32_t resets_count, resets_cap;
+    uint64_t plus, minus; /* Sums of all accepted deltas, modulo 2^64. */
+    bool has_counter;
+    struct msy_alloc *alloc;
+};
+
+void msy_leaf_init(struct msy_leaf *leaf, struct msy_alloc *alloc);
+void msy_leaf_fini(struct msy_leaf *leaf);
+void msy_leaf_reset(struct msy_leaf *leaf);
+/* Reads a stored leaf. Its entries point into value. E_STORE_CORRUPT when the checksum over key and
+ * content is wrong. */
+meshsync_status msy_leaf_read(struct msy_leaf *leaf, meshsync_bytes key, meshsync_bytes value);
+/* Checks only the checksum of a stored leaf. */
+bool msy_leaf_intact(meshsync_bytes key, meshsync_bytes value);
+/* Appends the stored form of a leaf to out. */
+meshsync_status msy_leaf_write(const struct msy_leaf *leaf, meshsync_bytes key,
+                               struct msy_buf *out);
+/* Finds the index of the entry with this dot, or -1. */
+int64_t msy_leaf_find(const struct msy_leaf *leaf, uint64_t lsn, uint32_t index);
+/* Adds an entry at its place in the order. The payload is not copied. */
+meshsync_status msy_leaf_add(struct msy_leaf *leaf, const struct msy_leaf_entry *entry);
+void msy_leaf_remove(struct msy_leaf *leaf, uint32_t at);
+meshsync_status msy_leaf_add_reset(struct msy_leaf *leaf, const struct msy_leaf_reset *reset);
+void msy_leaf_add_delta(struct msy_leaf *leaf, int64_t delta);
+void msy_leaf_take_delta(struct msy_leaf *leaf, int64_t delta);
+/* Does a reset take away what the actor added with this number? */
+bool msy_leaf_resets(const struct msy_leaf *leaf, const struct msy_actor *actor, uint64_t seq);
+int64_t msy_leaf_sum(const struct msy_leaf *leaf);
+/* True if the leaf has no data: no entry, and no counter or one that was completely reset. */
+bool msy_leaf_empty(const struct msy_leaf *leaf);
+
+#endif

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Orders of siblings and of values, which are equal at all replicas (docs/internals/format.md,
+ * 6). */
+#ifndef MSY_LEAF_ORDER_H
+#define MSY_LEAF_ORDER_H
+
+#include "clock/dot.h"
+
+struct msy_sibling_order {
+    uint64_t hlc;
+    struct msy_actor actor;
+    uint64_t seq;
+    uint32_t index;
+    uint32_t entry;       /* Index of the entry in the leaf. */
+    uint64_t hash_prefix; /* First bytes of the change's hash. */
+};
+
+/* Compares by (hlc, actor, seq, index), and by hash if an actor forked. Below 0: a comes first. */
+int msy_sibling_compare(const struct msy_sibling_order *a, const struct msy_sibling_order *b);
+/* Compares values for the max and min views: a total order, without floating-point arithmetic. */
+int msy_value_compare(const meshsync_value *a, const meshsync_value *b);
+
+#endif

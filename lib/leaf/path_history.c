@@ -1,0 +1,400 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "leaf/path_history.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "log/log.h"
+#include "secure/crypto.h"
+#include "wire/msgpack_check.h"
+
+/* Lists of ops that are kept, at 32 bytes an op, before all are forgotten. */
+enum { BACK_BYTES_MAX = 64 << 20, BACK_SLOTS = 4096 };
+
+struct msy_back_sorted {
+    struct msy_back_op op;
+    meshsync_bytes path;
+};
+
+void msy_back_init(struct msy_back *back, struct msy_alloc *alloc, struct msy_store_txn *txn,
+                   uint32_t space)
+{
+    memset(back, 0, sizeof *back);
+    back->alloc = alloc;
+    back->txn = txn;
+    back->space = space;
+    msy_buf_init(&back->hashes, alloc, (size_t)MSY_CHANGE_OPS_MAX * MSY_CHANGE_HASH_BYTES);
+    msy_buf_init(&back->places, alloc, (size_t)MSY_CHANGE_OPS_MAX * sizeof(struct msy_op_place));
+}
+
+void msy_back_reset(struct msy_back *back)
+{
+    for (uint32_t i = 0; i < BACK_SLOTS && back->bytes_kept > 0; i++) {
+        while (back->slots[i] != NULL) {
+            struct msy_back_change *change = back->slots[i];
+            back->slots[i] = change->older;
+            msy_free(back->alloc, change, change->size);
+        }
+    }
+    back->bytes_kept = 0;
+    back->generation += 1;
+}
+
+void msy_back_want(struct msy_back *back, msy_change_wants_fn wants, const void *user)
+{
+    msy_back_reset(back);
+    back->wants = wants;
+    back->wants_user = user;
+}
+
+void msy_back_fini(struct msy_back *back)
+{
+    msy_back_reset(back);
+    if (back->parsed != NULL) {
+        msy_change_fini(back->parsed);
+        msy_free(back->alloc, back->parsed, sizeof *back->parsed);
+        back->parsed = NULL;
+    }
+    msy_free(back->alloc, back->slots, BACK_SLOTS * sizeof *back->slots);
+    back->slots = NULL;
+    msy_free(back->alloc, back->sorted, back->sorted_cap * sizeof *back->sorted);
+    back->sorted = NULL;
+    back->sorted_cap = 0;
+    msy_buf_fini(&back->hashes);
+    msy_buf_fini(&back->places);
+}
+
+/* ---- Loading ---- */
+
+static uint64_t back_first(meshsync_bytes path)
+{
+    uint8_t bytes[8] = {0};
+    if (path.len >= sizeof bytes) {
+        return msy_get_be64(path.data);
+    }
+    memcpy(bytes, path.data, path.len);
+    return msy_get_be64(bytes);
+}
+
+static int back_order(const void *a, const void *b)
+{
+    const struct msy_back_sorted *left = (const struct msy_back_sorted *)a;
+    const struct msy_back_sorted *right = (const struct msy_back_sorted *)b;
+    if (left->op.collection != right->op.collection) {
+        return left->op.collection < right->op.collection ? -1 : 1;
+    }
+    if (left->op.first != right->op.first) {
+        return left->op.first < right->op.first ? -1 : 1;
+    }
+    int order = msy_bytes_compare(left->path, right->path);
+    return order != 0 ? order : (left->op.index < right->op.index ? -1 : 1);
+}
+
+/* The ops of the parsed change into back->sorted, but for those that are gone: its number of ops
+ * is lowered by these. */
+static meshsync_status back_sort(struct msy_back *back, uint64_t lsn, meshsync_bytes trailer)
+{
+    struct msy_cursor cursor;
+    const uint32_t count = back->parsed->ops_count;
+    const struct msy_op_place *places =
+        (const struct msy_op_place *)(const void *)back->places.data;
+    uint64_t before = 0;
+    uint32_t next = 0;
+    uint32_t kept = 0;
+    bool sorted = true;
+    if (!msy_array_grow(back->alloc, &back->sorted, &back->sorted_cap, count,
+                        sizeof *back->sorted)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_cursor_init(&cursor, trailer);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct msy_op *op = &back->parsed->ops[i];
+        const uint32_t index = back->places.len > 0 ? places[i].index : i;
+        for (; next <= index; next++) {
+            if (!msy_cursor_varint(&cursor, &before)) {
+                return MESHSYNC_E_STORE_CORRUPT;
+            }
+        }
+        if (op->form == MSY_OP_GONE) {
+            continue;
+        }
+        back->sorted[kept] = (struct msy_back_sorted){.op = {.first = back_first(op->path),
+                                                             .before = before < lsn ? before : 0,
+                                                             .collection = op->collection,
+                                                             .index = index,
+                                                             .at = op->at,
+                                                             .blank = op->form == MSY_OP_BLANK},
+                                                      .path = op->path};
+        sorted =
+            sorted && (kept == 0 || back_order(&back->sorted[kept - 1], &back->sorted[kept]) < 0);
+        kept += 1;
+    }
+    back->parsed->ops_count = kept;
+    if (!sorted) {
+        qsort(back->sorted, kept, sizeof *back->sorted, back_order);
+    }
+    return MESHSYNC_OK;
+}
+
+/* One object for the change and its arrays: there are many of a single op. */
+static struct msy_back_change *back_keep(struct msy_back *back)
+{
+    const struct msy_change *parsed = back->parsed;
+    const size_t ops_bytes = parsed->ops_count * sizeof(struct msy_back_op);
+    const size_t refs_bytes = parsed->refs_count * sizeof(struct msy_ref);
+    const size_t names_bytes = parsed->collections_count * sizeof(meshsync_bytes);
+    const size_t size = sizeof(struct msy_back_change) + ops_bytes + refs_bytes + names_bytes;
+    struct msy_back_change *change = (struct msy_back_change *)msy_new(back->alloc, size);
+    if (change == NULL) {
+        return NULL;
+    }
+    uint8_t *at = (uint8_t *)(change + 1); /* All members have the alignment of a pointer. */
+    struct msy_back_op *ops = (struct msy_back_op *)(void *)at;
+    for (uint32_t i = 0; i < parsed->ops_count; i++) {
+        ops[i] = back->sorted[i].op;
+    }
+    change->size = size;
+    change->ops = ops;
+    change->ops_count = parsed->ops_count;
+    change->refs = (const struct msy_ref *)(void *)(at + ops_bytes);
+    if (refs_bytes > 0) {
+        memcpy(at + ops_bytes, parsed->refs, refs_bytes);
+    }
+    change->collections = (const meshsync_bytes *)(void *)(at + ops_bytes + refs_bytes);
+    change->collections_count = parsed->collections_count;
+    if (names_bytes > 0) {
+        memcpy(at + ops_bytes + refs_bytes, parsed->collections, names_bytes);
+    }
+    change->actor = parsed->header.actor;
+    change->seq = parsed->header.seq;
+    change->bytes = parsed->bytes;
+    return change;
+}
+
+/* As if the change had done nothing. */
+static void back_take_name(struct msy_back *back, const struct msy_record *record)
+{
+    struct msy_change *parsed = back->parsed;
+    struct msy_tip name;
+    msy_record_name(record, &name);
+    parsed->header.actor = name.actor;
+    parsed->header.seq = name.seq;
+    parsed->bytes = msy_bytes(NULL, 0);
+    parsed->ops_count = 0;
+    parsed->refs_count = 0;
+    parsed->collections_count = 0;
+}
+
+static meshsync_status back_parse(struct msy_back *back, const struct msy_record *record)
+{
+    meshsync_bytes bytes = record->change;
+    if (back->parsed == NULL) {
+        back->parsed = (struct msy_change *)msy_new(back->alloc, sizeof *back->parsed);
+        if (back->parsed == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        msy_change_init(back->parsed, back->alloc);
+    }
+    if (msy_record_forgotten(record)) {
+        back_take_name(back, record);
+        return MESHSYNC_OK;
+    }
+    if (back->copy != NULL) {
+        msy_buf_reset(back->copy);
+        meshsync_status status = msy_buf_append(back->copy, bytes.data, bytes.len);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        bytes = msy_buf_bytes(back->copy);
+    }
+    msy_buf_reset(&back->places);
+    if (back->wants != NULL && msy_record_sealed(record)) {
+        meshsync_status picked =
+            msy_change_pick(back->parsed, bytes, back->wants, back->wants_user, &back->places);
+        return picked == MESHSYNC_OK
+                   ? msy_change_parse_some(
+                         back->parsed, bytes,
+                         (const struct msy_op_place *)(const void *)back->places.data,
+                         (uint32_t)(back->places.len / sizeof(struct msy_op_place)))
+                   : picked;
+    }
+    meshsync_status status = msy_change_parse(back->parsed, bytes, NULL);
+    return status == MESHSYNC_OK && !msy_record_sealed(record)
+               ? msy_change_check(&msy_hasher_default, back->parsed, record->hash, &back->hashes)
+               : status;
+}
+
+meshsync_status msy_back_change(struct msy_back *back, uint64_t lsn, struct msy_back_change **out)
+{
+    struct msy_record record;
+    if (back->slots == NULL) {
+        back->slots =
+            (struct msy_back_change **)msy_new_array(back->alloc, BACK_SLOTS, sizeof *back->slots);
+        if (back->slots == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+    }
+    struct msy_back_change **slot = &back->slots[lsn % BACK_SLOTS];
+    struct msy_back_change *change = *slot;
+    while (change != NULL && change->lsn != lsn) {
+        change = change->older;
+    }
+    *out = change;
+    if (change != NULL) {
+        return MESHSYNC_OK;
+    }
+    if (back->bytes_kept >= BACK_BYTES_MAX || back->copy != NULL) {
+        msy_back_reset(back);
+    }
+    meshsync_status status = msy_history_record(back->txn, lsn, &record);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    status = back_parse(back, &record);
+    if (status == MESHSYNC_OK) {
+        status = back_sort(back, lsn, record.trailer);
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NO_MEMORY
+                   ? status
+                   : msy_store_suspect(back->txn, lsn, MESHSYNC_E_STORE_CORRUPT);
+    }
+    bool counts = true;
+    status = msy_history_counts(back->txn, back->space, lsn, &counts);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    change = back_keep(back);
+    if (change == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    change->lsn = lsn;
+    change->counts = counts;
+    change->forgotten = msy_record_forgotten(&record);
+    change->local = (record.flags & MSY_RECORD_LOCAL) != 0;
+    memcpy(change->hash, record.hash, sizeof change->hash);
+    back->bytes_kept += change->size;
+    change->older = *slot;
+    *slot = change;
+    *out = change;
+    return MESHSYNC_OK;
+}
+
+/* ---- Looking up ---- */
+
+static meshsync_bytes back_path(const struct msy_back_change *change, const struct msy_back_op *op)
+{
+    struct msy_back_said said;
+    msy_back_read(change, op, &said);
+    return said.path;
+}
+
+/* First op that is not before the path, in this order; behind: nor below it. */
+static uint32_t back_seek(const struct msy_back_change *change, uint32_t collection,
+                          meshsync_bytes path, bool behind)
+{
+    const uint64_t first = back_first(path);
+    uint32_t low = 0;
+    uint32_t high = change->ops_count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        const struct msy_back_op *op = &change->ops[middle];
+        bool before = op->collection < collection;
+        if (op->collection == collection && path.len >= sizeof first && op->first != first) {
+            before = op->first < first;
+        } else if (op->collection == collection) {
+            const meshsync_bytes its = back_path(change, op);
+            bool below = its.len >= path.len && memcmp(its.data, path.data, path.len) == 0;
+            before = below ? behind : msy_bytes_compare(its, path) < 0;
+        }
+        if (before) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static bool back_collection(const struct msy_back_change *change, meshsync_bytes collection,
+                            uint32_t *number)
+{
+    for (*number = 0; *number < change->collections_count; *number += 1) {
+        if (msy_bytes_equal(change->collections[*number], collection)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void msy_back_below(const struct msy_back_change *change, meshsync_bytes collection,
+                    meshsync_bytes path, const struct msy_back_op **ops, uint32_t *count)
+{
+    uint32_t number = 0;
+    *ops = change->ops;
+    *count = 0;
+    if (back_collection(change, collection, &number)) {
+        uint32_t first = back_seek(change, number, path, false);
+        *ops = &change->ops[first];
+        *count = back_seek(change, number, path, true) - first;
+    }
+}
+
+void msy_back_ops(const struct msy_back_change *change, meshsync_bytes collection,
+                  meshsync_bytes path, const struct msy_back_op **ops, uint32_t *count)
+{
+    const uint64_t first_bytes = back_first(path);
+    uint32_t number = 0;
+    *ops = change->ops;
+    *count = 0;
+    if (!back_collection(change, collection, &number)) {
+        return;
+    }
+    /* The path itself stands before what is below it. */
+    uint32_t first = back_seek(change, number, path, false);
+    *ops = &change->ops[first];
+    while (first + *count < change->ops_count && (*ops)[*count].collection == number &&
+           (*ops)[*count].first == first_bytes &&
+           msy_bytes_equal(back_path(change, &(*ops)[*count]), path)) {
+        *count += 1;
+    }
+}
+
+/* ---- Reading: the change was parsed before, so that all of it is in order ---- */
+
+void msy_back_read(const struct msy_back_change *change, const struct msy_back_op *op,
+                   struct msy_back_said *said)
+{
+    uint32_t parts = 0;
+    uint64_t number = 0;
+    uint32_t kills = 0;
+    struct msy_cursor *cursor = &said->kills;
+    msy_cursor_init(cursor, msy_bytes(change->bytes.data + op->at, change->bytes.len - op->at));
+    said->path = msy_bytes(NULL, 0);
+    said->payload = msy_bytes(NULL, 0);
+    (void)msy_mp_array(cursor, &parts);
+    (void)msy_mp_uint(cursor, &number); /* The collection. */
+    (void)msy_mp_uint(cursor, &number);
+    said->kind = (uint32_t)number;
+    (void)msy_mp_bin(cursor, &said->path);
+    (void)msy_mp_raw(cursor, &said->payload);
+    (void)msy_mp_array(cursor, &kills);
+    said->kills_count = kills / 2;
+}
+
+void msy_back_kill(const struct msy_back_change *change, struct msy_back_said *said,
+                   struct msy_ref *ref, uint32_t *index)
+{
+    uint64_t number = 0;
+    uint64_t at = 0;
+    (void)msy_mp_uint(&said->kills, &number);
+    (void)msy_mp_uint(&said->kills, &at);
+    *ref = number == 0 ? msy_back_ref(change) : change->refs[number - 1];
+    *index = (uint32_t)at;
+}
+
+struct msy_ref msy_back_ref(const struct msy_back_change *change)
+{
+    return (struct msy_ref){
+        .actor = change->actor, .seq = change->seq, .hash_prefix = msy_get_be64(change->hash)};
+}

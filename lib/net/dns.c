@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "net/dns.h"
+
+#include <netdb.h>
+#include <stdio.h>
+
+#include "net/address.h"
+#include "net/gateway.h"
+#include "system/clock.h"
+#include "system/thread.h"
+
+/* A running look-up of one name. */
+struct msy_lookup {
+    struct msy_alloc alloc;  /* Uses the C library, because the thread may outlive the node. */
+    struct msy_lookup *next; /* Only the loop's thread uses these members: */
+    bool tells;              /* The mesh machine gets all addresses. */
+    char text[MESHSYNC_ADDRESS_BYTES_MAX];
+    struct msy_address address;
+    pthread_mutex_t lock;    /* Guards the rest. */
+    struct msy_network *net; /* NULL: the answer is not needed any more. */
+    bool done;
+    int result; /* Result of getaddrinfo. */
+    struct addrinfo *found;
+};
+
+static void lookup_free(struct msy_lookup *lookup)
+{
+    struct msy_alloc alloc = lookup->alloc;
+    if (lookup->found != NULL) {
+        freeaddrinfo(lookup->found);
+    }
+    (void)pthread_mutex_destroy(&lookup->lock);
+    msy_free(&alloc, lookup, sizeof *lookup);
+}
+
+static void *lookup_main(void *user)
+{
+    struct msy_lookup *lookup = (struct msy_lookup *)user;
+    const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
+    struct addrinfo *found = NULL;
+    char port[8];
+    (void)snprintf(port, sizeof port, "%u", (unsigned)lookup->address.port);
+    int result = getaddrinfo(lookup->address.host, port, &hints, &found);
+    (void)pthread_mutex_lock(&lookup->lock);
+    lookup->result = result;
+    lookup->found = result == 0 ? found : NULL;
+    lookup->done = true;
+    bool left = lookup->net == NULL;
+    if (!left) {
+        msy_network_again(lookup->net);
+    }
+    (void)pthread_mutex_unlock(&lookup->lock);
+    if (left) {
+        lookup_free(lookup);
+    }
+    return NULL;
+}
+
+static struct msy_lookup *names_find(const struct msy_network *net, const char *text)
+{
+    struct msy_lookup *lookup = net->lookups;
+    while (lookup != NULL && strcmp(lookup->text, text) != 0) {
+        lookup = lookup->next;
+    }
+    return lookup;
+}
+
+/* Finds the running look-up of a name, or starts one. NULL: too many look-ups are running. */
+static struct msy_lookup *names_begin(struct msy_network *net, const char *text,
+                                      const struct msy_address *address)
+{
+    struct msy_alloc alloc;
+    meshsync_error error;
+    pthread_t thread;
+    struct msy_lookup *lookup = names_find(net, text);
+    if (lookup != NULL || net->lookups_count >= MSY_NAMES_AT_ONCE_MAX) {
+        return lookup;
+    }
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    lookup = (struct msy_lookup *)msy_new(&alloc, sizeof *lookup);
+    if (lookup == NULL || pthread_mutex_init(&lookup->lock, NULL) != 0) {
+        msy_free(&alloc, lookup, sizeof *lookup);
+        return NULL;
+    }
+    lookup->alloc = alloc;
+    lookup->net = net;
+    lookup->address = *address;
+    (void)snprintf(lookup->text, sizeof lookup->text, "%s", text);
+    if (msy_thread_start(&thread, "meshsync-name", true, lookup_main, lookup, &error) !=
+        MESHSYNC_OK) {
+        lookup_free(lookup);
+        return NULL;
+    }
+    lookup->next = net->lookups;
+    net->lookups = lookup;
+    net->lookups_count += 1;
+    return lookup;
+}
+
+bool msy_names_ask(struct msy_network *net, const char *text, const struct msy_address *address)
+{
+    return names_begin(net, text, address) != NULL;
+}
+
+/* Tells the mesh machine all addresses of a name. A name with only one address is dialled as it
+ * is. */
+static void names_tell(struct msy_network *net, const struct addrinfo *found)
+{
+    uint32_t count = 0;
+    for (const struct addrinfo *at = found;
+         found != NULL && found->ai_next != NULL && at != NULL && count < MSY_NAME_ADDRESSES_MAX;
+         at = at->ai_next) {
+        char text[MESHSYNC_ADDRESS_BYTES_MAX];
+        struct msy_mesh_event event = {.type = MSY_MESH_FOUND, .text = text};
+        msy_address_format(at->ai_addr, at->ai_addrlen, text);
+        msy_network_step(net, &event);
+        count += 1;
+    }
+}
+
+bool msy_names_take(struct msy_network *net, struct msy_named *named)
+{
+    struct msy_lookup **at = &net->lookups;
+    bool done = false;
+    while (*at != NULL && !done) {
+        (void)pthread_mutex_lock(&(*at)->lock);
+        done = (*at)->done;
+        (void)pthread_mutex_unlock(&(*at)->lock);
+        at = done ? at : &(*at)->next;
+    }
+    if (!done) {
+        return false;
+    }
+    struct msy_lookup *lookup = *at;
+    *at = lookup->next;
+    net->lookups_count -= 1;
+    memcpy(named->text, lookup->text, sizeof named->text);
+    named->result = lookup->result;
+    named->found = lookup->found;
+    lookup->found = NULL;
+    if (lookup->tells) {
+        names_tell(net, named->found);
+    }
+    lookup_free(lookup);
+    return true;
+}
+
+void msy_names_leave(struct msy_network *net)
+{
+    while (net->lookups != NULL) {
+        struct msy_lookup *lookup = net->lookups;
+        net->lookups = lookup->next;
+        (void)pthread_mutex_lock(&lookup->lock);
+        bool done = lookup->done;
+        lookup->net = NULL;
+        if (!done) {
+            /* The thread returns to this library's code when it has its answer. */
+            msy_gateway_stay();
+        }
+        (void)pthread_mutex_unlock(&lookup->lock);
+        if (done) {
+            lookup_free(lookup);
+        }
+    }
+    net->lookups_count = 0;
+}
+
+void msy_names_soon(struct msy_network *net)
+{
+    const uint64_t soon_ms = net->names_looked_ms + MSY_NAMES_MS_MIN;
+    net->names_wait_ms = MSY_NAMES_MS_MIN;
+    if (net->names && soon_ms < net->names_at_ms) {
+        net->names_at_ms = soon_ms;
+    }
+}
+
+void msy_names_due(struct msy_network *net)
+{
+    char text[MESHSYNC_ADDRESS_BYTES_MAX];
+    bool names = false;
+    const uint64_t wait_ms = net->names_wait_ms > 0 ? net->names_wait_ms : MSY_NAMES_MS_MIN;
+    for (uint32_t i = 0; msy_network_dial_at(net, i, text); i++) {
+        struct msy_address address;
+        meshsync_error error;
+        if (msy_address_parse(text, &address, &error) == MESHSYNC_OK && !address.numeric &&
+            !address.is_unix) {
+            names = true;
+            struct msy_lookup *lookup = names_begin(net, text, &address);
+            if (lookup != NULL) {
+                lookup->tells = true;
+            }
+        }
+    }
+    net->names = names;
+    net->names_looked_ms = msy_clock_mono_ms();
+    net->names_at_ms = names ? net->names_looked_ms + wait_ms : UINT64_MAX;
+    net->names_wait_ms = wait_ms * 2 < MSY_NAMES_MS_MAX ? wait_ms * 2 : MSY_NAMES_MS_MAX;
+}

@@ -1,0 +1,294 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "replica/access_admit.h"
+
+#include "base/error.h"
+#include "replica/access_track.h"
+#include "replica/access_update.h"
+#include "replica/commit.h"
+#include "replica/common.h"
+#include "state/state.h"
+
+enum {
+    DOOR_PATIENCE_MS = 2000,      /* So long the maker of a ticket has for itself, */
+    DOOR_TURN_MS = 500,           /* and so long each of the others in its turn. */
+    DOOR_TURNS = 16,              /* A turn follows from both ids. */
+    DOOR_RECORD_BYTES_MAX = 1024, /* A decision that names no changes. */
+    DOOR_REVOKED_MAX = 1024,      /* Late guests in one change; the next batch revokes the rest. */
+    DOOR_LINKS_MAX = 16           /* Devices that one user added, each by the one before. */
+};
+
+/* ---- Whom a device belongs to ---- */
+
+/* The first device of those that were linked, one by the other. */
+static meshsync_status door_owner(struct msy_replica *replica, uint32_t space, uint8_t device[32])
+{
+    struct msy_ruling ruling;
+    struct msy_ruling_invite invite;
+    meshsync_status status = MESHSYNC_OK;
+    msy_ruling_init(&ruling, replica->alloc);
+    for (uint32_t i = 0; i < DOOR_LINKS_MAX && status == MESHSYNC_OK; i++) {
+        status = msy_ruling_read(&ruling, replica->txn, space, device);
+        if (status != MESHSYNC_OK || !ruling.own || !ruling.has_invite) {
+            break;
+        }
+        status = msy_ruling_invite(replica->txn, space, ruling.invite, &invite);
+        if (status != MESHSYNC_OK || !invite.own) {
+            break;
+        }
+        memcpy(device, invite.author, sizeof invite.author);
+    }
+    msy_ruling_fini(&ruling);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_status door_same_owner(struct msy_replica *replica, uint32_t space,
+                                       const uint8_t one[32], const uint8_t other[32], bool *same)
+{
+    uint8_t first[32];
+    uint8_t second[32];
+    memcpy(first, one, sizeof first);
+    memcpy(second, other, sizeof second);
+    meshsync_status status = door_owner(replica, space, first);
+    if (status == MESHSYNC_OK) {
+        status = door_owner(replica, space, second);
+    }
+    *same = memcmp(first, second, sizeof first) == 0;
+    return status;
+}
+
+/* ---- Who may come in ---- */
+
+/* One who waits. */
+struct door_guest {
+    const uint8_t *device;
+    uint8_t key[32]; /* Of its invitation. */
+    struct msy_ruling_invite invite;
+    uint32_t actions; /* That it gets. */
+    bool may;         /* This device may let it in, now or later. */
+};
+
+static meshsync_status door_judge(struct msy_replica *replica, struct msy_space_state *space,
+                                  struct door_guest *guest)
+{
+    const uint8_t *self = msy_identity_public(replica->identity);
+    const struct msy_ruling_invite *invite = &guest->invite;
+    struct msy_access maker = {0};
+    struct msy_access own = {0};
+    bool open = false;
+    bool same = true;
+    meshsync_status status = msy_standing_now(replica, space, invite->author, &maker);
+    if (status == MESHSYNC_OK) {
+        status = msy_standing_now(replica, space, self, &own);
+    }
+    if (status == MESHSYNC_OK) {
+        const struct msy_judge *judge = msy_judging_latest(space);
+        open = msy_guests_authorized(judge, guest->key) &&
+               msy_judge_used(judge, guest->key) < invite->uses;
+    }
+    if (status == MESHSYNC_OK && invite->own) {
+        status = door_same_owner(replica, space->number, self, invite->author, &same);
+    }
+    const bool own_may = own.member && (invite->own || (own.actions & MSY_ACTION_INVITE) != 0);
+    guest->may = open && own_may && same;
+    guest->actions = invite->actions & maker.actions & own.actions;
+    return status;
+}
+
+/* Does a device wait for a decision of this one? *guest then says what is to be decided. */
+static meshsync_status door_look_at(struct msy_replica *replica, struct msy_space_state *space,
+                                    const uint8_t device[32], struct door_guest *guest)
+{
+    struct msy_ruling ruling;
+    struct msy_access access;
+    *guest = (struct door_guest){.device = device};
+    meshsync_status status = msy_standing_now(replica, space, device, &access);
+    if (status != MESHSYNC_OK || access.member || access.why == MSY_ACCESS_REMOVED) {
+        return status;
+    }
+    msy_ruling_init(&ruling, replica->alloc);
+    status = msy_ruling_read(&ruling, replica->txn, space->number, device);
+    const bool waits = status == MESHSYNC_OK && ruling.decisions_count == 0 && ruling.has_invite;
+    memcpy(guest->key, ruling.invite, sizeof guest->key);
+    msy_ruling_fini(&ruling);
+    if (!waits) {
+        return status;
+    }
+    status = msy_ruling_invite(replica->txn, space->number, guest->key, &guest->invite);
+    if (status == MESHSYNC_E_NOT_FOUND || guest->invite.uses == 0 ||
+        (guest->invite.expires_ms != 0 && replica->now_ms > guest->invite.expires_ms)) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    return status == MESHSYNC_OK ? door_judge(replica, space, guest) : status;
+}
+
+/* ---- Letting in ---- */
+
+static meshsync_status door_let_in(struct msy_replica *replica, struct msy_space_state *space,
+                                   const struct door_guest *guest)
+{
+    struct msy_decision decision = {.own = guest->invite.own,
+                                    .has_invite = true,
+                                    .actions = guest->actions,
+                                    .level = MSY_FOLD_LEVEL_OTHERS};
+    struct msy_buf array;
+    memcpy(decision.invite, guest->key, sizeof decision.invite);
+    msy_buf_init(&array, replica->alloc, DOOR_RECORD_BYTES_MAX);
+    meshsync_status status = msy_decision_write(&decision, &array);
+    if (status == MESHSYNC_OK) {
+        const struct msy_own_record record = {"access", guest->device, msy_buf_bytes(&array), true};
+        status = msy_commit_record(replica, space, &record);
+    }
+    msy_buf_fini(&array);
+    return status;
+}
+
+/* ---- Waiting ---- */
+
+static struct msy_guest *door_find(struct msy_replica *replica, uint32_t space,
+                                   const uint8_t device[32])
+{
+    for (uint32_t i = 0; i < replica->guests_count; i++) {
+        struct msy_guest *guest = &replica->guests[i];
+        if (guest->space == space && memcmp(guest->device, device, sizeof guest->device) == 0) {
+            return guest;
+        }
+    }
+    return NULL;
+}
+
+/* When this device lets a guest in, if nobody has until then. */
+static uint64_t door_due_ms(const struct msy_replica *replica, const struct door_guest *guest)
+{
+    const uint8_t *self = msy_identity_public(replica->identity);
+    const uint64_t turn = (msy_get_be64(self) ^ msy_get_be64(guest->device)) % DOOR_TURNS;
+    return memcmp(self, guest->invite.author, sizeof guest->invite.author) == 0
+               ? replica->now_ms
+               : replica->now_ms + DOOR_PATIENCE_MS + turn * DOOR_TURN_MS;
+}
+
+/* Finds all who wait, after records changed. Where there are more than are kept, the others are
+ * found when these are in. */
+static meshsync_status door_look(struct msy_replica *replica, struct msy_space_state *space)
+{
+    uint8_t device[32] = {0};
+    meshsync_status status = msy_ruling_next(replica->txn, space->number, "member", device);
+    while (status == MESHSYNC_OK && replica->guests_count < MSY_GUESTS_MAX) {
+        struct door_guest guest;
+        if (door_find(replica, space->number, device) == NULL) {
+            status = door_look_at(replica, space, device, &guest);
+            if (status == MESHSYNC_OK && guest.may) {
+                struct msy_guest *kept = &replica->guests[replica->guests_count++];
+                *kept = (struct msy_guest){.space = space->number,
+                                           .due_ms = door_due_ms(replica, &guest)};
+                memcpy(kept->device, device, sizeof kept->device);
+            }
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_ruling_next(replica->txn, space->number, "member", device);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* ---- Guests on withdrawn tickets ---- */
+
+/* Adds the revocation of a late guest to a request, and raises an alarm. */
+static meshsync_status door_revoke(struct msy_replica *replica, struct msy_space_state *space,
+                                   const uint8_t device[32], struct msy_request *request)
+{
+    const struct msy_decision out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
+    struct msy_ruling ruling;
+    msy_ruling_init(&ruling, replica->alloc);
+    meshsync_status status = msy_ruling_read(&ruling, replica->txn, space->number, device);
+    /* Nothing counts of a guest that arrived in this batch. One that was a member here before keeps
+     * its changes, because this node may have confirmed them for compaction. */
+    if (status == MESHSYNC_OK && (space->judge == NULL || space->judge_unsure ||
+                                  msy_judge_now(space->judge, device).member)) {
+        status = msy_ruling_from(&ruling, replica->txn, space->number, msy_judging_latest(space),
+                                 device);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_ruling_put(&ruling, device, out, request);
+    }
+    msy_ruling_fini(&ruling);
+    return status == MESHSYNC_OK
+               ? msy_standing_alarm_guest(replica, space, device,
+                                          "through a withdrawn ticket and was revoked: grant it a "
+                                          "role if it should be a member")
+               : status;
+}
+
+/* An administrator's node revokes the late guests of the tickets that it withdrew. */
+static meshsync_status door_revoke_late(struct msy_replica *replica, struct msy_space_state *space)
+{
+    const uint8_t *self = msy_identity_public(replica->identity);
+    const uint8_t *device = NULL;
+    struct msy_access own;
+    struct msy_request request;
+    struct msy_tip tip;
+    meshsync_status status = msy_standing_now(replica, space, self, &own);
+    if (status != MESHSYNC_OK || !own.member || own.level >= MSY_FOLD_LEVELS) {
+        return status;
+    }
+    struct msy_judge *judge = msy_judging_latest(space);
+    msy_request_init(&request, replica->alloc);
+    status = msy_guests_find(judge, replica->txn, space->number, MSY_GUESTS_LATE_OWN, self);
+    while (status == MESHSYNC_OK && request.intents_count < DOOR_REVOKED_MAX &&
+           (device = msy_guests_next(judge, MSY_GUESTS_LATE_OWN, device)) != NULL) {
+        status = door_revoke(replica, space, device, &request);
+    }
+    if (status == MESHSYNC_OK && request.intents_count > 0) {
+        status = msy_commit_own(replica, space, &request, &tip);
+    }
+    msy_request_fini(&request);
+    return status;
+}
+
+/* ---- The end of a batch ---- */
+
+static bool door_open(const struct msy_space_state *space)
+{
+    return space != NULL && space->row.version == 2 && !space->erased && !space->row.left &&
+           !space->row.joining;
+}
+
+/* Lets in whose time has come, and forgets who is in or may not come in any more. */
+static meshsync_status door_due(struct msy_replica *replica)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < replica->guests_count && status == MESHSYNC_OK;) {
+        struct msy_guest kept = replica->guests[i];
+        struct msy_space_state *space = msy_replica_space(replica, kept.space);
+        struct door_guest guest = {.may = false};
+        if (door_open(space) && replica->now_ms < kept.due_ms) {
+            i++;
+            continue;
+        }
+        replica->guests[i] = replica->guests[--replica->guests_count];
+        if (door_open(space)) {
+            status = door_look_at(replica, space, kept.device, &guest);
+        }
+        if (status == MESHSYNC_OK && guest.may) {
+            status = door_let_in(replica, space, &guest);
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_door_pass(struct msy_replica *replica)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
+        struct msy_space_state *space = &replica->spaces[i];
+        if (door_open(space) && space->door_controls != space->controls) {
+            space->door_controls = space->controls;
+            status = door_revoke_late(replica, space);
+            status = status == MESHSYNC_OK ? door_look(replica, space) : status;
+        }
+    }
+    if (status == MESHSYNC_OK && replica->guests_count > 0) {
+        status = door_due(replica);
+    }
+    /* Until a damaged record is mended nobody is let in. */
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}

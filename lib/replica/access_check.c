@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "replica/access_check.h"
+
+#include "base/error.h"
+#include "replica/access_track.h"
+#include "replica/access_update.h"
+#include "replica/refusal.h"
+#include "state/state.h"
+
+/* A verified removal counts even while its causes are missing. A peer's report never does. */
+static meshsync_status rights_see_note(struct msy_commit *at)
+{
+    struct msy_refusal_note note;
+    meshsync_refusal now = {.size = sizeof now};
+    meshsync_status status = msy_refusal_read(at->replica->txn, at->space->number, &note);
+    at->unadmitted = at->space->row.joining || note.reason != MESHSYNC_REFUSAL_NONE;
+    if (status != MESHSYNC_OK || note.seq == 0) {
+        return status;
+    }
+    status = msy_refusal_now(at->replica, at->space, &now);
+    if (now.reason == MESHSYNC_REFUSAL_REMOVED) {
+        at->rights = (struct msy_access){.why = MSY_ACCESS_REMOVED, .level = MSY_FOLD_LEVEL_OTHERS};
+        return status;
+    }
+    note.reason = MESHSYNC_REFUSAL_NONE; /* Obsolete: spare later commits the check. */
+    return status == MESHSYNC_OK ? msy_refusal_write(at->replica->txn, at->space->number, &note)
+                                 : status;
+}
+
+meshsync_status msy_rights_begin(struct msy_commit *at)
+{
+    const uint8_t *device = msy_identity_public(at->replica->identity);
+    const struct msy_access unjudged = {.member = true, .actions = MSY_ACTIONS_ALL, .level = 0};
+    const bool joining = at->space->row.joining;
+    meshsync_status status = MESHSYNC_OK;
+    at->rights = unjudged;
+    if (at->space->row.version == 2 && (!joining || at->space->changes > 0)) {
+        status = msy_standing_now(at->replica, at->space, device, &at->rights);
+    }
+    /* A joining device may write, and so may one whose records are damaged: its changes are
+     * evaluated later. */
+    if (status == MESHSYNC_E_STORE_CORRUPT ||
+        (status == MESHSYNC_OK && joining && at->rights.why != MSY_ACCESS_REMOVED)) {
+        at->rights = unjudged;
+        status = MESHSYNC_OK;
+    }
+    return status == MESHSYNC_OK ? rights_see_note(at) : status;
+}
+
+/* ---- Messages ---- */
+
+/* " by NAME on DAY" of the change at an LSN; nothing if that is not to be known. */
+static void rights_by(const struct msy_commit *at, uint64_t lsn, char words[MSY_REFUSAL_BY_BYTES])
+{
+    struct msy_store_txn *txn = at->replica->txn;
+    uint8_t device[32];
+    uint64_t at_ms = 0;
+    words[0] = 0;
+    if (lsn != 0 && msy_access_author(txn, at->space->number, lsn, device, &at_ms) == MESHSYNC_OK) {
+        msy_refusal_by(txn, at->space->number, device, at_ms, words);
+    }
+}
+
+static meshsync_status rights_out(const struct msy_commit *at, meshsync_error *error)
+{
+    meshsync_refusal now = {.size = sizeof now};
+    meshsync_status status = msy_refusal_now(at->replica, at->space, &now);
+    return status != MESHSYNC_OK
+               ? status
+               : msy_fail(error, MESHSYNC_E_REFUSED, "%s",
+                          now.message[0] != 0 ? now.message : "this device is not a member");
+}
+
+/* Warns once for each reason, so that a busy writer does not flood the log. */
+static meshsync_status rights_warn(const struct msy_commit *at)
+{
+    meshsync_refusal now = {.size = sizeof now};
+    meshsync_status status = msy_refusal_now(at->replica, at->space, &now);
+    at->space->warned = true;
+    if (now.reason != MESHSYNC_REFUSAL_NONE) {
+        msy_log_write(at->replica->log, MSY_LOG_WARN, "replica", "written locally only: %s",
+                      now.message);
+    }
+    return status;
+}
+
+static meshsync_status rights_refuse(const struct msy_commit *at, const struct msy_intent *intent,
+                                     const char *verb, meshsync_error *error)
+{
+    char by[MSY_REFUSAL_BY_BYTES];
+    if (!at->rights.member) {
+        return rights_out(at, error);
+    }
+    rights_by(at, at->rights.decision_lsn, by);
+    if (intent->collection.len == 0) {
+        return msy_fail(error, MESHSYNC_E_REFUSED, "you may not %s in \"%s\"%s%s", verb,
+                        at->space->row.name, by[0] != 0 ? ": decided" : "", by);
+    }
+    return msy_fail(error, MESHSYNC_E_REFUSED, "you may not %s \"%.*s\" in \"%s\"%s%s", verb,
+                    (int)intent->collection.len, (const char *)intent->collection.data,
+                    at->space->row.name, by[0] != 0 ? ": decided" : "", by);
+}
+
+/* ---- What an intent needs ---- */
+
+/* An invitation for devices of one's own needs nothing but to be in. */
+static bool rights_own_invite(const struct msy_intent *intent)
+{
+    struct msy_decision_invite invite;
+    meshsync_bytes array;
+    return msy_control_array(intent->payload, &array) && msy_decision_read_invite(array, &invite) &&
+           invite.own;
+}
+
+/* Schemas, tags, policies, erasures and names. */
+static meshsync_status rights_check_record(const struct msy_commit *at,
+                                           const struct msy_intent *intent, bool removes,
+                                           meshsync_error *error)
+{
+    const struct msy_fold_answer own = {
+        .member = at->rights.member, .actions = at->rights.actions, .level = at->rights.level};
+    const uint32_t needs = msy_judging_needs(intent->collection, intent->path, removes);
+    if ((msy_judging_powers(msy_judging_latest(at->space), own) & needs) == needs) {
+        return MESHSYNC_OK;
+    }
+    if (needs == MSY_ACTION_READ) {
+        return rights_out(at, error);
+    }
+    if (needs == MSY_POWER_POLICY && own.member) {
+        const struct msy_judge *judge = msy_judging_latest(at->space);
+        const bool lenient = judge != NULL && msy_judge_lenient(judge);
+        return msy_fail(error, MESHSYNC_E_REFUSED, "only an administrator of \"%s\"%s may %s",
+                        at->space->row.name, lenient ? ", or a member with all rights," : "",
+                        msy_control_is(intent->path, "erased")
+                            ? "erase values for good"
+                            : "change the policy of a collection");
+    }
+    return rights_refuse(at, intent, needs == MSY_ACTION_TAG ? "change tags" : "change collections",
+                         error);
+}
+
+static meshsync_status rights_check_upgrade(const struct msy_commit *at, meshsync_error *error)
+{
+    const struct msy_space_row_descriptor *row = &at->space->row;
+    char founder[MSY_DEVICE_WORDS_BYTES];
+    return memcmp(row->founder, msy_identity_public(at->replica->identity), 32) == 0
+               ? MESHSYNC_OK
+               : msy_fail(
+                     error, MESHSYNC_E_REFUSED,
+                     "only %s can upgrade \"%s\": it founded the space, and becomes its "
+                     "administrator",
+                     msy_device_words(at->replica->txn, at->space->number, row->founder, founder),
+                     row->name);
+}
+
+meshsync_status msy_rights_check(const struct msy_commit *at, const struct msy_intent *intent,
+                                 meshsync_error *error)
+{
+    const uint32_t actions = at->rights.member ? at->rights.actions : 0;
+    const bool control = intent->collection.len == 0;
+    if (!control && actions == MSY_ACTIONS_ALL) {
+        return at->unadmitted && !at->space->warned ? rights_warn(at) : MESHSYNC_OK;
+    }
+    if (control &&
+        (msy_control_is(intent->path, "member") || msy_control_is(intent->path, "ahead"))) {
+        return MESHSYNC_OK; /* Whoever writes that says it of himself. */
+    }
+    if (control && msy_control_is(intent->path, "invite")) {
+        return at->rights.member &&
+                       ((actions & MSY_ACTION_INVITE) != 0 || rights_own_invite(intent))
+                   ? MESHSYNC_OK
+                   : rights_refuse(at, intent, "invite others", error);
+    }
+    if (control && msy_control_is(intent->path, "upgrade")) {
+        return rights_check_upgrade(at, error);
+    }
+    if (control && msy_control_is(intent->path, "access")) {
+        return at->rights.member ? MESHSYNC_OK : rights_out(at, error);
+    }
+    struct msy_exact exact;
+    bool removes = intent->type == MSY_INTENT_DELETE || intent->type == MSY_INTENT_SET_REMOVE ||
+                   intent->type == MSY_INTENT_CLEAR ||
+                   (intent->type == MSY_INTENT_EXACT && msy_exact_read(intent->context, &exact) &&
+                    (exact.kind == MSY_OP_ERASE || exact.kind == MSY_OP_RESET));
+    if (control) {
+        return rights_check_record(at, intent, removes, error);
+    }
+    if (!removes && (actions & MSY_ACTION_WRITE) == 0) {
+        return rights_refuse(at, intent, "write", error);
+    }
+    /* What is written into a map may take the place of what lives above and below. */
+    removes = removes || at->collection->type == MESHSYNC_MAP;
+    return !removes || (actions & MSY_ACTION_DELETE) != 0
+               ? MESHSYNC_OK
+               : rights_refuse(at, intent, "delete from", error);
+}

@@ -1,0 +1,529 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "replica/access_exclude.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "replica/access_track.h"
+#include "replica/apply.h"
+#include "replica/arena.h"
+#include "replica/common.h"
+#include "replica/repair_state.h"
+#include "replica/ttl_queue.h"
+#include "state/state.h"
+
+enum {
+    /* Bytes of the changes that are marked at one time, which bounds the list of their paths. */
+    EXCLUDE_PART_BYTES = 4 << 20,
+    /* Leaves made anew before they are written, and the memory of the write set is used again. */
+    EXCLUDE_LEAVES = 512
+};
+
+/* A path that the marked changes touched. */
+struct exclude_path {
+    meshsync_bytes key; /* In the table of state; in the arena. */
+    bool below;         /* And all below it. */
+};
+
+struct exclude {
+    struct msy_replica *replica;
+    struct msy_space_state *space;
+    bool anew;                   /* All count as before. */
+    bool changed;                /* Some leaf is another one now. */
+    struct msy_exclusion *marks; /* Of this part: only changes that were marked otherwise. */
+    uint32_t marks_count, marks_cap;
+    struct exclude_path *paths;
+    uint32_t paths_count, paths_cap;
+    struct msy_arena arena;
+    struct msy_without without;
+    struct msy_leaf_entry *before; /* Of the leaf at hand. */
+    uint32_t before_cap;
+    struct msy_change *change; /* Scratch, for the hashes of some ops. */
+    struct msy_buf hashes;
+    uint32_t leaves;    /* Made anew and not written yet. */
+    struct msy_buf due; /* Of their timed values that came back: be64 LSN, be64 due time. */
+};
+
+/* ---- Marking ---- */
+
+static int exclude_order(const void *mark, const void *lsn)
+{
+    const uint64_t its = ((const struct msy_exclusion *)mark)->lsn;
+    const uint64_t sought = *(const uint64_t *)lsn;
+    return its < sought ? -1 : its > sought;
+}
+
+/* Did the change count in the leaves that are stored? */
+static bool exclude_counted(const void *user, uint64_t lsn, bool holds)
+{
+    const struct exclude *at = (const struct exclude *)user;
+    uint32_t index = 0;
+    return msy_array_find(at->marks, at->marks_count, sizeof *at->marks, &lsn, exclude_order,
+                          &index)
+               ? !at->marks[index].counts
+               : holds;
+}
+
+static meshsync_status exclude_mark(struct exclude *at, const struct msy_exclusion *mark,
+                                    size_t *bytes)
+{
+    struct msy_store_txn *txn = at->replica->txn;
+    struct msy_record record;
+    bool counts = true;
+    meshsync_status status = msy_history_counts(txn, at->space->number, mark->lsn, &counts);
+    if (status != MESHSYNC_OK || (!at->anew && counts == mark->counts)) {
+        return status;
+    }
+    status = msy_history_record_raw(txn, mark->lsn, &record);
+    if (status != MESHSYNC_OK || record.space != at->space->number) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
+    }
+    *bytes += record.change.len;
+    if (!msy_array_grow(at->replica->alloc, &at->marks, &at->marks_cap, at->marks_count + 1,
+                        sizeof *at->marks)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    at->marks[at->marks_count] = *mark;
+    at->marks_count += 1;
+    return at->anew ? MESHSYNC_OK : msy_holes_mark(txn, at->space->number, mark->lsn, mark->counts);
+}
+
+/* Nothing was in a leaf that is made from its first change on. */
+static bool exclude_counted_none(const void *user, uint64_t lsn, bool holds)
+{
+    (void)user;
+    (void)lsn;
+    (void)holds;
+    return false;
+}
+
+/* ---- Digests ---- */
+
+/* Computes the hash of one op of a change. */
+static meshsync_status exclude_hash(struct exclude *at, const struct msy_back_change *found,
+                                    const struct msy_back_op *op, const uint8_t **hash)
+{
+    const struct msy_op_place place = {.index = op->index, .at = op->at};
+    msy_buf_reset(&at->hashes);
+    meshsync_status status = msy_buf_reserve(&at->hashes, MSY_CHANGE_HASH_BYTES);
+    if (status == MESHSYNC_OK) {
+        status = msy_change_parse_some(at->change, found->bytes, &place, 1);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_change_some_hashes(&msy_hasher_default, at->change, &place, at->hashes.data);
+    }
+    *hash = at->hashes.data;
+    return status;
+}
+
+static meshsync_status exclude_digest(struct exclude *at, uint32_t collection,
+                                      const struct msy_back_change *found, uint32_t index,
+                                      const uint8_t *hash, bool add)
+{
+    const struct msy_dot dot = {.actor = found->actor, .seq = found->seq, .index = index};
+    return msy_apply_digest(at->replica, at->space->number, collection, &dot, hash, add);
+}
+
+/* ---- The paths ---- */
+
+static meshsync_status exclude_note(struct exclude *at, meshsync_bytes key, bool below)
+{
+    uint8_t *kept = (uint8_t *)msy_arena_take(&at->arena, key.len);
+    if (kept == NULL || !msy_array_grow(at->replica->alloc, &at->paths, &at->paths_cap,
+                                        at->paths_count + 1, sizeof *at->paths)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memcpy(kept, key.data, key.len);
+    at->paths[at->paths_count] =
+        (struct exclude_path){.key = msy_bytes(kept, key.len), .below = below};
+    at->paths_count += 1;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status exclude_op(struct exclude *at, const struct msy_exclusion *mark,
+                                  const struct msy_back_change *found, const struct msy_back_op *op,
+                                  uint32_t collection)
+{
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    struct msy_back_said said;
+    msy_back_read(found, op, &said);
+    /* What a removal means does not depend on forks of its own author. */
+    if (at->anew ? said.kind == MSY_OP_CLEAR
+                 : msy_control_always(found->collections[op->collection], said.path)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        exclude_note(at, msy_key_state(key, at->space->number, collection, said.path),
+                     said.kind == MSY_OP_CLEAR);
+    if (status != MESHSYNC_OK || at->anew || at->space->row.totals ||
+        (said.kind != MSY_OP_ADD && said.kind != MSY_OP_RESET)) {
+        return status;
+    }
+    const uint8_t *hash = NULL;
+    status = exclude_hash(at, found, op, &hash);
+    return status == MESHSYNC_OK
+               ? exclude_digest(at, collection, found, op->index, hash, mark->counts)
+               : status;
+}
+
+/* Notes the paths of a change that was marked. */
+static meshsync_status exclude_change(struct exclude *at, const struct msy_exclusion *mark)
+{
+    struct msy_back_change *found = NULL;
+    uint32_t collection = 0;
+    meshsync_status status = msy_back_change(&at->without.back, mark->lsn, &found);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < found->ops_count; i++) {
+        const struct msy_back_op *op = &found->ops[i];
+        const meshsync_bytes name = found->collections[op->collection];
+        if (i == 0 || op->collection != found->ops[i - 1].collection) {
+            status = msy_control_number(at->replica->txn, at->space->number, name, &collection);
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+            at->space->control_changed = at->space->control_changed || name.len == 0;
+        }
+        if (status == MESHSYNC_OK) {
+            status = exclude_op(at, mark, found, op, collection);
+        }
+    }
+    return status;
+}
+
+/* ---- The leaves ---- */
+
+/* A dot that came back is stored as apply does it. */
+static meshsync_status exclude_came(struct exclude *at, meshsync_bytes key,
+                                    struct msy_leaf_entry *entry)
+{
+    const meshsync_bytes path = {key.data + MSY_STATE_PREFIX_BYTES,
+                                 key.len - MSY_STATE_PREFIX_BYTES};
+    struct msy_back_change *found = NULL;
+    const struct msy_back_op *op = NULL;
+    const uint8_t *hash = NULL;
+    struct msy_back_said said;
+    uint32_t count = 0;
+    meshsync_status status = msy_back_change(&at->without.back, entry->lsn, &found);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_back_ops(found, msy_key_name(at->without.collection), path, &op, &count);
+    while (count > 0 && op->index != entry->index) {
+        op += 1;
+        count -= 1;
+    }
+    if (count == 0) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    status = exclude_hash(at, found, op, &hash);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memcpy(entry->op_hash, hash, sizeof entry->op_hash);
+    msy_back_read(found, op, &said);
+    if (entry->payload_len > MSY_LEAF_INLINE_BYTES_MAX) {
+        entry->payload_at = (uint32_t)(said.payload.data - found->bytes.data);
+        entry->payload_crc = msy_crc32c(0, said.payload.data, said.payload.len);
+        entry->payload = msy_bytes(NULL, 0);
+    } else {
+        entry->payload = msy_writeset_keep(&at->replica->set, said.payload);
+        if (entry->payload.data == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+    }
+    const uint64_t due_ms = msy_timed_open(&said.payload);
+    if (due_ms != 0 && (msy_buf_append_be64(&at->due, entry->lsn) != MESHSYNC_OK ||
+                        msy_buf_append_be64(&at->due, due_ms) != MESHSYNC_OK)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    return exclude_digest(at, msy_get_be32(key.data + 4), found, entry->index, entry->op_hash,
+                          true);
+}
+
+static meshsync_status exclude_went(struct exclude *at, meshsync_bytes key,
+                                    const struct msy_leaf_entry *entry)
+{
+    struct msy_back_change *found = NULL;
+    meshsync_status status = msy_back_change(&at->without.back, entry->lsn, &found);
+    return status == MESHSYNC_OK ? exclude_digest(at, msy_get_be32(key.data + 4), found,
+                                                  entry->index, entry->op_hash, false)
+                                 : status;
+}
+
+static int exclude_compare(const struct msy_leaf_entry *a, const struct msy_leaf_entry *b)
+{
+    if (a->lsn != b->lsn) {
+        return a->lsn < b->lsn ? -1 : 1;
+    }
+    return a->index < b->index ? -1 : a->index > b->index;
+}
+
+/* The dots that came and went. Both lists are in the same order. */
+static meshsync_status exclude_differ(struct exclude *at, meshsync_bytes key, struct msy_leaf *leaf,
+                                      uint32_t before_count)
+{
+    meshsync_status status = MESHSYNC_OK;
+    uint32_t i = 0;
+    uint32_t k = 0;
+    while (status == MESHSYNC_OK && (i < before_count || k < leaf->entries_count)) {
+        int order = i == before_count          ? 1
+                    : k == leaf->entries_count ? -1
+                                               : exclude_compare(&at->before[i], &leaf->entries[k]);
+        if (order < 0) {
+            status = exclude_went(at, key, &at->before[i]);
+        } else if (order > 0) {
+            status = exclude_came(at, key, &leaf->entries[k]);
+        } else {
+            leaf->entries[k] = at->before[i]; /* With all that a leaf has of it. */
+        }
+        at->changed = at->changed || order != 0;
+        i += order <= 0 ? 1 : 0;
+        k += order >= 0 ? 1 : 0;
+    }
+    return status;
+}
+
+/* Writes what was made anew. What the store lent ends with that. */
+static meshsync_status exclude_settle(struct exclude *at)
+{
+    struct msy_writeset *set = &at->replica->set;
+    meshsync_status status = msy_writeset_flush_leaves(set);
+    msy_without_forget(&at->without);
+    for (size_t i = 0; i < at->due.len && status == MESHSYNC_OK; i += 16) {
+        status = msy_due_plan(at->replica, msy_get_be64(at->due.data + i),
+                              msy_get_be64(at->due.data + i + 8), 0);
+    }
+    msy_buf_reset(&at->due);
+    if (status == MESHSYNC_OK && at->leaves >= EXCLUDE_LEAVES) {
+        msy_writeset_drop_lent(set);
+        msy_arena_reset(&set->arena);
+    }
+    at->leaves = 0;
+    return status;
+}
+
+static meshsync_status exclude_leaf(struct exclude *at, meshsync_bytes key)
+{
+    struct msy_ws_leaf *leaf = NULL;
+    meshsync_status status = msy_writeset_leaf_key(&at->replica->set, key, &leaf);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const uint64_t last_lsn = leaf->leaf.last_lsn; /* The way back leads over all changes. */
+    const uint32_t count = leaf->leaf.entries_count;
+    if (!msy_array_grow(at->replica->alloc, &at->before, &at->before_cap, count,
+                        sizeof *at->before)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    if (count > 0) {
+        memcpy(at->before, leaf->leaf.entries, count * sizeof *at->before);
+    }
+    if (at->anew) {
+        msy_leaf_reset(&leaf->leaf);
+        leaf->leaf.last_lsn = last_lsn;
+    }
+    status = msy_without(&at->without, key, &leaf->leaf);
+    leaf->leaf.last_lsn = last_lsn != 0 ? last_lsn : at->without.newest;
+    leaf->dirty = true;
+    if (status == MESHSYNC_OK) {
+        status = exclude_differ(at, key, &leaf->leaf, count);
+    }
+    at->leaves += 1;
+    return status == MESHSYNC_OK && at->leaves >= EXCLUDE_LEAVES ? exclude_settle(at) : status;
+}
+
+/* The next stored leaf at or behind a key, below a prefix. E_END. */
+static meshsync_status exclude_next(const struct exclude *at, meshsync_bytes prefix,
+                                    uint8_t key[MSY_KEY_BYTES_MAX + 1], size_t *key_len)
+{
+    struct msy_store_each row = {.txn = at->replica->txn,
+                                 .table = MSY_TABLE_STATE,
+                                 .prefix = prefix,
+                                 .from = msy_bytes(key, *key_len)};
+    bool found = false;
+    while (msy_store_each(&row)) {
+        found = true;
+        *key_len = row.key.len;
+        memmove(key, row.key.data, row.key.len);
+        row.status = MESHSYNC_E_END;
+    }
+    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+}
+
+/* Leaves are there for all paths that were ever written, so none is added meanwhile. */
+static meshsync_status exclude_below(struct exclude *at, meshsync_bytes prefix)
+{
+    uint8_t key[MSY_KEY_BYTES_MAX + 1];
+    size_t len = prefix.len;
+    memcpy(key, prefix.data, prefix.len);
+    meshsync_status status = exclude_next(at, prefix, key, &len);
+    while (status == MESHSYNC_OK) {
+        status = exclude_leaf(at, msy_bytes(key, len));
+        key[len] = 0; /* The next possible key. */
+        len += 1;
+        if (status == MESHSYNC_OK) {
+            status = exclude_next(at, prefix, key, &len);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static int exclude_path_order(const void *a, const void *b)
+{
+    const struct exclude_path *left = (const struct exclude_path *)a;
+    const struct exclude_path *right = (const struct exclude_path *)b;
+    int order = msy_bytes_compare(left->key, right->key);
+    return order != 0 ? order : (int)right->below - (int)left->below;
+}
+
+/* Makes each leaf anew once. */
+static meshsync_status exclude_leaves(struct exclude *at)
+{
+    const struct exclude_path *done = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    if (at->paths_count > 1) {
+        qsort(at->paths, at->paths_count, sizeof *at->paths, exclude_path_order);
+    }
+    for (uint32_t i = 0; i < at->paths_count && status == MESHSYNC_OK; i++) {
+        const struct exclude_path *path = &at->paths[i];
+        if (done != NULL && path->key.len >= done->key.len &&
+            (done->below || path->key.len == done->key.len) &&
+            memcmp(path->key.data, done->key.data, done->key.len) == 0) {
+            continue;
+        }
+        done = path;
+        status = path->below ? exclude_below(at, path->key) : exclude_leaf(at, path->key);
+    }
+    return status == MESHSYNC_OK ? exclude_settle(at) : status;
+}
+
+/* ---- Parts ---- */
+
+/* Marks some changes and makes the state follow. */
+static meshsync_status exclude_part(struct exclude *at, const struct msy_exclusion *marks,
+                                    uint32_t count, uint32_t *taken)
+{
+    meshsync_status status = MESHSYNC_OK;
+    size_t bytes = 0;
+    at->marks_count = 0;
+    at->paths_count = 0;
+    msy_arena_reset(&at->arena);
+    for (*taken = 0; *taken < count && status == MESHSYNC_OK && bytes < EXCLUDE_PART_BYTES;
+         *taken += 1) {
+        status = exclude_mark(at, &marks[*taken], &bytes);
+    }
+    if (status != MESHSYNC_OK || at->marks_count == 0) {
+        return status;
+    }
+    msy_without_forget(&at->without);
+    at->without.from = at->anew ? 0 : at->marks[0].lsn;
+    for (uint32_t i = 0; i < at->marks_count && status == MESHSYNC_OK; i++) {
+        status = exclude_change(at, &at->marks[i]);
+    }
+    return status == MESHSYNC_OK ? exclude_leaves(at) : status;
+}
+
+/* Feeds that have shown what is marked now must say so. */
+static meshsync_status exclude_tell(struct exclude *at, const struct msy_exclusion *marks)
+{
+    const struct msy_replica *replica = at->replica;
+    meshsync_bytes value;
+    meshsync_status status = msy_log_need(replica->txn, MSY_NEED_HOLES);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_store_get(replica->txn, MSY_TABLE_META, msy_key_name(MSY_META_LSN), &value);
+    const uint64_t before =
+        status == MESHSYNC_OK && value.len == 8 ? msy_get_be64(value.data) : replica->lsn_last;
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    return marks[0].lsn > before
+               ? MESHSYNC_OK
+               : msy_holes_shown(replica->txn, at->space->number, marks[0].lsn,
+                                 replica->lsn_last + (replica->lsn_last > before ? 0 : 1));
+}
+
+static meshsync_status exclude_all(struct exclude *at, const struct msy_exclusion *marks,
+                                   uint32_t count)
+{
+    struct msy_replica *replica = at->replica;
+    at->change = (struct msy_change *)msy_new(replica->alloc, sizeof *at->change);
+    if (at->change == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_change_init(at->change, replica->alloc);
+    at->without.counted = at->anew ? exclude_counted_none : exclude_counted;
+    at->without.user = at;
+    /* While the space had version 1, kills that came before their dots were not kept. */
+    const struct msy_judge *judge = msy_judging_latest(at->space);
+    at->without.early_dropped = judge != NULL && msy_judge_upgraded(judge);
+    meshsync_status status = at->anew ? MESHSYNC_OK : exclude_tell(at, marks);
+    if (status == MESHSYNC_OK) { /* The log leads from the stored leaves to all others. */
+        status = msy_writeset_flush_leaves(&replica->set);
+    }
+    for (uint32_t done = 0, taken = 0; done < count && status == MESHSYNC_OK; done += taken) {
+        status = exclude_part(at, marks + done, count - done, &taken);
+    }
+    if (status == MESHSYNC_OK && at->anew && at->changed) {
+        status = exclude_tell(at, marks);
+    }
+    if (at->space->control_changed) {
+        at->space->controls += 1; /* What was kept of control records may be wrong. */
+    }
+    return status;
+}
+
+/* Is there anything to mark? */
+static meshsync_status exclude_due(const struct msy_replica *replica,
+                                   const struct msy_space_state *space,
+                                   const struct msy_exclusion *marks, uint32_t count, bool *due)
+{
+    meshsync_status status = MESHSYNC_OK;
+    *due = false;
+    for (uint32_t i = 0; i < count && !*due && status == MESHSYNC_OK; i++) {
+        bool counts = true;
+        status = msy_history_counts(replica->txn, space->number, marks[i].lsn, &counts);
+        *due = counts != marks[i].counts;
+    }
+    return status;
+}
+
+static meshsync_status exclude_run(struct msy_replica *replica, struct msy_space_state *space,
+                                   const struct msy_exclusion *marks, uint32_t count, bool anew)
+{
+    struct exclude at = {.replica = replica, .space = space, .anew = anew};
+    msy_arena_init(&at.arena, replica->alloc);
+    msy_buf_init(&at.due, replica->alloc, MSY_CHANGE_BYTES_MAX);
+    msy_buf_init(&at.hashes, replica->alloc, MSY_CHANGE_HASH_BYTES);
+    meshsync_status status =
+        msy_without_init(&at.without, replica->alloc, replica->txn, space->number);
+    if (status == MESHSYNC_OK) {
+        status = exclude_all(&at, marks, count);
+    }
+    replica->mended = true;   /* There is something to commit. */
+    msy_repair_drop(replica); /* It would compare with what counted before. */
+    if (at.change != NULL) {
+        msy_change_fini(at.change);
+        msy_free(replica->alloc, at.change, sizeof *at.change);
+    }
+    msy_without_fini(&at.without);
+    msy_buf_fini(&at.hashes);
+    msy_buf_fini(&at.due);
+    msy_arena_fini(&at.arena);
+    msy_free(replica->alloc, at.before, at.before_cap * sizeof *at.before);
+    msy_free(replica->alloc, at.paths, at.paths_cap * sizeof *at.paths);
+    msy_free(replica->alloc, at.marks, at.marks_cap * sizeof *at.marks);
+    return status;
+}
+
+meshsync_status msy_exclude(struct msy_replica *replica, struct msy_space_state *space,
+                            const struct msy_exclusion *marks, uint32_t count)
+{
+    bool due = false;
+    meshsync_status status = exclude_due(replica, space, marks, count, &due);
+    return status == MESHSYNC_OK && due ? exclude_run(replica, space, marks, count, false) : status;
+}
+
+meshsync_status msy_exclude_anew(struct msy_replica *replica, struct msy_space_state *space,
+                                 const struct msy_exclusion *marks, uint32_t count)
+{
+    return count > 0 ? exclude_run(replica, space, marks, count, true) : MESHSYNC_OK;
+}

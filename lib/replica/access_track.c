@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "replica/access_track.h"
+
+#include "base/array.h"
+#include "replica/common.h"
+
+/* Is it one of the records that judges are made of? */
+static bool judging_makes(meshsync_bytes path)
+{
+    return msy_control_is(path, "access") || msy_control_is(path, "genesis") ||
+           msy_control_is(path, "invite") || msy_control_is(path, "member");
+}
+
+uint32_t msy_judging_powers(const struct msy_judge *judge, struct msy_fold_answer answer)
+{
+    const bool keeps =
+        judge != NULL && msy_judge_lenient(judge) && answer.actions == MSY_ACTIONS_ALL;
+    const uint32_t policy = answer.level < MSY_FOLD_LEVELS || keeps ? MSY_POWER_POLICY : 0;
+    return answer.member ? answer.actions | policy : 0;
+}
+
+uint32_t msy_judging_needs(meshsync_bytes collection, meshsync_bytes path, bool removes)
+{
+    if (msy_control_always(collection, path)) {
+        return 0;
+    }
+    if (collection.len == 0 && msy_control_is(path, "tag")) {
+        return MSY_ACTION_TAG;
+    }
+    if (collection.len == 0 && (msy_control_is(path, "name") || msy_checkpoint_is(path))) {
+        return MSY_ACTION_READ;
+    }
+    if (collection.len == 0 && (msy_control_is(path, "policy") || msy_control_is(path, "erased"))) {
+        return MSY_POWER_POLICY;
+    }
+    return removes ? MSY_ACTION_DELETE : MSY_ACTION_WRITE;
+}
+
+static bool judging_has_control(const struct msy_change *change)
+{
+    for (uint32_t i = 0; i < change->collections_count; i++) {
+        if (change->collections[i].len == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Do all changes without control records count, of a device with these rights? */
+static bool judging_frees(struct msy_fold_answer answer)
+{
+    const uint32_t edits = MSY_ACTION_WRITE | MSY_ACTION_DELETE;
+    return answer.member && (answer.actions & edits) == edits;
+}
+
+struct msy_judge *msy_judging_latest(const struct msy_space_state *space)
+{
+    return space->judge_next != NULL ? space->judge_next : space->judge;
+}
+
+void msy_judging_touch(struct msy_space_state *space, meshsync_bytes path)
+{
+    if (space->row.version == 2 && !space->judge_stale) {
+        space->judge_stale = judging_makes(path);
+    }
+}
+
+meshsync_status msy_judging_upgrade(struct msy_replica *replica, struct msy_space_state *space)
+{
+    space->row.version = 2;
+    space->judge_stale = true;
+    replica->upgraded = true;
+    msy_replica_space_changed(replica, space);
+    return msy_replica_put_row(replica, space);
+}
+
+void msy_judging_forked(struct msy_space_state *space)
+{
+    space->judge_forked = space->row.version == 2;
+    space->judge_stale = space->judge_stale || space->judge_forked;
+}
+
+/* Answers are kept beside those of msy_replica_is_member(), which was asked just before. */
+static bool judging_is_free(struct msy_replica *replica, const struct msy_space_state *space,
+                            const uint8_t device[32])
+{
+    uint64_t at = msy_get_be64(device) ^ space->number;
+    struct msy_access_slot *slot = &replica->access[at & (MSY_DEVICE_CACHE_SLOTS - 1)];
+    if (space->judge == NULL || slot->space != space->number || slot->controls == 0 ||
+        memcmp(slot->device, device, sizeof slot->device) != 0) {
+        return space->judge != NULL && msy_judge_steady(space->judge, device) &&
+               judging_frees(msy_judge_now(space->judge, device));
+    }
+    if (slot->judged != space->judged) {
+        slot->judged = space->judged;
+        slot->free = msy_judge_steady(space->judge, device) &&
+                     judging_frees(msy_judge_now(space->judge, device));
+    }
+    return slot->free;
+}
+
+meshsync_status msy_judging_note(struct msy_replica *replica, struct msy_space_state *space,
+                                 const uint8_t device[32], uint64_t lsn)
+{
+    if (space->row.version != 2 ||
+        (!judging_has_control(&replica->change) && judging_is_free(replica, space, device))) {
+        return MESHSYNC_OK; /* If that is no longer so at the end, all its changes are looked at. */
+    }
+    if (!msy_array_grow(replica->alloc, &space->noted, &space->noted_cap, space->noted_count + 1,
+                        sizeof *space->noted)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    space->noted[space->noted_count] = lsn;
+    space->noted_count += 1;
+    return MESHSYNC_OK;
+}

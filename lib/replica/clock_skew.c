@@ -1,0 +1,339 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What is stamped ahead of our clock. Peers hold it back, and what builds on it, until a device
+ * whose clock was ahead vouches for it (docs/internals/architecture.md).
+ */
+#include "replica/clock_skew.h"
+
+#include "base/path.h"
+#include "replica/clock_held.h"
+#include "replica/common.h"
+#include "state/state.h"
+#include "wire/msgpack_check.h"
+#include "wire/value.h"
+
+enum {
+    AHEAD_TIPS_MAX = 64, /* Where more chains are ahead, it is this clock that is behind. */
+    AHEAD_RECORD_BYTES_MAX = 256,
+    AHEAD_PATIENCE_MS = 5 * 60 * 1000 /* So long a vouching change waits for what it speaks of. */
+};
+
+static const char ahead_word[] = "ahead";
+
+uint64_t msy_ahead_limit(const struct msy_replica *replica)
+{
+    return msy_hlc_make(msy_replica_judging_ms(replica) + replica->clock_ahead_ms_max, UINT16_MAX);
+}
+
+/* ---- What is ahead ---- */
+
+/* The first change of an actor from a number on whose record is whole. Of others only the name is
+ * left. E_NOT_FOUND: there is none. */
+static meshsync_status ahead_whole(struct msy_replica *replica, uint32_t space,
+                                   const struct msy_actor *actor, uint64_t *seq, uint64_t *lsn)
+{
+    struct msy_record record;
+    meshsync_status status = msy_history_find(replica->txn, space, actor, *seq, NULL, lsn);
+    while (status == MESHSYNC_OK && msy_store_forgot(replica->txn)) {
+        status = msy_history_record(replica->txn, *lsn, &record);
+        if (status != MESHSYNC_OK || !msy_record_forgotten(&record)) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        *seq += 1;
+        status = msy_history_find(replica->txn, space, actor, *seq, NULL, lsn);
+    }
+    return status;
+}
+
+meshsync_status msy_ahead_stamp(struct msy_replica *replica, uint32_t space,
+                                const struct msy_tip *tip, uint64_t *hlc)
+{
+    uint64_t seq = tip->seq;
+    uint64_t lsn = 0;
+    *hlc = 0;
+    meshsync_status status = ahead_whole(replica, space, &tip->actor, &seq, &lsn);
+    if (status == MESHSYNC_OK) {
+        return msy_control_stamp(replica->txn, lsn, hlc);
+    }
+    if (status == MESHSYNC_E_NOT_FOUND && seq > tip->seq) {
+        return MESHSYNC_OK; /* The forgotten end of an epoch, which others built on long ago. */
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+/* The last change of an actor that is not ahead, by number; 0: all are. Stamps of one ascend. */
+static meshsync_status ahead_last_good(struct msy_replica *replica, uint32_t space,
+                                       const struct msy_tip *tip, uint64_t limit, uint64_t *good)
+{
+    uint64_t far = tip->seq;
+    meshsync_status status = MESHSYNC_OK;
+    *good = 0;
+    while (far - *good > 1 && status == MESHSYNC_OK) {
+        const struct msy_tip middle = {.actor = tip->actor, .seq = *good + (far - *good) / 2};
+        uint64_t stamp = 0;
+        status = msy_ahead_stamp(replica, space, &middle, &stamp);
+        if (stamp > limit) {
+            far = middle.seq;
+        } else {
+            *good = middle.seq;
+        }
+    }
+    return status;
+}
+
+/* The change of an actor with this number, as a tip. */
+static meshsync_status ahead_tip(struct msy_replica *replica, uint32_t space,
+                                 const struct msy_actor *actor, uint64_t seq, struct msy_tip *tip)
+{
+    uint64_t lsn = 0;
+    struct msy_record record;
+    meshsync_status status = msy_history_find(replica->txn, space, actor, seq, NULL, &lsn);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_history_record(replica->txn, lsn, &record);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *tip = (struct msy_tip){.actor = *actor, .seq = seq};
+    memcpy(tip->hash, record.hash, sizeof tip->hash);
+    return MESHSYNC_OK;
+}
+
+/* Goes back from a tip through the epochs that are ahead, adds the last change of each to tips, and
+ * ends at the last change that is not; seq 0: there is none. */
+static meshsync_status ahead_chain(struct msy_replica *replica, uint32_t space, struct msy_tip tip,
+                                   uint64_t limit, struct msy_vector *tips, struct msy_tip *last)
+{
+    memset(last, 0, sizeof *last);
+    for (;;) {
+        uint64_t stamp = 0;
+        uint64_t good = 0;
+        struct msy_epoch epoch;
+        meshsync_status status = msy_ahead_stamp(replica, space, &tip, &stamp);
+        if (status != MESHSYNC_OK || stamp <= limit) {
+            *last = tip;
+            return status;
+        }
+        if (tips != NULL) {
+            status = tips->count < AHEAD_TIPS_MAX ? msy_vector_raise(tips, &tip) : MESHSYNC_E_LIMIT;
+            if (status != MESHSYNC_OK) {
+                return status;
+            }
+        }
+        status = ahead_last_good(replica, space, &tip, limit, &good);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (good > 0) {
+            return ahead_tip(replica, space, &tip.actor, good, last);
+        }
+        status = msy_history_epoch(replica->txn, space, &tip.actor, &epoch);
+        if (status != MESHSYNC_OK || !epoch.has_predecessor) {
+            return status;
+        }
+        tip = epoch.predecessor;
+    }
+}
+
+meshsync_status msy_ahead_before(struct msy_replica *replica, uint32_t space, struct msy_tip *tip)
+{
+    struct msy_tip last;
+    meshsync_status status = ahead_chain(replica, space, *tip, replica->hlc.last, NULL, &last);
+    *tip = last;
+    return status;
+}
+
+meshsync_status msy_ahead_known(struct msy_replica *replica, struct msy_space_state *space)
+{
+    uint64_t most = 0;
+    meshsync_status status = MESHSYNC_OK;
+    if (space->ahead_hlc != UINT64_MAX) {
+        return MESHSYNC_OK;
+    }
+    for (uint32_t i = 0; i < space->heads.count && status == MESHSYNC_OK; i++) {
+        uint64_t stamp = 0;
+        status = msy_ahead_stamp(replica, space->number, &space->heads.tips[i], &stamp);
+        most = stamp > most ? stamp : most;
+    }
+    if (status == MESHSYNC_OK) {
+        space->ahead_hlc = most > replica->hlc.last ? most : 0;
+    }
+    return status;
+}
+
+meshsync_status msy_ahead_look(struct msy_replica *replica, const struct msy_space_state *space,
+                               struct msy_vector *tips, struct msy_tip *own)
+{
+    const uint64_t limit = msy_ahead_limit(replica);
+    struct msy_vector chains;
+    struct msy_tip last;
+    msy_vector_reset(tips);
+    msy_vector_init(&chains, replica->alloc);
+    memset(own, 0, sizeof *own);
+    meshsync_status status =
+        msy_history_tips(replica->txn, MSY_TABLE_CLOCK, space->number, &chains);
+    if (status == MESHSYNC_OK && space->has_own) {
+        status = ahead_chain(replica, space->number, space->own.last, limit, tips, own);
+    }
+    for (uint32_t i = 0; i < chains.count && status == MESHSYNC_OK; i++) {
+        struct msy_tip tip = chains.tips[i];
+        status = msy_history_actor(replica->txn, space->number, &tip.actor, &tip.actor);
+        if (status == MESHSYNC_OK && msy_vector_get(tips, &tip.actor) == NULL) {
+            status = ahead_chain(replica, space->number, tip, limit, tips, &last);
+        }
+    }
+    msy_vector_fini(&chains);
+    return status;
+}
+
+/* ---- Vouching ---- */
+
+/* [1, actor, seq, hash] */
+static meshsync_status ahead_write(struct msy_buf *out, const struct msy_tip *tip)
+{
+    meshsync_status status = msy_mp_put_array(out, 4);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_mp_put_uint(out, 1);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_mp_put_bin(out, msy_bytes(tip->actor.id, sizeof tip->actor.id));
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_mp_put_uint(out, tip->seq);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return msy_mp_put_bin(out, msy_bytes(tip->hash, sizeof tip->hash));
+}
+
+/* The record is at ("ahead", actor). */
+meshsync_status msy_ahead_vouch(struct msy_replica *replica, struct msy_request *request,
+                                const struct msy_tip *tip)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    struct msy_buf array;
+    struct msy_buf payload;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(ahead_word));
+    (void)msy_path_append(path, &len, sizeof path, msy_bytes(tip->actor.id, sizeof tip->actor.id));
+    msy_buf_init(&array, replica->alloc, AHEAD_RECORD_BYTES_MAX);
+    msy_buf_init(&payload, replica->alloc, AHEAD_RECORD_BYTES_MAX);
+    meshsync_status status = ahead_write(&array, tip);
+    if (status == MESHSYNC_OK) {
+        const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK,
+                                      .bytes = msy_buf_bytes(&array)};
+        status = msy_value_encode(&value, &payload, NULL);
+    }
+    if (status == MESHSYNC_OK) {
+        const struct msy_intent intent = {.type = MSY_INTENT_PUT,
+                                          .condition = MESHSYNC_IF_ANY,
+                                          .path = msy_bytes(path, len),
+                                          .payload = msy_buf_bytes(&payload)};
+        status = msy_request_add(request, &intent);
+    }
+    msy_buf_fini(&payload);
+    msy_buf_fini(&array);
+    return status;
+}
+
+static struct msy_vouched *ahead_find(struct msy_replica *replica, uint32_t space,
+                                      const struct msy_actor *actor)
+{
+    for (uint32_t i = 0; i < replica->vouched_count; i++) {
+        struct msy_vouched *vouched = &replica->vouched[i];
+        if (vouched->space == space && msy_actor_equal(&vouched->actor, actor)) {
+            return vouched;
+        }
+    }
+    return NULL;
+}
+
+bool msy_ahead_vouched(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip)
+{
+    const struct msy_vouched *vouched = ahead_find(replica, space, &tip->actor);
+    return vouched != NULL && tip->seq <= vouched->seq;
+}
+
+/* Remembers it; what is held in the space is then looked at again. */
+static struct msy_vouched *ahead_note(struct msy_replica *replica, uint32_t space,
+                                      const struct msy_tip *tip)
+{
+    struct msy_vouched *vouched = ahead_find(replica, space, &tip->actor);
+    if (vouched != NULL && vouched->seq >= tip->seq) {
+        return vouched;
+    }
+    if (vouched == NULL) {
+        if (replica->vouched_count == MSY_VOUCHED_MAX) {
+            memmove(replica->vouched, replica->vouched + 1,
+                    (MSY_VOUCHED_MAX - 1) * sizeof *vouched);
+            replica->vouched_count -= 1;
+        }
+        vouched = &replica->vouched[replica->vouched_count];
+        replica->vouched_count += 1;
+    }
+    *vouched = (struct msy_vouched){
+        .space = space, .actor = tip->actor, .seq = tip->seq, .since_ms = replica->now_ms};
+    msy_held_forget(replica, space);
+    msy_pending_time(&replica->pending, UINT64_MAX);
+    return vouched;
+}
+
+static bool ahead_parse(const struct msy_change *change, const struct msy_op *op,
+                        struct msy_tip *tip)
+{
+    uint8_t prefix[sizeof ahead_word + 2];
+    size_t len = 0;
+    struct msy_cursor cursor;
+    meshsync_bytes array;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    (void)msy_path_append(prefix, &len, sizeof prefix, msy_key_name(ahead_word));
+    if (op->kind != MSY_OP_VALUE || change->collections[op->collection].len != 0 ||
+        op->path.len <= len || memcmp(op->path.data, prefix, len) != 0 ||
+        !msy_control_array(op->payload, &array)) {
+        return false;
+    }
+    memset(tip, 0, sizeof *tip);
+    msy_cursor_init(&cursor, array);
+    return msy_mp_array(&cursor, &count) && count >= 4 && msy_mp_uint(&cursor, &version) &&
+           version == 1 && msy_mp_bin_copy(&cursor, tip->actor.id, sizeof tip->actor.id) &&
+           msy_mp_uint(&cursor, &tip->seq) && tip->seq > 0 && tip->seq <= MSY_SEQ_MAX &&
+           msy_mp_bin_copy(&cursor, tip->hash, sizeof tip->hash);
+}
+
+meshsync_status msy_ahead_heard(struct msy_replica *replica, uint32_t space,
+                                struct msy_tip *missing)
+{
+    const struct msy_change *change = &replica->change;
+    meshsync_status status = MESHSYNC_OK;
+    memset(missing, 0, sizeof *missing);
+    for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
+        struct msy_tip tip;
+        uint64_t lsn = 0;
+        if (!ahead_parse(change, &change->ops[i], &tip)) {
+            continue;
+        }
+        status = msy_history_find(replica->txn, space, &tip.actor, tip.seq, tip.hash, &lsn);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            status = MESHSYNC_OK;
+            *missing = ahead_note(replica, space, &tip)->missed ? *missing : tip;
+        }
+    }
+    return status;
+}
+
+void msy_ahead_pass(struct msy_replica *replica)
+{
+    for (uint32_t i = 0; i < replica->vouched_count; i++) {
+        struct msy_vouched *vouched = &replica->vouched[i];
+        if (!vouched->missed && replica->now_ms - vouched->since_ms > AHEAD_PATIENCE_MS) {
+            vouched->missed = true; /* Who waits for it looks again, and waits no more. */
+            msy_pending_accepted(&replica->pending, vouched->space, &vouched->actor, vouched->seq);
+        }
+    }
+}

@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Removing what an erased space leaves in the tables. The space itself is gone with the commit that
+ * erases it; its rows follow in parts, between which others commit. What a crash left over is in
+ * the list of erased spaces, and goes on at the next opening.
+ */
+#include "replica/drop_space.h"
+
+#include "base/error.h"
+
+/* LSNs are found by the index of changes: so that comes with its records of the log, and last. */
+static const enum msy_table sweep_tables[] = {
+    MSY_TABLE_STATE,  MSY_TABLE_CLOCK, MSY_TABLE_HEADS, MSY_TABLE_KILLS,    MSY_TABLE_DIGEST,
+    MSY_TABLE_SPACES, MSY_TABLE_NAMES, MSY_TABLE_PEERS, MSY_TABLE_BY_ACTOR,
+};
+enum { SWEEP_TABLES = sizeof sweep_tables / sizeof sweep_tables[0] };
+
+static meshsync_bytes sweep_mark(uint8_t key[sizeof MSY_META_ERASED + 3], uint32_t space)
+{
+    memcpy(key, MSY_META_ERASED, sizeof MSY_META_ERASED - 1);
+    msy_put_be32(key + sizeof MSY_META_ERASED - 1, space);
+    return msy_bytes(key, sizeof MSY_META_ERASED + 3);
+}
+
+/* The first row of a table from a key on. A value that is damaged is good enough to be removed. */
+static meshsync_status sweep_seek(struct msy_replica *replica, enum msy_table table,
+                                  meshsync_bytes from, uint8_t key[MSY_KEY_BYTES_MAX],
+                                  size_t *key_len, uint64_t *number)
+{
+    struct msy_store_iter *iter = NULL;
+    meshsync_bytes found = {NULL, 0};
+    meshsync_bytes value = {NULL, 0};
+    *key_len = 0;
+    *number = 0;
+    meshsync_status status = msy_store_iter_open(replica->txn, table, &iter);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_store_seek(iter, from, &found, &value);
+    if (status == MESHSYNC_OK && value.len == 8) {
+        *number = msy_get_be64(value.data);
+    }
+    if (found.len > 0 && found.len <= MSY_KEY_BYTES_MAX) {
+        memcpy(key, found.data, found.len);
+        *key_len = found.len;
+        status = MESHSYNC_OK;
+    }
+    msy_store_iter_close(iter);
+    return status;
+}
+
+meshsync_status msy_sweep_next(struct msy_replica *replica)
+{
+    struct msy_sweep *sweep = &replica->sweep;
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    size_t len = 0;
+    uint64_t number = 0;
+    const meshsync_bytes name = msy_key_name(MSY_META_ERASED);
+    memset(sweep, 0, sizeof *sweep);
+    meshsync_status status = sweep_seek(replica, MSY_TABLE_META, name, key, &len, &number);
+    if (status == MESHSYNC_OK && len == name.len + 4 && memcmp(key, name.data, name.len) == 0) {
+        sweep->space = msy_get_be32(key + name.len);
+        memcpy(sweep->from, key + name.len, 4);
+        sweep->from_len = 4;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_sweep_add(struct msy_replica *replica, uint32_t space)
+{
+    static const uint8_t mark[1] = {1};
+    uint8_t name[sizeof MSY_META_ERASED + 3];
+    uint8_t key[5];
+    meshsync_status status = msy_store_put(replica->txn, MSY_TABLE_META, sweep_mark(name, space),
+                                           msy_bytes(mark, 1), MSY_PUT_ANY);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_del(replica->txn, MSY_TABLE_SPACES,
+                               msy_key_space(key, space, MSY_SPACE_ROW_DESCRIPTOR));
+    }
+    return status == MESHSYNC_OK && replica->sweep.space == 0 ? msy_sweep_next(replica) : status;
+}
+
+static void sweep_uncount(struct msy_replica *replica, enum msy_table table)
+{
+    replica->kills_count -= table == MSY_TABLE_KILLS ? 1 : 0;
+    replica->peers_count -= table == MSY_TABLE_PEERS ? 1 : 0;
+}
+
+/* Removes the next row, or goes on to the next table, or to the next space. */
+static meshsync_status sweep_row(struct msy_replica *replica)
+{
+    struct msy_sweep *sweep = &replica->sweep;
+    const enum msy_table table = sweep_tables[sweep->table];
+    uint8_t key[8];
+    uint64_t lsn = 0;
+    uint8_t space[4];
+    size_t len = 0;
+    msy_put_be32(space, sweep->space);
+    meshsync_status status = sweep_seek(replica, table, msy_bytes(sweep->from, sweep->from_len),
+                                        sweep->from, &len, &lsn);
+    if (status == MESHSYNC_OK && len >= 4 && memcmp(sweep->from, space, 4) == 0) {
+        sweep->from_len = len;
+        if (table == MSY_TABLE_BY_ACTOR && lsn != 0) {
+            status = msy_store_del(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn));
+            if (status == MESHSYNC_E_NOT_FOUND) { /* It was forgotten, but for its name. */
+                status = msy_called_del(replica->txn, lsn);
+                /* Damaged names stay: among them may be some of other spaces. */
+                status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+            }
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        }
+        sweep_uncount(replica, table);
+        return status == MESHSYNC_OK
+                   ? msy_store_del(replica->txn, table, msy_bytes(sweep->from, len))
+                   : status;
+    }
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+        return status;
+    }
+    memcpy(sweep->from, space, 4);
+    sweep->from_len = 4;
+    sweep->table += 1;
+    if (sweep->table < SWEEP_TABLES) {
+        return MESHSYNC_OK;
+    }
+    uint8_t name[sizeof MSY_META_ERASED + 3];
+    status = msy_store_del(replica->txn, MSY_TABLE_META, sweep_mark(name, sweep->space));
+    return status == MESHSYNC_OK ? msy_sweep_next(replica) : status;
+}
+
+meshsync_status msy_sweep_turn(struct msy_replica *replica, struct msy_replica_brake *brake)
+{
+    meshsync_status status = MESHSYNC_OK;
+    bool enough = replica->sweep.space == 0;
+    if (!enough) {
+        msy_store_expect_many(replica->txn);
+        replica->swept = true;
+    }
+    while (status == MESHSYNC_OK && !enough) {
+        status = sweep_row(replica);
+        enough = replica->sweep.space == 0 || brake->enough(brake);
+    }
+    return status;
+}
+
+struct sweep_limit {
+    struct msy_replica_brake brake; /* First. */
+    uint32_t rows;
+};
+
+static bool sweep_enough(struct msy_replica_brake *brake)
+{
+    struct sweep_limit *limit = (struct sweep_limit *)brake;
+    limit->rows -= 1;
+    return limit->rows == 0;
+}
+
+meshsync_status msy_sweep_rows(struct msy_replica *replica, uint32_t rows)
+{
+    struct sweep_limit limit = {{sweep_enough}, rows};
+    return msy_sweep_turn(replica, &limit.brake);
+}
+
+meshsync_status msy_sweep_tick(struct msy_replica *replica)
+{
+    meshsync_status status = msy_sweep_rows(replica, MSY_SWEEP_TICK_ROWS);
+    if (status != MESHSYNC_E_STORE_CORRUPT) {
+        return status;
+    }
+    /* Nobody waits for it, and others are to go on writing. The next opening tries again. */
+    msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                  "what is left of the erased space %u cannot be removed: %s", replica->sweep.space,
+                  meshsync_strerror(status));
+    replica->sweep.space = 0;
+    return MESHSYNC_OK;
+}

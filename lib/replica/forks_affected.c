@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "replica/forks_affected.h"
+
+#include "log/log.h"
+#include "replica/common.h"
+
+/* Where the path's next fork is known already, from seq on; UINT64_MAX: there is none. *before: the
+ * change seq itself is on a fork line. */
+static meshsync_status forked_look(struct msy_store_txn *txn, uint32_t space,
+                                   const struct msy_actor *actor, uint64_t seq, uint64_t *until,
+                                   bool *before)
+{
+    uint8_t key[MSY_POINT_KEY_BYTES];
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_NAMES};
+    row.prefix = msy_key_point(key, space, actor, 0);
+    row.prefix.len -= sizeof seq;
+    *until = UINT64_MAX;
+    *before = false;
+    while (msy_store_each(&row)) {
+        if (row.key.len != sizeof key) {
+            row.status = MESHSYNC_E_STORE_CORRUPT;
+            continue;
+        }
+        const uint64_t at = msy_get_be64(row.key.data + sizeof key - sizeof seq);
+        *before = at <= seq;
+        *until = at > seq ? at : *until;
+        row.status = MESHSYNC_E_END; /* Any earlier one makes a fork line of all behind it. */
+    }
+    return row.status;
+}
+
+meshsync_status msy_forked_note(struct msy_replica *replica, uint32_t space,
+                                const struct msy_actor *actor, uint64_t seq)
+{
+    uint64_t until = UINT64_MAX;
+    bool before = false;
+    meshsync_status status = forked_look(replica->txn, space, actor, seq, &until, &before);
+    if (status != MESHSYNC_OK || before) {
+        return status;
+    }
+    /* Paths are made anew from their whole history, which may have been forgotten. */
+    if (replica->forked_count == MSY_FORKED_MAX || msy_store_forgot(replica->txn)) {
+        msy_store_doubt(replica->store, space);
+        return MESHSYNC_OK;
+    }
+    replica->forked[replica->forked_count] =
+        (struct msy_forked){.space = space, .actor = *actor, .from = seq, .until = until};
+    replica->forked_count += 1;
+    return MESHSYNC_OK;
+}

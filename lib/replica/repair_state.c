@@ -1,0 +1,456 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Repairing a state that is not what the log says, while writes go on. A peer with the same
+ * changes had another digest: either it or we are wrong, and each looks for itself. The log is
+ * replayed beside the state, a little with each tick:
+ *
+ *            all up to the last change             all dots counted
+ *   REPLAY  ---------------------------->  COUNT  ------------------>  COMPARE  -> next pass, end
+ *            of when this began                                        follows the log, too
+ *
+ * Each pass has some of the leaves, so that memory is bounded. Where a stored leaf is another it is
+ * written anew. Digests are sums: what was wrong with one when this began is still what is wrong
+ * with it at the end, whatever was written meanwhile, and is put right by adding the difference.
+ */
+#include "replica/repair_state.h"
+
+#include "base/array.h"
+#include "replica/common.h"
+#include "state/state.h"
+#include "verify/compacted.h"
+#include "verify/compare.h"
+
+enum repair_phase { REPAIR_REPLAY, REPAIR_COUNT, REPAIR_COMPARE, REPAIR_DONE };
+
+struct repair_sum {
+    uint32_t collection;
+    uint64_t entries;
+    struct msy_lthash sum;
+};
+
+struct msy_repair {
+    uint32_t space;
+    enum repair_phase phase;
+    uint32_t pass, passes;
+    struct msy_replay *replay;
+    uint64_t until;   /* Last record when this began, */
+    uint64_t changes; /* and how many the space had; */
+    uint64_t seen;    /* so many were there in this pass. */
+    uint64_t lsn;     /* The next record. */
+    uint64_t forgets; /* msy_store_forgets() when this began. */
+    uint8_t cursor[MSY_KEY_BYTES_MAX + 1];
+    size_t cursor_len;
+    struct repair_sum *sums; /* Owned: as stored when this began. */
+    uint32_t sums_count, sums_cap;
+    struct repair_sum is, was; /* Scratch: too large for a stack frame. */
+    uint64_t mended;
+};
+
+void msy_repair_drop(struct msy_replica *replica)
+{
+    struct msy_repair *repair = replica->repair;
+    if (repair != NULL) {
+        msy_replay_close(repair->replay);
+        msy_free(replica->alloc, repair->sums, repair->sums_cap * sizeof *repair->sums);
+        msy_free(replica->alloc, repair, sizeof *repair);
+        replica->repair = NULL;
+    }
+}
+
+/* --- beginning -------------------------------------------------------------------------------- */
+
+static void repair_rewind(struct msy_repair *repair)
+{
+    msy_put_be32(repair->cursor, repair->space);
+    repair->cursor_len = 4;
+}
+
+static meshsync_status repair_begin_pass(struct msy_repair *repair)
+{
+    repair->phase = REPAIR_REPLAY;
+    repair->lsn = 1;
+    repair->seen = 0;
+    repair_rewind(repair);
+    return msy_replay_pass(repair->replay, repair->pass);
+}
+
+static meshsync_status repair_keep_sum(struct msy_replica *replica, struct msy_repair *repair,
+                                       uint32_t collection)
+{
+    if (!msy_array_grow(replica->alloc, &repair->sums, &repair->sums_cap, repair->sums_count + 1,
+                        sizeof *repair->sums)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    struct repair_sum *sum = &repair->sums[repair->sums_count];
+    sum->collection = collection;
+    meshsync_status status =
+        msy_sums_read(replica->txn, repair->space, collection, &sum->entries, &sum->sum);
+    repair->sums_count += status == MESHSYNC_OK ? 1 : 0;
+    return status;
+}
+
+/* The digests as they are now. One that cannot be read is left out: nothing can be written to its
+ * collection, and in the end it is what was counted. */
+static meshsync_status repair_keep_sums(struct msy_replica *replica, struct msy_repair *repair)
+{
+    struct msy_store_iter *iter = NULL;
+    meshsync_bytes key;
+    meshsync_bytes value;
+    uint8_t prefix[4];
+    uint32_t last = 0;
+    msy_put_be32(prefix, repair->space);
+    meshsync_status status = msy_store_iter_open(replica->txn, MSY_TABLE_DIGEST, &iter);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_store_seek(iter, msy_bytes(prefix, sizeof prefix), &key, &value);
+    while (status == MESHSYNC_OK || status == MESHSYNC_E_STORE_CORRUPT) {
+        if (status == MESHSYNC_OK && (key.len < 8 || memcmp(key.data, prefix, 4) != 0)) {
+            break;
+        }
+        uint32_t collection = status == MESHSYNC_OK ? msy_get_be32(key.data + 4) : last;
+        if (collection != last) { /* A collection has one row or two. */
+            last = collection;
+            status = repair_keep_sum(replica, repair, collection);
+        }
+        if (status != MESHSYNC_E_NO_MEMORY) {
+            status = msy_store_next(iter, &key, &value);
+        }
+    }
+    msy_store_iter_close(iter);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status repair_begin(struct msy_replica *replica,
+                                    const struct msy_space_state *space)
+{
+    struct msy_store_stats stats;
+    struct msy_repair *repair = (struct msy_repair *)msy_new(replica->alloc, sizeof *repair);
+    if (repair == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    replica->repair = repair;
+    repair->space = space->number;
+    repair->until = replica->lsn_last;
+    repair->changes = space->changes;
+    repair->forgets = msy_store_forgets(replica->store);
+    meshsync_status status = msy_store_get_stats(replica->store, &stats);
+    if (status == MESHSYNC_OK) {
+        repair->passes = (uint32_t)(stats.entries[MSY_TABLE_STATE] / replica->repair_pass_max) + 1;
+        status = msy_replay_open(replica->alloc, repair->space, repair->passes, &repair->replay);
+    }
+    if (status == MESHSYNC_OK) {
+        status = repair_keep_sums(replica, repair);
+    }
+    return status == MESHSYNC_OK ? repair_begin_pass(repair) : status;
+}
+
+/* --- replaying -------------------------------------------------------------------------------- */
+
+static void repair_spend(uint32_t *left, uint32_t n)
+{
+    *left -= n < *left ? n : *left;
+}
+
+static meshsync_status repair_follow(struct msy_replica *replica, struct msy_repair *repair,
+                                     uint64_t until, uint32_t *left)
+{
+    meshsync_status status = MESHSYNC_OK;
+    while (*left > 0 && repair->lsn <= until && status == MESHSYNC_OK) {
+        struct msy_record record;
+        uint64_t lsn = repair->lsn;
+        uint32_t ops = 0;
+        status = msy_history_record_from(replica->txn, &lsn, &record);
+        if (status == MESHSYNC_E_END || (status == MESHSYNC_OK && lsn > until)) {
+            repair->lsn = until + 1;
+            return MESHSYNC_OK;
+        }
+        if (status == MESHSYNC_OK && record.space == repair->space) {
+            status = msy_replay_record(repair->replay, replica->txn, lsn, &record, &ops);
+            repair->seen += 1;
+        }
+        repair->lsn = lsn + 1;
+        repair_spend(left, ops + 1);
+    }
+    return status;
+}
+
+static meshsync_status repair_replay(struct msy_replica *replica, struct msy_repair *repair,
+                                     uint32_t *left)
+{
+    meshsync_status status = repair_follow(replica, repair, repair->until, left);
+    if (status == MESHSYNC_OK && repair->lsn > repair->until) {
+        /* Only a log that is whole says what the state should be. */
+        status = repair->seen == repair->changes ? status : MESHSYNC_E_STORE_CORRUPT;
+        repair->phase = REPAIR_COUNT;
+    }
+    return status;
+}
+
+/* Takes the cursor behind a key. */
+static void repair_pass_by(struct msy_repair *repair, meshsync_bytes key)
+{
+    memcpy(repair->cursor, key.data, key.len);
+    repair->cursor[key.len] = 0;
+    repair->cursor_len = key.len + 1;
+}
+
+static meshsync_status repair_count(struct msy_replica *replica, struct msy_repair *repair,
+                                    uint32_t *left)
+{
+    struct msy_store_iter *iter = NULL;
+    meshsync_bytes key;
+    meshsync_bytes value;
+    meshsync_status status =
+        msy_store_iter_open(msy_replay_model(repair->replay), MSY_TABLE_STATE, &iter);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_store_seek(iter, msy_bytes(repair->cursor, repair->cursor_len), &key, &value);
+    while (status == MESHSYNC_OK && *left > 0) {
+        status = msy_replay_count(repair->replay, replica->txn, key, value);
+        repair_pass_by(repair, key);
+        repair_spend(left, 1);
+        status = status == MESHSYNC_OK ? msy_store_next(iter, &key, &value) : status;
+    }
+    msy_store_iter_close(iter);
+    if (status == MESHSYNC_E_END) {
+        msy_replay_counted(repair->replay);
+        repair_rewind(repair);
+        repair->phase = REPAIR_COMPARE;
+        status = MESHSYNC_OK;
+    }
+    return status;
+}
+
+/* --- comparing -------------------------------------------------------------------------------- */
+
+/* The first leaf of this pass from the cursor on; an empty key: there is none, or no time left. */
+static meshsync_status repair_next(const struct msy_repair *repair, struct msy_store_iter *iter,
+                                   meshsync_bytes *key, meshsync_bytes *value, uint32_t *left)
+{
+    meshsync_status status =
+        msy_store_seek(iter, msy_bytes(repair->cursor, repair->cursor_len), key, value);
+    while (status == MESHSYNC_OK && memcmp(key->data, repair->cursor, 4) == 0) {
+        if (msy_replay_has(repair->replay, *key)) {
+            return MESHSYNC_OK;
+        }
+        repair_spend(left, 1);
+        status = *left > 0 ? msy_store_next(iter, key, value) : MESHSYNC_E_BUSY;
+    }
+    if (status == MESHSYNC_E_BUSY) {
+        return status;
+    }
+    *key = (meshsync_bytes){NULL, 0};
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* One leaf: *end when there was none. */
+static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repair *repair,
+                                   struct msy_store_iter *stored, struct msy_store_iter *model,
+                                   uint32_t *left, bool *end)
+{
+    meshsync_bytes has = {NULL, 0}, has_value = {NULL, 0};
+    meshsync_bytes should = {NULL, 0}, should_value = {NULL, 0};
+    meshsync_status status = repair_next(repair, stored, &has, &has_value, left);
+    const bool others = status == MESHSYNC_E_BUSY; /* All stored ones up to `has` are others'. */
+    if (status == MESHSYNC_OK || others) {
+        status = repair_next(repair, model, &should, &should_value, left);
+    }
+    *end = has.len == 0 && should.len == 0;
+    if (status != MESHSYNC_OK || *end) {
+        return status;
+    }
+    /* A leaf of the replay that lies among them was lost, and must not be passed over. */
+    if (others && (should.len == 0 || msy_bytes_compare(has, should) < 0)) {
+        repair_pass_by(repair, has);
+        return MESHSYNC_OK;
+    }
+    const meshsync_bytes none = {NULL, 0};
+    bool same = false;
+    int order = has.len == 0 ? 1 : should.len == 0 ? -1 : msy_bytes_compare(has, should);
+    repair_pass_by(repair, order <= 0 ? has : should);
+    const meshsync_bytes key = msy_bytes(repair->cursor, repair->cursor_len - 1);
+    status = msy_spent_same(replica->txn, key, order <= 0 ? has_value : none,
+                            order >= 0 ? should_value : none, &same);
+    if (status != MESHSYNC_OK || same) {
+        return status;
+    }
+    repair->mended += 1;
+    return order < 0 ? msy_store_del(replica->txn, MSY_TABLE_STATE, key)
+                     : msy_store_put(replica->txn, MSY_TABLE_STATE, key, should_value, MSY_PUT_ANY);
+}
+
+static meshsync_status repair_compare(struct msy_replica *replica, struct msy_repair *repair,
+                                      uint32_t *left)
+{
+    struct msy_store_iter *stored = NULL;
+    struct msy_store_iter *model = NULL;
+    bool end = false;
+    meshsync_status status = repair_follow(replica, repair, replica->lsn_last, left);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_iter_open(replica->txn, MSY_TABLE_STATE, &stored);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_store_iter_open(msy_replay_model(repair->replay), MSY_TABLE_STATE, &model);
+    }
+    while (status == MESHSYNC_OK && *left > 0 && !end) {
+        status = repair_leaf(replica, repair, stored, model, left, &end);
+        repair_spend(left, 1);
+    }
+    msy_store_iter_close(model);
+    msy_store_iter_close(stored);
+    if (status == MESHSYNC_OK && end) {
+        repair->pass += 1;
+        repair->phase = REPAIR_DONE;
+        status = repair->pass < repair->passes ? repair_begin_pass(repair) : status;
+    }
+    return status;
+}
+
+/* --- digests ---------------------------------------------------------------------------------- */
+
+static uint16_t repair_word(const struct msy_lthash *sum, size_t at)
+{
+    return (uint16_t)(sum->sums[at] | sum->sums[at + 1] << 8);
+}
+
+/* Adds to a stored digest what it lacked when this began. */
+static meshsync_status repair_digest(struct msy_replica *replica, struct msy_repair *repair,
+                                     const struct repair_sum *is, const struct repair_sum *was)
+{
+    struct msy_lthash sum;
+    uint64_t entries = 0;
+    if (is->entries == was->entries && memcmp(&is->sum, &was->sum, sizeof is->sum) == 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_sums_read(replica->txn, repair->space, is->collection, &entries, &sum);
+    if (status == MESHSYNC_E_STORE_CORRUPT) {
+        entries = 0;
+        memset(&sum, 0, sizeof sum);
+    } else if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    for (size_t i = 0; i < MSY_LTHASH_BYTES; i += 2) {
+        unsigned word = repair_word(&sum, i);
+        word += (unsigned)repair_word(&is->sum, i) - repair_word(&was->sum, i);
+        sum.sums[i] = (uint8_t)word;
+        sum.sums[i + 1] = (uint8_t)(word >> 8);
+    }
+    repair->mended += 1;
+    return msy_sums_write(replica->txn, repair->space, is->collection,
+                          entries + is->entries - was->entries, &sum);
+}
+
+static meshsync_status repair_digests(struct msy_replica *replica, struct msy_repair *repair)
+{
+    meshsync_status status = MESHSYNC_OK;
+    struct repair_sum *is = &repair->is;
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK &&
+         msy_replay_digest(repair->replay, i, &is->collection, &is->entries, &is->sum);
+         i++) {
+        memset(&repair->was, 0, sizeof repair->was);
+        for (uint32_t k = 0; k < repair->sums_count; k++) {
+            if (repair->sums[k].collection == is->collection) {
+                repair->was = repair->sums[k];
+                repair->sums[k].entries = 0; /* It has been looked at. */
+                memset(&repair->sums[k].sum, 0, sizeof repair->sums[k].sum);
+            }
+        }
+        status = repair_digest(replica, repair, is, &repair->was);
+    }
+    for (uint32_t k = 0; k < repair->sums_count && status == MESHSYNC_OK; k++) {
+        memset(is, 0, sizeof *is);
+        is->collection = repair->sums[k].collection;
+        status = repair_digest(replica, repair, is, &repair->sums[k]);
+    }
+    return status;
+}
+
+/* --- a tick ----------------------------------------------------------------------------------- */
+
+/* What was read of the state before may have been wrong. */
+static void repair_forget(struct msy_replica *replica, struct msy_space_state *space)
+{
+    space->controls += 1;
+    msy_pending_members(&replica->pending, space->number);
+    space->members_changed = true;
+}
+
+static void repair_end(struct msy_replica *replica, const struct msy_repair *repair,
+                       meshsync_status status)
+{
+    if (status != MESHSYNC_OK) {
+        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                      "the state of space %u could not be compared with its log: %s", repair->space,
+                      meshsync_strerror(status));
+    } else if (repair->mended == 0) {
+        msy_log_write(
+            replica->log, MSY_LOG_WARN, "replica",
+            "the state of space %u is what its log says: if a peer's was another, that is wrong",
+            repair->space);
+    } else {
+        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                      "%llu records of the state of space %u were wrong and made anew from the log",
+                      (unsigned long long)repair->mended, repair->space);
+    }
+    replica->stats.state_mended += repair->mended;
+    msy_store_doubt_ends(replica->store, repair->space);
+    msy_repair_drop(replica);
+}
+
+static meshsync_status repair_turn(struct msy_replica *replica, struct msy_repair *repair)
+{
+    uint32_t left = replica->repair_turn_max;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && left > 0 && repair->phase != REPAIR_DONE) {
+        switch (repair->phase) {
+        case REPAIR_REPLAY: status = repair_replay(replica, repair, &left); break;
+        case REPAIR_COUNT: status = repair_count(replica, repair, &left); break;
+        case REPAIR_COMPARE: status = repair_compare(replica, repair, &left); break;
+        case REPAIR_DONE: break;
+        }
+    }
+    return status == MESHSYNC_OK && repair->phase == REPAIR_DONE ? repair_digests(replica, repair)
+                                                                 : status;
+}
+
+meshsync_status msy_repair_tick(struct msy_replica *replica)
+{
+    uint32_t doubted = msy_store_doubted(replica->store);
+    struct msy_space_state *space = doubted != 0 ? msy_replica_space(replica, doubted) : NULL;
+    meshsync_status status = MESHSYNC_OK;
+    if (space == NULL || space->erased) {
+        msy_repair_drop(replica);
+        msy_store_doubt_ends(replica->store, doubted);
+        return MESHSYNC_OK;
+    }
+    /* What was replayed so far may show what was killed by a change that is now forgotten. */
+    if (replica->repair != NULL && replica->repair->forgets != msy_store_forgets(replica->store)) {
+        msy_repair_drop(replica);
+    }
+    if (replica->repair == NULL) {
+        status = repair_begin(replica, space);
+    }
+    struct msy_repair *repair = replica->repair;
+    if (repair == NULL) {
+        return MESHSYNC_OK; /* No memory: at another tick. */
+    }
+    uint64_t mended = repair->mended;
+    if (status == MESHSYNC_OK) {
+        status = repair_turn(replica, repair);
+    }
+    if (repair->mended != mended) {
+        replica->mended = true;
+        repair_forget(replica, space);
+    }
+    /* A damaged record of the log is asked of peers meanwhile; then somebody doubts again. */
+    bool over = status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NO_MEMORY;
+    if (over || (status == MESHSYNC_OK && repair->phase == REPAIR_DONE)) {
+        repair_end(replica, repair, status);
+        return MESHSYNC_OK;
+    }
+    return status;
+}

@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "state/compact_checkpoint.h"
+
+#include "access/query.h"
+#include "base/path.h"
+#include "leaf/control.h"
+#include "state/cut.h"
+#include "wire/msgpack_check.h"
+
+enum { CHECKPOINT_VERSION = 1, CHECKPOINT_ELEMENTS = 2 };
+
+meshsync_status msy_checkpoint_allowed(struct msy_store_txn *txn, uint32_t space, bool *known,
+                                       bool *allowed)
+{
+    struct msy_access_terms terms = {.version = 0};
+    meshsync_status status = msy_access_terms(txn, space, &terms);
+    *known = terms.version != 0;
+    *allowed = terms.version != 2 || terms.terms.compactable;
+    return status;
+}
+
+/* ---- The records ---- */
+
+bool msy_checkpoint_is(meshsync_bytes path)
+{
+    return msy_control_is(path, "checkpoint") || msy_control_is(path, "seen");
+}
+
+meshsync_status msy_checkpoint_write(const struct msy_checkpoints *in, uint64_t last,
+                                     struct msy_buf *array)
+{
+    const size_t start = msy_buf_begin(array);
+    (void)msy_mp_put_array(array, CHECKPOINT_ELEMENTS);
+    (void)msy_mp_put_uint(array, CHECKPOINT_VERSION);
+    meshsync_status status = msy_buf_end(array, start);
+    return status == MESHSYNC_OK ? msy_cut_write(in->txn, in->space, last, array) : status;
+}
+
+bool msy_checkpoint_read(meshsync_bytes array, struct msy_decision_list *tips)
+{
+    struct msy_cursor cursor;
+    uint64_t version = 0;
+    uint32_t count = 0;
+    msy_cursor_init(&cursor, array);
+    return msy_mp_array(&cursor, &count) && count >= CHECKPOINT_ELEMENTS &&
+           msy_mp_uint(&cursor, &version) && version == CHECKPOINT_VERSION &&
+           msy_cut_take(&cursor, tips);
+}
+
+/* The leaf at the path of a word and a device; empty where nothing was ever written. */
+static meshsync_status checkpoint_leaf(const struct msy_checkpoints *in, const char *word,
+                                       const uint8_t device[32], struct msy_leaf *leaf)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(word)); /* Both have room. */
+    (void)msy_path_append(path, &len, sizeof path, msy_bytes(device, 32));
+    msy_leaf_reset(leaf);
+    meshsync_status status = msy_control_leaf(in->txn, in->space, msy_bytes(path, len), leaf);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* The first LSN that a record does not name; 0: it is none, or another device wrote it. */
+static meshsync_status checkpoint_entry(const struct msy_checkpoints *in,
+                                        const struct msy_leaf_entry *entry,
+                                        const uint8_t device[32], uint64_t *until)
+{
+    struct msy_decision_list tips;
+    meshsync_bytes payload;
+    meshsync_bytes array;
+    uint8_t author[32];
+    uint64_t at_ms = 0;
+    *until = 0;
+    meshsync_status status = msy_control_payload(in->txn, entry, &payload);
+    if (status == MESHSYNC_OK) {
+        status = msy_access_author(in->txn, in->space, entry->lsn, author, &at_ms);
+    }
+    if (status != MESHSYNC_OK || entry->kind != MSY_CONTROL_KIND_VALUE ||
+        memcmp(author, device, sizeof author) != 0 || !msy_control_array(payload, &array) ||
+        !msy_checkpoint_read(array, &tips)) {
+        return status;
+    }
+    return msy_cut_first_beyond(in->txn, in->alloc, in->space, &tips, until);
+}
+
+/* Where copies of a device have each signed, the one counts that holds the least. */
+static meshsync_status checkpoint_record(const struct msy_checkpoints *in, const char *word,
+                                         const uint8_t device[32], uint64_t *until)
+{
+    struct msy_leaf leaf;
+    *until = 0;
+    msy_leaf_init(&leaf, in->alloc);
+    meshsync_status status = checkpoint_leaf(in, word, device, &leaf);
+    for (uint32_t i = 0; i < leaf.entries_count && status == MESHSYNC_OK; i++) {
+        uint64_t its = 0;
+        status = checkpoint_entry(in, &leaf.entries[i], device, &its);
+        *until = its != 0 && (*until == 0 || its < *until) ? its : *until;
+    }
+    msy_leaf_fini(&leaf);
+    return status;
+}
+
+meshsync_status msy_checkpoint_signed(const struct msy_checkpoints *in, const uint8_t device[32],
+                                      uint64_t *until)
+{
+    uint64_t seen = 0;
+    meshsync_status status = checkpoint_record(in, "checkpoint", device, until);
+    if (status == MESHSYNC_OK) {
+        status = checkpoint_record(in, "seen", device, &seen);
+    }
+    *until = seen > *until ? seen : *until;
+    return status;
+}
+
+/* ---- What is final ---- */
+
+/*
+ * An administrator who lacks a decision may still cancel it, by removing its author. Then changes
+ * that count by it cease to, or somebody is an administrator again who has signed for nothing. So
+ * *until becomes 0 if a decision lies beyond it, unless its device joined beyond it, too.
+ */
+static meshsync_status checkpoint_heed_decisions(const struct msy_checkpoints *in, uint64_t *until)
+{
+    struct msy_leaf leaf;
+    uint8_t device[32] = {0};
+    meshsync_status status = MESHSYNC_OK;
+    msy_leaf_init(&leaf, in->alloc);
+    while (status == MESHSYNC_OK && *until != 0) {
+        status = msy_ruling_next(in->txn, in->space, "access", device);
+        if (status == MESHSYNC_OK) {
+            status = checkpoint_leaf(in, "access", device, &leaf);
+        }
+        if (status == MESHSYNC_OK && leaf.last_lsn >= *until) {
+            uint64_t joined = 0;
+            status = msy_ruling_first_seen(in->txn, in->space, device, &joined);
+            *until = joined >= *until ? *until : 0;
+        }
+    }
+    msy_leaf_fini(&leaf);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in, uint64_t *lsn,
+                                    uint64_t *until)
+{
+    struct msy_leaf leaf;
+    uint8_t device[32] = {0};
+    uint8_t last[32] = {0};
+    *lsn = 0;
+    msy_leaf_init(&leaf, in->alloc);
+    meshsync_status status = msy_ruling_next(in->txn, in->space, "checkpoint", device);
+    while (status == MESHSYNC_OK) {
+        status = checkpoint_leaf(in, "checkpoint", device, &leaf);
+        if (leaf.entries_count > 0 && leaf.entries[leaf.entries_count - 1].lsn > *lsn) {
+            *lsn = leaf.entries[leaf.entries_count - 1].lsn;
+            memcpy(last, device, sizeof last);
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_ruling_next(in->txn, in->space, "checkpoint", device);
+        }
+    }
+    msy_leaf_fini(&leaf);
+    if (status != MESHSYNC_E_END || until == NULL) {
+        return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
+    status = checkpoint_record(in, "checkpoint", last, until);
+    return status == MESHSYNC_OK ? checkpoint_heed_decisions(in, until) : status;
+}
+
+/* The recovery key is no node, and signs for nothing. */
+meshsync_status msy_checkpoint_final(const struct msy_checkpoints *in,
+                                     const struct msy_judge *judge, const uint8_t *except,
+                                     struct msy_final *final)
+{
+    const uint8_t *device = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    *final = (struct msy_final){.until = UINT64_MAX};
+    for (uint32_t i = 0; status == MESHSYNC_OK && (device = msy_judge_device(judge, i)) != NULL;
+         i++) {
+        const uint32_t level = msy_judge_now(judge, device).level;
+        uint64_t until = UINT64_MAX;
+        if (level > 0 && level < MSY_FOLD_LEVELS &&
+            (except == NULL || memcmp(device, except, sizeof final->device) != 0)) {
+            status = msy_checkpoint_signed(in, device, &until);
+        }
+        if (until < final->until) {
+            final->until = until;
+            memcpy(final->device, device, sizeof final->device);
+        }
+    }
+    return status == MESHSYNC_OK && final->until != UINT64_MAX
+               ? checkpoint_heed_decisions(in, &final->until)
+               : status;
+}
+
+/* ---- What is worth a checkpoint ---- */
+
+meshsync_status msy_checkpoint_weigh(const struct msy_checkpoints *in, uint64_t until,
+                                     uint64_t bytes, uint64_t *lsn)
+{
+    uint64_t sum = 0;
+    for (*lsn = *lsn > 0 ? *lsn : 1; *lsn < until; *lsn += 1) {
+        struct msy_record record;
+        meshsync_status status = msy_history_record_from(in->txn, lsn, &record);
+        if (status != MESHSYNC_OK || *lsn >= until) {
+            *lsn = 0;
+            return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+        }
+        if (record.space == in->space && !msy_record_forgotten(&record) &&
+            msy_change_has_data(record.change)) {
+            sum += record.change.len;
+            if (sum >= bytes) {
+                return MESHSYNC_OK;
+            }
+        }
+    }
+    *lsn = 0;
+    return MESHSYNC_OK;
+}

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "state/compact_horizon.h"
+
+#include "base/date.h"
+#include "base/error.h"
+#include "log/log.h"
+
+enum { SINCE_HLC_COUNTER_BITS = 16 };
+
+meshsync_status msy_since_check(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                uint64_t lsn, meshsync_error *error)
+{
+    struct msy_floor floor;
+    meshsync_status status = msy_floors_read(txn, space, collection, &floor);
+    if (status == MESHSYNC_OK && lsn >= floor.past) {
+        return MESHSYNC_OK;
+    }
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "the log cannot be read");
+    }
+    char from[MSY_DATE_TEXT_BYTES];
+    return msy_fail(error, MESHSYNC_E_FORGOTTEN,
+                    "this node keeps the history only from %s on, and this needs more: choose a "
+                    "later time, or do it at a node that keeps more",
+                    msy_date_format((floor.hlc >> SINCE_HLC_COUNTER_BITS) + 1, from));
+}
+
+meshsync_status msy_since_check_cut(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                    const struct msy_cut *cut, meshsync_error *error)
+{
+    meshsync_status status = msy_cut_kept(cut, txn, space, collection);
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        return msy_since_check(txn, space, collection, 0, error); /* For its words. */
+    }
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
+}

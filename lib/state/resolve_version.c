@@ -1,0 +1,263 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "state/resolve_version.h"
+
+#include <string.h>
+
+#include "access/access.h"
+#include "base/buf.h"
+#include "base/date.h"
+#include "base/error.h"
+#include "leaf/control.h"
+#include "log/log.h"
+#include "secure/crypto.h"
+#include "state/compact_horizon.h"
+#include "state/state.h"
+
+enum { MOMENT_TIPS_MAX = 10, HLC_COUNTER_BITS = 16 };
+
+/* This is 1973 in Unix milliseconds, and the year 5138 in Unix seconds. */
+#define MOMENT_SECONDS_MAX UINT64_C(100000000000)
+
+bool msy_moment_time(const char *text, uint64_t *ms)
+{
+    return msy_date_parse(text, ms);
+}
+
+/* ---- The creation of the space ---- */
+
+/* The first change of a space. Both are 0 until it has arrived. */
+struct moment_genesis {
+    uint64_t lsn;
+    uint64_t ms;
+};
+
+static meshsync_status moment_genesis(struct msy_store_txn *txn, uint32_t space,
+                                      struct moment_genesis *genesis, meshsync_error *error)
+{
+    uint64_t hlc = 0;
+    meshsync_status status = msy_access_genesis(txn, space, &genesis->lsn);
+    if (status == MESHSYNC_OK && genesis->lsn != 0) {
+        status = msy_control_stamp(txn, genesis->lsn, &hlc);
+    }
+    genesis->ms = hlc >> HLC_COUNTER_BITS;
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
+}
+
+static meshsync_status moment_too_early(uint64_t ms, uint64_t created_ms, meshsync_error *error)
+{
+    char given[MSY_DATE_TEXT_BYTES];
+    char created[MSY_DATE_TEXT_BYTES];
+    return msy_fail(
+        error, MESHSYNC_E_INVALID, "%s is before the space was created at %s: %s",
+        msy_date_format(ms - ms % 1000, given), msy_date_format(created_ms, created),
+        ms < MOMENT_SECONDS_MAX
+            ? "\"time:\" takes Unix milliseconds, not seconds"
+            : "check the year and the zone (UTC if none is given), or choose a later time");
+}
+
+meshsync_status msy_moment_check_bound(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
+                                       bool strict, meshsync_error *error)
+{
+    struct moment_genesis genesis;
+    meshsync_status status = moment_genesis(txn, space, &genesis, error);
+    /* The first day of 1970 is a deliberate "from the start", as in time:0. */
+    const bool suspect = strict || (ms > MSY_DAY_MS && ms < MOMENT_SECONDS_MAX);
+    return status == MESHSYNC_OK && suspect && ms + MSY_DAY_MS < genesis.ms
+               ? moment_too_early(ms, genesis.ms, error)
+               : status;
+}
+
+/* ---- Places in the log ---- */
+
+/* The way back has passed floors down to an LSN. Names before them may be of after the time. */
+static meshsync_status moment_below(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
+                                    uint64_t reached, uint64_t *lsn)
+{
+    struct msy_floor floor = {.lsn = 0};
+    meshsync_status status = msy_floor_read(txn, space, &floor);
+    for (uint32_t collection = 0; status == MESHSYNC_OK; collection++) {
+        if (reached < floor.past && floor.past > 1 && floor.hlc >> HLC_COUNTER_BITS > ms &&
+            floor.past - 2 < *lsn) {
+            *lsn = floor.past - 2;
+        }
+        status = msy_floors_next(txn, space, &collection, &floor);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* A change that was stamped later came later. Stamps of other devices may be older than their
+ * arrival, so only changes of this node say that all before them was here at their time; the way
+ * back from the end of the log ends there. Or where changes may be forgotten: of these the latest
+ * stamp is known. */
+static meshsync_status moment_before(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
+                                     uint64_t *lsn)
+{
+    struct msy_change_header header;
+    struct msy_floor floor;
+    uint64_t last = 0;
+    meshsync_status status = msy_history_last_lsn(txn, &last);
+    *lsn = last;
+    if (status == MESHSYNC_OK) {
+        status = msy_floors_read(txn, space, MSY_FLOORS_ANY, &floor);
+    }
+    for (; last > 0 && status == MESHSYNC_OK; last--) {
+        struct msy_record record;
+        meshsync_bytes header_bytes;
+        meshsync_bytes body;
+        const uint8_t *signature = NULL;
+        status = msy_history_record_raw(txn, last, &record);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            status = MESHSYNC_OK; /* Of a space that was erased. */
+            continue;
+        }
+        if (status == MESHSYNC_OK && last < floor.past) {
+            break;
+        }
+        if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
+            continue; /* Nobody knows when it was made. */
+        }
+        if (status == MESHSYNC_OK && msy_change_parse_header(record.change, &header, &header_bytes,
+                                                             &signature, &body) != MESHSYNC_OK) {
+            status = msy_store_suspect(txn, last, MESHSYNC_E_STORE_CORRUPT);
+        }
+        if (status == MESHSYNC_OK && header.hlc >> HLC_COUNTER_BITS > ms) {
+            *lsn = last - 1;
+        } else if (status == MESHSYNC_OK && (record.flags & MSY_RECORD_LOCAL) != 0) {
+            break;
+        }
+    }
+    return status == MESHSYNC_OK ? moment_below(txn, space, ms, last, lsn) : status;
+}
+
+/* Refuses a time at which the space did not exist, or had not come to this node: an empty log says
+ * nothing about the data of that time. */
+static meshsync_status moment_check(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
+                                    uint64_t lsn, meshsync_error *error)
+{
+    struct msy_space_row_descriptor row = {.created_lsn = 0};
+    struct moment_genesis genesis;
+    uint32_t number = space - 1;
+    meshsync_status status = moment_genesis(txn, space, &genesis, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (ms < genesis.ms) {
+        /* A compacted space reports from when it has history. And if the founder's clock was ahead,
+         * later changes can have earlier timestamps. */
+        status = msy_since_check(txn, space, MSY_FLOORS_ANY, lsn, error);
+        return status != MESHSYNC_OK || lsn >= genesis.lsn
+                   ? status
+                   : moment_too_early(ms, genesis.ms, error);
+    }
+    status = msy_history_next_space(txn, &number, &row);
+    const uint64_t created_lsn = row.created_lsn;
+    msy_wipe(&row, sizeof row); /* It may hold the secret of an invitation. */
+    return status != MESHSYNC_OK || lsn >= created_lsn
+               ? status
+               : msy_fail(error, MESHSYNC_E_NOT_FOUND,
+                          "this node came to the space later and does not know what was there at "
+                          "that time: give a version token, or ask a node that was there");
+}
+
+static bool moment_read_token(const char *version, struct msy_tip tips[MOMENT_TIPS_MAX],
+                              uint32_t *count)
+{
+    meshsync_token token;
+    size_t len = 0;
+    const size_t text_len = strnlen(version, (size_t)2 * MESHSYNC_TOKEN_BYTES_MAX);
+    const bool good =
+        msy_base64url_decode(version, text_len, token.bytes, sizeof token.bytes, &len);
+    token.len = (uint32_t)len;
+    return good && msy_token_read(&token, tips, count) == MESHSYNC_OK && *count > 0;
+}
+
+static meshsync_status moment_token(struct msy_store_txn *txn, uint32_t space,
+                                    const struct msy_tip *tips, uint32_t count, uint64_t *lsn,
+                                    meshsync_error *error)
+{
+    *lsn = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        uint64_t at = 0;
+        meshsync_status status =
+            msy_history_find(txn, space, &tips[i].actor, tips[i].seq, NULL, &at);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            return msy_fail(error, status,
+                            "the version names a change that this node does not have: it is of "
+                            "another space, or has not arrived yet; wait for the version first");
+        }
+        if (status != MESHSYNC_OK) {
+            return msy_fail(error, status, "the version's changes cannot be read");
+        }
+        *lsn = at > *lsn ? at : *lsn;
+    }
+    return MESHSYNC_OK;
+}
+
+/* "now", "time:...", and what begins as 2026-07 does and ends there or goes on with a clock. */
+static bool moment_resembles(const char *text)
+{
+    if (strcmp(text, "now") == 0 || strncmp(text, "time:", 5) == 0) {
+        return true;
+    }
+    if (strspn(text, "0123456789") != 4 || text[4] != '-') {
+        return false;
+    }
+    text += strspn(text, "0123456789-");
+    return *text == '\0' || *text == 'T' || *text == ' ';
+}
+
+bool msy_moment_taken(const char *text)
+{
+    struct msy_tip tips[MOMENT_TIPS_MAX];
+    uint32_t count = 0;
+    return moment_resembles(text) || moment_read_token(text, tips, &count);
+}
+
+bool msy_moment_is_tag(struct msy_store_txn *txn, uint32_t space, const char *version)
+{
+    struct msy_tag tag;
+    uint64_t ms = 0;
+    return version[0] != '\0' && !msy_moment_taken(version) &&
+           (!msy_date_parse(version, &ms) ||
+            msy_tag_find(txn, space, msy_key_name(version), &tag) != MESHSYNC_E_NOT_FOUND);
+}
+
+static meshsync_status moment_by_token(struct msy_store_txn *txn, uint32_t space,
+                                       const char *version, uint64_t *lsn, meshsync_error *error)
+{
+    struct msy_tip tips[MOMENT_TIPS_MAX];
+    uint32_t count = 0;
+    return moment_read_token(version, tips, &count)
+               ? moment_token(txn, space, tips, count, lsn, error)
+               : msy_fail(
+                     error, MESHSYNC_E_INVALID,
+                     "\"%.64s\" is no version: give the name of a tag, a version token, a date "
+                     "such as 2026-07-01T12:00Z, or time: and Unix milliseconds",
+                     version);
+}
+
+/* Of the forms that name a place in this node's log. */
+static meshsync_status moment_place(struct msy_store_txn *txn, uint32_t space, const char *version,
+                                    uint64_t *lsn, meshsync_error *error)
+{
+    uint64_t ms = 0;
+    if (!msy_date_parse(version, &ms)) {
+        return moment_by_token(txn, space, version, lsn, error);
+    }
+    meshsync_status status = moment_before(txn, space, ms, lsn);
+    return status == MESHSYNC_OK ? moment_check(txn, space, ms, *lsn, error)
+                                 : msy_fail(error, status, "the log cannot be read back to then");
+}
+
+meshsync_status msy_moment_find(struct msy_store_txn *txn, uint32_t space, const char *version,
+                                struct msy_cut *cut, meshsync_error *error)
+{
+    uint64_t lsn = 0;
+    if (!msy_moment_is_tag(txn, space, version)) {
+        meshsync_status status = moment_place(txn, space, version, &lsn, error);
+        msy_cut_until(cut, lsn);
+        return status == MESHSYNC_OK ? msy_since_check(txn, space, MSY_FLOORS_ANY, cut->from, error)
+                                     : status;
+    }
+    return msy_tag_find_cut(txn, space, version, cut, error);
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "state/ttl.h"
+
+#include "leaf/control.h"
+#include "state/state.h"
+#include "wire/timed.h"
+
+static meshsync_status ended_entry(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
+                                   uint64_t now_ms, bool *ended)
+{
+    meshsync_bytes payload;
+    *ended = false;
+    if (entry->kind != MSY_OP_VALUE) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_control_payload(txn, entry, &payload);
+    const uint64_t due_ms = status == MESHSYNC_OK ? msy_timed_open(&payload) : 0;
+    *ended = due_ms != 0 && due_ms <= now_ms;
+    return status;
+}
+
+meshsync_status msy_leaf_drop_ended(struct msy_store_txn *txn, struct msy_leaf *leaf,
+                                    uint64_t now_ms)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = leaf->entries_count; i > 0 && status == MESHSYNC_OK; i--) {
+        bool ended = false;
+        status = ended_entry(txn, &leaf->entries[i - 1], now_ms, &ended);
+        if (ended) {
+            msy_leaf_remove(leaf, i - 1);
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_leaf_lasting(struct msy_store_txn *txn, const struct msy_leaf **leaf,
+                                 uint64_t now_ms, struct msy_leaf *scratch)
+{
+    const struct msy_leaf *whole = *leaf;
+    meshsync_status status = MESHSYNC_OK;
+    if (whole->entries_count == 0 || !msy_store_timed(txn)) {
+        return MESHSYNC_OK;
+    }
+    msy_leaf_reset(scratch);
+    scratch->plus = whole->plus;
+    scratch->minus = whole->minus;
+    scratch->has_counter = whole->has_counter;
+    for (uint32_t i = 0; i < whole->resets_count && status == MESHSYNC_OK; i++) {
+        status = msy_leaf_add_reset(scratch, &whole->resets[i]);
+    }
+    for (uint32_t i = 0; i < whole->entries_count && status == MESHSYNC_OK; i++) {
+        status = msy_leaf_add(scratch, &whole->entries[i]);
+    }
+    *leaf = scratch;
+    return status == MESHSYNC_OK ? msy_leaf_drop_ended(txn, scratch, now_ms) : status;
+}
+
+meshsync_status msy_ended_count(const struct msy_view *view, meshsync_bytes collection,
+                                uint64_t *count)
+{
+    uint8_t prefix[MSY_KEY_BYTES_MAX];
+    struct msy_store_each row = {.txn = view->txn, .table = MSY_TABLE_STATE};
+    struct msy_leaf leaf;
+    uint32_t number = 0;
+    meshsync_status status = msy_control_number(view->txn, view->space, collection, &number);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* It has no data yet. */
+    }
+    row.prefix = msy_key_state(prefix, view->space, number, msy_bytes(NULL, 0));
+    msy_leaf_init(&leaf, view->alloc);
+    while (msy_store_each(&row)) {
+        row.status = msy_leaf_read(&leaf, row.key, row.value);
+        if (row.status != MESHSYNC_OK) {
+            row.status = msy_store_doubt_leaf(view->txn, row.key, row.status);
+            continue;
+        }
+        const uint32_t all = leaf.entries_count;
+        row.status = msy_leaf_drop_ended(view->txn, &leaf, view->now_ms);
+        *count += all - leaf.entries_count;
+    }
+    msy_leaf_fini(&leaf);
+    return row.status;
+}

@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "undo/causality.h"
+
+#include "base/array.h"
+#include "leaf/control.h"
+
+enum { SEEN_NONE = -1 };
+
+void msy_seen_fini(struct msy_seen *seen)
+{
+    struct msy_alloc *alloc = seen->alloc;
+    for (uint32_t i = 0; i < MSY_SEEN_LINES; i++) {
+        msy_free(alloc, seen->lines[i].seen, seen->count * sizeof *seen->lines[i].seen);
+        seen->lines[i].seen = NULL;
+    }
+    msy_free(alloc, seen->first, ((size_t)seen->count + 1) * sizeof *seen->first);
+    msy_free(alloc, seen->line, seen->count * sizeof *seen->line);
+    msy_free(alloc, seen->causes, seen->causes_cap * sizeof *seen->causes);
+    msy_free(alloc, seen->tails, seen->tails_cap * sizeof *seen->tails);
+    seen->first = NULL;
+    seen->line = NULL;
+    seen->causes = NULL;
+    seen->tails = NULL;
+}
+
+struct seen_read {
+    struct msy_seen *seen;
+    struct msy_store_txn *txn;
+    uint32_t space;
+    struct msy_change_header *header; /* Owned: too large for a stack frame. */
+};
+
+/* Notes a cause; *number: its number, or SEEN_NONE when it came before all. */
+static meshsync_status seen_cause(const struct seen_read *at, const struct msy_tip *cause,
+                                  int64_t *number)
+{
+    struct msy_seen *seen = at->seen;
+    uint64_t lsn = 0;
+    *number = SEEN_NONE;
+    meshsync_status status =
+        msy_history_find(at->txn, at->space, &cause->actor, cause->seq, cause->hash, &lsn);
+    if (status != MESHSYNC_OK || lsn < seen->from) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    if (!msy_array_grow(seen->alloc, &seen->causes, &seen->causes_cap, seen->causes_count + 1,
+                        sizeof *seen->causes)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    *number = (int64_t)(lsn - seen->from);
+    seen->causes[seen->causes_count] = (uint32_t)*number;
+    seen->causes_count += 1;
+    return MESHSYNC_OK;
+}
+
+/* A change goes on with the line of the one before it, unless another one did so already. */
+static meshsync_status seen_place(struct msy_seen *seen, uint32_t number, int64_t before)
+{
+    if (before != SEEN_NONE && seen->tails[seen->line[before]] == (uint32_t)before) {
+        seen->line[number] = seen->line[before];
+        seen->tails[seen->line[before]] = number;
+        return MESHSYNC_OK;
+    }
+    if (!msy_array_grow(seen->alloc, &seen->tails, &seen->tails_cap, seen->tails_count + 1,
+                        sizeof *seen->tails)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    seen->tails[seen->tails_count] = number;
+    seen->line[number] = seen->tails_count;
+    seen->tails_count += 1;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status seen_change(const struct seen_read *at, uint32_t number)
+{
+    const struct msy_change_header *header = at->header;
+    struct msy_record record;
+    int64_t before = SEEN_NONE;
+    int64_t ignored = SEEN_NONE;
+    meshsync_status status = msy_history_record_raw(at->txn, at->seen->from + number, &record);
+    if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && record.space != at->space)) {
+        return seen_place(at->seen, number, SEEN_NONE); /* Of a space that nobody asks about. */
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_store_suspect(at->txn, at->seen->from + number,
+                                   msy_control_header(&record, at->header));
+    }
+    if (status == MESHSYNC_OK && header->seq > 1) {
+        struct msy_tip prev = {.actor = header->actor, .seq = header->seq - 1};
+        memcpy(prev.hash, header->prev, sizeof prev.hash);
+        status = seen_cause(at, &prev, &before);
+    } else if (status == MESHSYNC_OK && header->has_predecessor) {
+        status = seen_cause(at, &header->predecessor, &before);
+    }
+    for (uint32_t i = 0; i < header->heads_count && status == MESHSYNC_OK; i++) {
+        status = seen_cause(at, &header->heads[i], &ignored);
+    }
+    return status == MESHSYNC_OK ? seen_place(at->seen, number, before) : status;
+}
+
+meshsync_status msy_seen_init(struct msy_seen *seen, struct msy_alloc *alloc,
+                              struct msy_store_txn *txn, uint32_t space, uint64_t from)
+{
+    struct seen_read at = {.seen = seen, .txn = txn, .space = space};
+    uint64_t last = 0;
+    memset(seen, 0, sizeof *seen);
+    seen->alloc = alloc;
+    seen->from = from;
+    meshsync_status status = msy_history_last_lsn(txn, &last);
+    if (status != MESHSYNC_OK || last < from) {
+        return status;
+    }
+    if (last - from >= UINT32_MAX - 1) {
+        return MESHSYNC_E_LIMIT;
+    }
+    seen->count = (uint32_t)(last - from + 1);
+    seen->first = (uint32_t *)msy_new_array(alloc, (size_t)seen->count + 1, sizeof *seen->first);
+    seen->line = (uint32_t *)msy_new_array(alloc, seen->count, sizeof *seen->line);
+    at.header = (struct msy_change_header *)msy_new(alloc, sizeof *at.header);
+    status = seen->first != NULL && seen->line != NULL && at.header != NULL ? MESHSYNC_OK
+                                                                            : MESHSYNC_E_NO_MEMORY;
+    for (uint32_t i = 0; i < seen->count && status == MESHSYNC_OK; i++) {
+        seen->first[i] = seen->causes_count;
+        status = seen_change(&at, i);
+        seen->first[i + 1] = seen->causes_count;
+    }
+    msy_free(alloc, at.header, sizeof *at.header);
+    return status;
+}
+
+/* Causes come first in the log, so that one pass is enough. */
+static void seen_pass(const struct msy_seen *seen, uint32_t line, uint32_t *numbers)
+{
+    for (uint32_t i = 0; i < seen->count; i++) {
+        uint32_t most = 0;
+        for (uint32_t k = seen->first[i]; k < seen->first[i + 1]; k++) {
+            const uint32_t of_cause = numbers[seen->causes[k]];
+            most = of_cause > most ? of_cause : most;
+        }
+        numbers[i] = seen->line[i] == line ? i + 1 : most;
+    }
+}
+
+static const uint32_t *seen_line(struct msy_seen *seen, uint32_t line)
+{
+    for (uint32_t i = 0; i < MSY_SEEN_LINES; i++) {
+        if (seen->lines[i].seen != NULL && seen->lines[i].line == line) {
+            return seen->lines[i].seen;
+        }
+    }
+    struct msy_seen_line *place = &seen->lines[seen->next % MSY_SEEN_LINES];
+    if (place->seen == NULL) {
+        place->seen = (uint32_t *)msy_new_array(seen->alloc, seen->count, sizeof *place->seen);
+    }
+    if (place->seen == NULL) {
+        return NULL;
+    }
+    seen->next += 1;
+    place->line = line;
+    seen_pass(seen, line, place->seen);
+    return place->seen;
+}
+
+meshsync_status msy_seen_follows(struct msy_seen *seen, uint64_t later, uint64_t earlier,
+                                 bool *follows)
+{
+    *follows = false;
+    if (later <= earlier) {
+        return MESHSYNC_OK;
+    }
+    if (earlier < seen->from || later - seen->from >= seen->count) {
+        return MESHSYNC_E_INTERNAL;
+    }
+    const uint32_t number = (uint32_t)(earlier - seen->from);
+    const uint32_t *line = seen_line(seen, seen->line[number]);
+    if (line == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    *follows = line[later - seen->from] > number;
+    return MESHSYNC_OK;
+}

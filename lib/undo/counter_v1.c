@@ -1,0 +1,548 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The counter at one path in a space of version 1. What a reset says of an actor is a sum, and of
+ * two only the greater one counts. So the numbers of the chosen changes are taken off as a reset of
+ * just these: two undos at once say the same, and take them off once. The op names the first and
+ * the last of each run of numbers, and the resets that it goes on from, so that a later undo knows
+ * what is off.
+ *
+ * Its seq is that of the reset before, or the smallest. So a reset that this node has not seen
+ * wins, and nothing comes back that it took off.
+ *
+ * What a chosen reset took off comes back as a number that is added, since no reset can say less
+ * than one before. Two undos at once add it twice; the next one sees that by the names, and takes
+ * it off again.
+ */
+#include "undo/path.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "wire/msgpack_check.h"
+
+/* The last number of an actor that a reset had seen. In the change of the reset itself these are
+ * the ops before it. */
+struct counter_end {
+    uint64_t seq;
+    uint32_t index;
+};
+
+struct counter_actor {
+    struct msy_actor actor;
+    struct msy_leaf_reset now, then; /* Resets that count, with and without the chosen changes. */
+    struct counter_end now_end, then_end; /* Up to here all is off. */
+    struct msy_undo_dot now_dot;          /* Of the reset `now`; LSN 0: not met yet. */
+    struct msy_undo_dot said_by;          /* The last reset that spoke of the actor, */
+    bool said_now, said_then;             /* and whether that counts. */
+    bool takes, runs;                     /* Some is to be taken off; a run has begun. */
+    uint64_t plus, minus;
+    struct msy_undo_dot high, low; /* Of the run. */
+};
+
+/* Numbers of one actor that a reset of an undo names, or a reset that it goes on from. */
+struct counter_span {
+    struct msy_ref low, high;
+    uint32_t low_index, high_index;
+    bool now, then; /* Off with, and without the chosen changes. */
+};
+
+/* A number that an undo added to make up for resets. */
+struct counter_back {
+    struct msy_actor actor;
+    struct msy_undo_dot dot;
+    int64_t delta;
+    bool chosen; /* The undo at hand makes up for one of them, too. */
+};
+
+/* One of these resets. */
+struct counter_name {
+    struct msy_ref ref;
+    uint32_t index;
+    uint32_t back;
+};
+
+struct counter {
+    struct msy_undo_path *at;
+    struct counter_actor *actors; /* Owned. */
+    uint32_t actors_count, actors_cap;
+    struct counter_span *spans; /* Owned. */
+    uint32_t spans_count, spans_cap;
+    struct counter_back *backs; /* Owned. */
+    uint32_t backs_count, backs_cap;
+    struct counter_name *names; /* Owned. */
+    uint32_t names_count, names_cap;
+    struct msy_undo_dots resets; /* That were chosen. */
+    struct msy_undo_dots runs;   /* In pairs: first and last. */
+    uint32_t unmet;              /* Actors that take, and whose reset `now` was not met yet. */
+    uint64_t plus, minus;        /* What the chosen resets took off, and should not have. */
+    int64_t back;                /* What came back already. */
+    bool touched, was_back;
+    bool exists, differs; /* After the undo: reads show the counter; its sum is another. */
+};
+
+static void counter_fini(struct counter *counter)
+{
+    struct msy_alloc *alloc = counter->at->alloc;
+    msy_free(alloc, counter->actors, counter->actors_cap * sizeof *counter->actors);
+    msy_free(alloc, counter->spans, counter->spans_cap * sizeof *counter->spans);
+    msy_free(alloc, counter->backs, counter->backs_cap * sizeof *counter->backs);
+    msy_free(alloc, counter->names, counter->names_cap * sizeof *counter->names);
+    msy_free(alloc, counter->resets.items, counter->resets.cap * sizeof *counter->resets.items);
+    msy_free(alloc, counter->runs.items, counter->runs.cap * sizeof *counter->runs.items);
+}
+
+/* ---- Actors ---- */
+
+static void counter_find_reset(const struct msy_leaf *leaf, const struct msy_actor *actor,
+                               struct msy_leaf_reset *reset)
+{
+    for (uint32_t i = 0; i < leaf->resets_count; i++) {
+        if (msy_actor_equal(&leaf->resets[i].actor, actor)) {
+            *reset = leaf->resets[i];
+        }
+    }
+}
+
+/* NULL: it was not met yet. */
+static struct counter_actor *counter_known(const struct counter *counter,
+                                           const struct msy_actor *actor)
+{
+    for (uint32_t i = counter->actors_count; i > 0; i--) {
+        if (msy_actor_equal(&counter->actors[i - 1].actor, actor)) {
+            return &counter->actors[i - 1];
+        }
+    }
+    return NULL;
+}
+
+/* NULL: no memory. */
+static struct counter_actor *counter_actor(struct counter *counter, const struct msy_actor *actor)
+{
+    struct msy_undo_path *at = counter->at;
+    struct counter_actor *found = counter_known(counter, actor);
+    if (found != NULL) {
+        return found;
+    }
+    if (!msy_array_grow(at->alloc, &counter->actors, &counter->actors_cap,
+                        counter->actors_count + 1, sizeof *counter->actors)) {
+        return NULL;
+    }
+    found = &counter->actors[counter->actors_count];
+    memset(found, 0, sizeof *found);
+    found->actor = *actor;
+    counter_find_reset(&at->now, actor, &found->now);
+    counter_find_reset(&at->then, actor, &found->then);
+    counter->actors_count += 1;
+    return found;
+}
+
+/* ---- Resets ---- */
+
+static bool counter_ref_is(const struct msy_ref *ref, const struct msy_ref *other)
+{
+    return ref->seq == other->seq && ref->hash_prefix == other->hash_prefix &&
+           msy_actor_equal(&ref->actor, &other->actor);
+}
+
+/* Does a reset that counts go on from this one? */
+static void counter_chained(const struct counter *counter, const struct msy_ref *ref,
+                            uint32_t index, bool *now, bool *then)
+{
+    *now = false;
+    *then = false;
+    for (uint32_t i = 0; i < counter->spans_count; i++) {
+        const struct counter_span *span = &counter->spans[i];
+        if (span->low_index == index && span->high_index == index &&
+            counter_ref_is(&span->low, ref) && counter_ref_is(&span->high, ref)) {
+            *now = *now || span->now;
+            *then = *then || span->then;
+        }
+    }
+}
+
+static bool counter_up_to(const struct counter_end *end, uint64_t seq, uint32_t index)
+{
+    return seq < end->seq || (seq == end->seq && index <= end->index);
+}
+
+static bool counter_says(const struct msy_leaf_reset *reset, const struct msy_leaf_reset *other)
+{
+    return reset->seq == other->seq && reset->plus == other->plus && reset->minus == other->minus;
+}
+
+/* What an undo's reset names, in pairs. */
+static meshsync_status counter_spans(struct counter *counter, struct msy_undo_op *op, bool now,
+                                     bool then)
+{
+    const struct msy_undo_dot self = {op->change->lsn, op->op->index};
+    for (uint32_t i = 0; i + 1 < op->said.kills_count; i += 2) {
+        struct counter_span span = {.now = now, .then = then};
+        msy_back_kill(op->change, &op->said, &span.low, &span.low_index);
+        msy_back_kill(op->change, &op->said, &span.high, &span.high_index);
+        const struct counter_actor *of = counter_known(counter, &span.low.actor);
+        if (of != NULL && of->said_by.lsn == self.lsn && of->said_by.index == self.index) {
+            span.now = of->said_now;
+            span.then = of->said_then;
+        }
+        if (!msy_array_grow(counter->at->alloc, &counter->spans, &counter->spans_cap,
+                            counter->spans_count + 1, sizeof *counter->spans)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        counter->spans[counter->spans_count] = span;
+        counter->spans_count += 1;
+    }
+    return MESHSYNC_OK;
+}
+
+/* A chosen reset: was it made up for? */
+static meshsync_status counter_chosen_reset(struct counter *counter, const struct msy_ref *ref,
+                                            const struct msy_undo_dot *dot)
+{
+    for (uint32_t i = 0; i < counter->names_count; i++) {
+        const struct counter_name *name = &counter->names[i];
+        struct counter_back *back = &counter->backs[name->back];
+        if (name->index == dot->index && counter_ref_is(&name->ref, ref) && !back->chosen) {
+            back->chosen = true;
+            counter->back += back->delta;
+            counter->was_back = true;
+        }
+    }
+    counter->touched = true;
+    return msy_undo_dot_add(counter->at, &counter->resets, dot->lsn, dot->index);
+}
+
+static meshsync_status counter_reset(struct counter *counter, struct msy_undo_op *op)
+{
+    const struct msy_ref ref = msy_back_ref(op->change);
+    const struct msy_undo_dot self = {op->change->lsn, op->op->index};
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    bool now = false;
+    bool then = false;
+    bool now_any = false;
+    bool then_any = false;
+    counter_chained(counter, &ref, self.index, &now, &then);
+    msy_cursor_init(&cursor, op->said.payload);
+    bool good = msy_mp_array(&cursor, &count);
+    for (uint32_t i = 0; i < count && good; i++) {
+        struct msy_leaf_reset reset;
+        uint32_t parts = 0;
+        good = msy_mp_array(&cursor, &parts) &&
+               msy_mp_bin_copy(&cursor, reset.actor.id, sizeof reset.actor.id) &&
+               msy_mp_uint(&cursor, &reset.seq) && msy_mp_uint(&cursor, &reset.plus) &&
+               msy_mp_uint(&cursor, &reset.minus);
+        struct counter_actor *of = good ? counter_actor(counter, &reset.actor) : NULL;
+        if (of == NULL) {
+            return good ? MESHSYNC_E_NO_MEMORY : MESHSYNC_E_STORE_CORRUPT;
+        }
+        const bool is_now = counter_says(&reset, &of->now);
+        if (is_now && of->now_dot.lsn == 0) {
+            of->now_dot = self;
+            counter->unmet -= of->takes ? 1 : 0;
+        }
+        of->said_by = self;
+        /* That of an undo only counts while no greater one does without it. */
+        of->said_now = now || is_now || op->said.kills_count == 0;
+        of->said_then = !op->chosen && (then || of->said_now || counter_says(&reset, &of->then));
+        now_any = now_any || of->said_now;
+        then_any = then_any || of->said_then;
+        if (op->said.kills_count == 0) { /* Everything that its author had seen. */
+            const bool own = reset.seq == ref.seq && msy_actor_equal(&reset.actor, &ref.actor);
+            const struct counter_end end = {reset.seq, own ? self.index : UINT32_MAX};
+            of->now_end = of->said_now && !counter_up_to(&of->now_end, end.seq, end.index)
+                              ? end
+                              : of->now_end;
+            of->then_end = of->said_then && !counter_up_to(&of->then_end, end.seq, end.index)
+                               ? end
+                               : of->then_end;
+        }
+    }
+    if (op->chosen) {
+        meshsync_status status = counter_chosen_reset(counter, &ref, &self);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    return counter_spans(counter, op, now_any, then_any);
+}
+
+/* ---- Numbers ---- */
+
+static void counter_is_off(const struct counter *counter, const struct counter_actor *of,
+                           const struct msy_undo_op *op, bool *now, bool *then)
+{
+    const uint64_t seq = op->change->seq;
+    const uint32_t index = op->op->index;
+    *now = counter_up_to(&of->now_end, seq, index);
+    *then = counter_up_to(&of->then_end, seq, index);
+    for (uint32_t i = 0; i < counter->spans_count; i++) {
+        const struct counter_span *span = &counter->spans[i];
+        const bool in =
+            msy_actor_equal(&span->low.actor, &of->actor) &&
+            (seq > span->low.seq || (seq == span->low.seq && index >= span->low_index)) &&
+            (seq < span->high.seq || (seq == span->high.seq && index <= span->high_index));
+        *now = *now || (in && span->now);
+        *then = *then || (in && span->then);
+    }
+}
+
+static meshsync_status counter_end_run(struct counter *counter, struct counter_actor *of)
+{
+    if (!of->runs) {
+        return MESHSYNC_OK;
+    }
+    of->runs = false;
+    meshsync_status status =
+        msy_undo_dot_add(counter->at, &counter->runs, of->low.lsn, of->low.index);
+    return status == MESHSYNC_OK
+               ? msy_undo_dot_add(counter->at, &counter->runs, of->high.lsn, of->high.index)
+               : status;
+}
+
+static void counter_sum(int64_t delta, uint64_t *plus, uint64_t *minus)
+{
+    if (delta >= 0) {
+        *plus += (uint64_t)delta;
+    } else {
+        *minus += UINT64_C(0) - (uint64_t)delta;
+    }
+}
+
+/* Notes which resets a number makes up for. */
+static meshsync_status counter_names(struct counter *counter, struct msy_undo_op *op, int64_t delta)
+{
+    struct msy_alloc *alloc = counter->at->alloc;
+    const uint32_t kills = op->said.kills_count;
+    if (kills == 0) {
+        return MESHSYNC_OK;
+    }
+    if (!msy_array_grow(alloc, &counter->backs, &counter->backs_cap, counter->backs_count + 1,
+                        sizeof *counter->backs) ||
+        !msy_array_grow(alloc, &counter->names, &counter->names_cap, counter->names_count + kills,
+                        sizeof *counter->names)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    counter->backs[counter->backs_count] = (struct counter_back){
+        .actor = op->change->actor, .dot = {op->change->lsn, op->op->index}, .delta = delta};
+    for (uint32_t i = 0; i < kills; i++) {
+        struct counter_name *name = &counter->names[counter->names_count];
+        msy_back_kill(op->change, &op->said, &name->ref, &name->index);
+        name->back = counter->backs_count;
+        counter->names_count += 1;
+    }
+    counter->backs_count += 1;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status counter_number(struct counter *counter, struct msy_undo_op *op)
+{
+    struct counter_actor *of = counter_known(counter, &op->change->actor);
+    struct msy_cursor cursor;
+    struct msy_msgpack_head head;
+    int64_t delta = 0;
+    bool now = false;
+    bool then = false;
+    if (of == NULL && !op->chosen && op->said.kills_count == 0) {
+        return MESHSYNC_OK; /* No reset speaks of it: it counts, and goes on to. */
+    }
+    of = of != NULL ? of : counter_actor(counter, &op->change->actor);
+    if (of == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_cursor_init(&cursor, op->said.payload);
+    if (!msy_mp_read(&cursor, &head)) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    memcpy(&delta, &head.number, sizeof delta);
+    counter_is_off(counter, of, op, &now, &then);
+    if (!op->chosen) {
+        meshsync_status status = counter_end_run(counter, of);
+        if (now && !then) {
+            counter_sum(delta, &counter->plus, &counter->minus);
+        }
+        return status == MESHSYNC_OK && !now ? counter_names(counter, op, delta) : status;
+    }
+    counter->touched = true;
+    if (now) {
+        return counter_end_run(counter, of);
+    }
+    counter->unmet += !of->takes && of->now.seq > 0 && of->now_dot.lsn == 0 ? 1 : 0;
+    of->takes = true;
+    counter_sum(delta, &of->plus, &of->minus);
+    of->low = (struct msy_undo_dot){op->change->lsn, op->op->index};
+    of->high = of->runs ? of->high : of->low;
+    of->runs = true;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status counter_visit(void *user, struct msy_undo_op *op, bool *stop)
+{
+    struct counter *counter = (struct counter *)user;
+    if (op->change->lsn < counter->at->undo->from && counter->resets.count == 0 &&
+        counter->unmet == 0) {
+        *stop = true;
+        return MESHSYNC_OK;
+    }
+    switch (op->said.kind) {
+    case MSY_OP_ADD: return counter_number(counter, op);
+    case MSY_OP_RESET: return counter_reset(counter, op);
+    default: return MESHSYNC_OK;
+    }
+}
+
+/* ---- Writing ---- */
+
+static int counter_order(const void *a, const void *b)
+{
+    return msy_actor_compare(&((const struct counter_actor *)a)->actor,
+                             &((const struct counter_actor *)b)->actor);
+}
+
+static meshsync_status counter_put_actor(struct msy_buf *out, const struct counter_actor *of)
+{
+    const uint64_t numbers[] = {of->now.seq > 0 ? of->now.seq : 1, of->now.plus + of->plus,
+                                of->now.minus + of->minus};
+    meshsync_status status = msy_mp_put_array(out, 4);
+    if (status == MESHSYNC_OK) {
+        status = msy_mp_put_bin(out, msy_bytes(of->actor.id, sizeof of->actor.id));
+    }
+    for (size_t i = 0; i < 3 && status == MESHSYNC_OK; i++) {
+        status = msy_mp_put_uint(out, numbers[i]);
+    }
+    return status;
+}
+
+static meshsync_status counter_take_off(struct counter *counter, uint32_t takes)
+{
+    struct msy_undo_path *at = counter->at;
+    msy_buf_reset(&at->payload);
+    meshsync_status status = msy_mp_put_array(&at->payload, takes);
+    qsort(counter->actors, counter->actors_count, sizeof *counter->actors, counter_order);
+    for (uint32_t i = 0; i < counter->actors_count && status == MESHSYNC_OK; i++) {
+        struct counter_actor *of = &counter->actors[i];
+        if (!of->takes) {
+            continue;
+        }
+        status = counter_put_actor(&at->payload, of);
+        for (uint32_t k = 0; k < 2 && of->now_dot.lsn != 0 && status == MESHSYNC_OK; k++) {
+            status = msy_undo_dot_add(at, &at->dots, of->now_dot.lsn, of->now_dot.index);
+        }
+    }
+    for (uint32_t i = 0; i < counter->runs.count && status == MESHSYNC_OK; i++) {
+        const struct msy_undo_dot *dot = &counter->runs.items[i];
+        status = msy_undo_dot_add(at, &at->dots, dot->lsn, dot->index);
+    }
+    return status == MESHSYNC_OK ? msy_undo_write(at, MSY_OP_RESET, msy_buf_bytes(&at->payload))
+                                 : status;
+}
+
+/* Adds a number that makes up for the chosen resets. */
+static meshsync_status counter_add(struct counter *counter, int64_t delta)
+{
+    struct msy_undo_path *at = counter->at;
+    msy_buf_reset(&at->payload);
+    meshsync_status status = msy_mp_put_int(&at->payload, delta);
+    for (uint32_t i = 0; i < counter->resets.count && status == MESHSYNC_OK; i++) {
+        const struct msy_undo_dot *dot = &counter->resets.items[i];
+        status = msy_undo_dot_add(at, &at->dots, dot->lsn, dot->index);
+    }
+    at->effect.added = true;
+    at->effect.restored = true;
+    return status == MESHSYNC_OK ? msy_undo_write(at, MSY_OP_ADD, msy_buf_bytes(&at->payload))
+                                 : status;
+}
+
+/* Nothing is to come back, and something did: it is taken off like a number of a chosen change. */
+static meshsync_status counter_drop_backs(struct counter *counter)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < counter->backs_count && status == MESHSYNC_OK; i++) {
+        const struct counter_back *back = &counter->backs[i];
+        struct counter_actor *of = counter_known(counter, &back->actor);
+        if (!back->chosen || of == NULL) {
+            continue;
+        }
+        of->takes = true;
+        counter_sum(back->delta, &of->plus, &of->minus);
+        for (uint32_t k = 0; k < 2 && status == MESHSYNC_OK; k++) {
+            status = msy_undo_dot_add(counter->at, &counter->runs, back->dot.lsn, back->dot.index);
+        }
+    }
+    counter->back = 0;
+    return status;
+}
+
+static meshsync_status counter_write(struct counter *counter)
+{
+    const struct msy_leaf *now = &counter->at->now;
+    uint64_t off = 0;
+    uint64_t plus = now->plus; /* What will be left of all numbers. */
+    uint64_t minus = now->minus;
+    uint32_t takes = 0;
+    for (uint32_t i = 0; i < now->resets_count; i++) {
+        plus -= now->resets[i].plus;
+        minus -= now->resets[i].minus;
+    }
+    for (uint32_t i = 0; i < counter->actors_count; i++) {
+        const struct counter_actor *of = &counter->actors[i];
+        takes += of->takes ? 1 : 0;
+        off += of->plus - of->minus;
+        plus -= of->plus;
+        minus -= of->minus;
+    }
+    const uint64_t missing = counter->plus - counter->minus - (uint64_t)counter->back;
+    const bool remains = plus != 0 || minus != 0;
+    const bool shows_zero = !remains && missing == 0 && counter->plus != 0 && !counter->was_back;
+    const bool exists = remains || missing != 0 || shows_zero;
+    if (missing == off && (msy_leaf_sum(now) != 0 || exists == counter->exists)) {
+        return MESHSYNC_OK; /* It shows already what it should. */
+    }
+    counter->exists = exists;
+    counter->differs = missing != off;
+    meshsync_status status = takes > 0 ? counter_take_off(counter, takes) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && missing != 0) {
+        int64_t delta = 0;
+        memcpy(&delta, &missing, sizeof delta);
+        return counter_add(counter, delta);
+    }
+    if (status == MESHSYNC_OK && shows_zero) {
+        status = counter_add(counter, 1);
+        return status == MESHSYNC_OK ? counter_add(counter, -1) : status;
+    }
+    return status;
+}
+
+static meshsync_status counter_run(struct counter *counter)
+{
+    struct msy_undo_path *at = counter->at;
+    at->dots.count = 0;
+    meshsync_status status =
+        msy_undo_ops(at, at->path, at->now.last_lsn, 0, counter_visit, counter);
+    for (uint32_t i = 0; i < counter->actors_count && status == MESHSYNC_OK; i++) {
+        status = counter_end_run(counter, &counter->actors[i]);
+    }
+    if (status == MESHSYNC_OK && counter->plus == 0 && counter->minus == 0 && counter->was_back) {
+        status = counter_drop_backs(counter);
+    }
+    return status == MESHSYNC_OK && counter->touched ? counter_write(counter) : status;
+}
+
+meshsync_status msy_undo_counter(struct msy_undo_path *at)
+{
+    const bool existed = msy_undo_counts(&at->now);
+    const bool changed = at->effect.changed;
+    struct counter counter = {.at = at, .exists = existed};
+    if (at->without.by_name) {
+        counter.exists = msy_undo_counts(&at->then);
+        counter.differs = msy_leaf_sum(&at->then) != msy_leaf_sum(&at->now);
+    }
+    meshsync_status status = at->without.by_name
+                                 ? msy_undo_names(at, counter.differs || counter.exists != existed)
+                                 : counter_run(&counter);
+    /* Some ops only keep the books: the report counts what reads show. */
+    at->effect.changed =
+        changed || (at->effect.changed && (counter.differs || counter.exists != existed));
+    at->effect.exists = at->effect.exists || counter.exists;
+    counter_fini(&counter);
+    return status;
+}

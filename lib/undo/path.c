@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "undo/path.h"
+
+#include "base/array.h"
+#include "base/path.h"
+#include "leaf/control.h"
+
+/* Bytes of a change for each other change, and for each dot, that it names. */
+enum { UNDO_REF_BYTES = 40, UNDO_NAME_BYTES = 10, UNDO_ROOM_BYTES = 1 << 20 };
+/* A record that names nothing. */
+enum { UNDO_RECORD_BYTES = MESHSYNC_PATH_BYTES_MAX + 32 };
+
+uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn)
+{
+    return lsn >= undo->from && lsn <= undo->last ? undo->flags.data[undo->last - lsn] : 0;
+}
+
+meshsync_status msy_undo_mark(struct msy_undo *undo, uint64_t lsn, uint8_t flags)
+{
+    if (lsn < undo->from) {
+        const size_t more = (size_t)(undo->last - lsn + 1) - undo->flags.len;
+        meshsync_status status = msy_buf_reserve(&undo->flags, more);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        memset(undo->flags.data + undo->flags.len, 0, more);
+        undo->flags.len += more;
+        undo->from = lsn;
+    }
+    undo->flags.data[undo->last - lsn] |= flags;
+    return MESHSYNC_OK;
+}
+
+bool msy_undo_has(const struct msy_undo *undo, uint64_t lsn)
+{
+    const uint8_t flags = msy_undo_flags(undo, lsn);
+    return (flags & (MSY_UNDO_OFF | MSY_UNDO_RECORDED)) != 0 &&
+           (flags & (MSY_UNDO_ERASURE | MSY_UNDO_KEPT)) == 0;
+}
+
+bool msy_undo_switches(const struct msy_undo *undo, uint64_t lsn)
+{
+    const int flags = msy_undo_flags(undo, lsn) &
+                      (MSY_UNDO_WAS_OFF | MSY_UNDO_OFF | MSY_UNDO_RECORDED | MSY_UNDO_ERASURE);
+    return flags == MSY_UNDO_WAS_OFF || flags == MSY_UNDO_OFF;
+}
+
+meshsync_status msy_undo_dots_add(struct msy_alloc *alloc, struct msy_undo_dots *dots, uint64_t lsn,
+                                  uint32_t index)
+{
+    if (!msy_array_grow(alloc, &dots->items, &dots->cap, dots->count + 1, sizeof *dots->items)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    dots->items[dots->count] = (struct msy_undo_dot){lsn, index};
+    dots->count += 1;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_undo_dot_add(struct msy_undo_path *at, struct msy_undo_dots *dots, uint64_t lsn,
+                                 uint32_t index)
+{
+    return msy_undo_dots_add(at->alloc, dots, lsn, index);
+}
+
+bool msy_undo_counts(const struct msy_leaf *leaf)
+{
+    struct msy_leaf counter = *leaf;
+    counter.entries_count = 0;
+    return !msy_leaf_empty(&counter);
+}
+
+/* Counts the changes that are named, some of them twice. */
+static void undo_note_ref(struct msy_undo_path *at, uint64_t lsn)
+{
+    uint64_t *slot = &at->refs[lsn % MSY_UNDO_REF_SLOTS];
+    at->refs_count += *slot == lsn ? 0 : 1;
+    *slot = lsn;
+    at->names_count += 1;
+}
+
+static bool undo_fits(const struct msy_undo_path *at)
+{
+    const size_t bytes = at->request->bytes.len + (size_t)at->refs_count * UNDO_REF_BYTES +
+                         (size_t)at->names_count * UNDO_NAME_BYTES;
+    const uint32_t ops = at->request->intents_count;
+    /* Data ops leave room for the step's record. */
+    const bool spare =
+        at->schema.name[0] == '\0' ||
+        (ops < MESHSYNC_TXN_OPS_MAX && at->collections_count < MSY_CHANGE_COLLECTIONS_MAX &&
+         at->request->bytes.len + UNDO_RECORD_BYTES <= MESHSYNC_TXN_BYTES_MAX);
+    return spare && at->refs_count <= MSY_CHANGE_REFS_MAX &&
+           at->names_count <= MSY_CHANGE_KILLS_MAX &&
+           (ops <= at->undo->ops_max || at->request_begun == 0) &&
+           bytes <= MESHSYNC_TXN_BYTES_MAX + UNDO_ROOM_BYTES / 2;
+}
+
+meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync_bytes payload)
+{
+    struct msy_buf *context = &at->context;
+    struct msy_intent intent = {.type = MSY_INTENT_EXACT,
+                                .exact = true,
+                                .condition = MESHSYNC_IF_ANY,
+                                .collection = msy_key_name(at->schema.name),
+                                .path = at->path,
+                                .payload = payload};
+    msy_buf_reset(context);
+    const size_t start = msy_buf_begin(context);
+    (void)msy_buf_append_varint(context, kind);
+    /* Concurrent records do not conflict. */
+    (void)msy_buf_append_varint(context, intent.collection.len > 0 ? at->looked_lsn : INT64_MAX);
+    for (uint32_t i = 0; i < at->dots.count; i++) {
+        (void)msy_buf_append_varint(context, at->dots.items[i].lsn);
+        (void)msy_buf_append_varint(context, at->dots.items[i].index);
+        undo_note_ref(at, at->dots.items[i].lsn);
+    }
+    at->dots.count = 0;
+    meshsync_status status = msy_buf_end(context, start);
+    if (status == MESHSYNC_OK) {
+        intent.context = msy_buf_bytes(context);
+        status = msy_request_add(at->request, &intent);
+    }
+    at->effect.changed = true;
+    at->collections_count += at->collection != at->collection_written ? 1 : 0;
+    at->collection_written = at->collection;
+    return status == MESHSYNC_OK && !undo_fits(at) ? MESHSYNC_E_LIMIT : status;
+}
+
+meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn)
+{
+    struct msy_record record;
+    if (at->header_lsn == lsn) {
+        return MESHSYNC_OK;
+    }
+    at->header_lsn = 0;
+    meshsync_status status = msy_history_record_raw(at->txn, lsn, &record);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_suspect(at->txn, lsn, msy_control_header(&record, at->header));
+    }
+    if (status == MESHSYNC_OK) {
+        at->header_lsn = lsn;
+        at->header_hash = msy_get_be64(record.hash);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+meshsync_status msy_undo_wrote(struct msy_undo_path *at, uint64_t lsn, bool *wrote)
+{
+    meshsync_bytes text;
+    meshsync_status status = msy_undo_header(at, lsn);
+    *wrote = status == MESHSYNC_OK && msy_undo_note(at->header->meta, &text);
+    return status;
+}
+
+meshsync_status msy_undo_follows(struct msy_undo_path *at, uint64_t later, uint64_t earlier,
+                                 bool *follows)
+{
+    if (!at->has_seen) {
+        at->has_seen = true;
+        meshsync_status status =
+            msy_seen_init(&at->seen, at->alloc, at->txn, at->undo->space, at->undo->from);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    return msy_seen_follows(&at->seen, later, earlier, follows);
+}
+
+meshsync_status msy_undo_ops(struct msy_undo_path *at, meshsync_bytes path, uint64_t lsn,
+                             uint64_t down_to, msy_undo_visit visit, void *user)
+{
+    const meshsync_bytes collection = msy_key_name(at->schema.name);
+    meshsync_status status = MESHSYNC_OK;
+    bool stop = false;
+    while (lsn != 0 && lsn >= down_to && !stop && status == MESHSYNC_OK) {
+        struct msy_back_change *found = NULL;
+        const struct msy_back_op *ops = NULL;
+        uint32_t count = 0;
+        uint64_t before = 0;
+        status = msy_back_change(&at->without.back, lsn, &found);
+        if (status == MESHSYNC_OK) {
+            msy_back_ops(found, collection, path, &ops, &count);
+        }
+        for (uint32_t i = count; i > 0 && !stop && status == MESHSYNC_OK; i--) {
+            struct msy_undo_op op = {
+                .change = found, .op = &ops[i - 1], .chosen = msy_undo_has(at->undo, lsn)};
+            msy_back_read(found, op.op, &op.said);
+            before = op.op->before > before ? op.op->before : before;
+            /* What does not count anyway says nothing. */
+            status = found->counts ? visit(user, &op, &stop) : MESHSYNC_OK;
+        }
+        lsn = before;
+    }
+    return status;
+}
+
+meshsync_status msy_undo_ops_at(struct msy_undo_path *at, meshsync_bytes key, msy_undo_visit visit,
+                                void *user)
+{
+    const meshsync_bytes path = {key.data + MSY_STATE_PREFIX_BYTES,
+                                 key.len - MSY_STATE_PREFIX_BYTES};
+    struct msy_leaf leaf;
+    meshsync_bytes value;
+    meshsync_status status = msy_store_get(at->txn, MSY_TABLE_STATE, key, &value);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    msy_leaf_init(&leaf, at->alloc);
+    status = msy_store_doubt_leaf(at->txn, key, msy_leaf_read(&leaf, key, value));
+    const uint64_t last = leaf.last_lsn;
+    msy_leaf_fini(&leaf);
+    return status == MESHSYNC_OK ? msy_undo_ops(at, path, last, at->undo->from, visit, user)
+                                 : status;
+}
+
+meshsync_status msy_undo_ops_above(struct msy_undo_path *at, msy_undo_visit visit, void *user)
+{
+    const meshsync_bytes path = at->path;
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t len = msy_path_first_bytes(path); len < path.len && status == MESHSYNC_OK;
+         len += msy_path_first_bytes(msy_bytes(path.data + len, path.len - len))) {
+        status =
+            msy_undo_ops_at(at, msy_bytes(at->key.data, MSY_STATE_PREFIX_BYTES + len), visit, user);
+    }
+    return status;
+}

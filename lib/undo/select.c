@@ -1,0 +1,443 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which changes an undo takes back, and which paths they touched. */
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/error.h"
+#include "base/path.h"
+#include "leaf/control.h"
+#include "log/log.h"
+#include "state/compact_horizon.h"
+#include "undo/path.h"
+
+enum { CHOOSE_DEVICES = 256, CHOOSE_HLC_COUNTER_BITS = 16, CHOOSE_LOG_BYTES_MAX = 1 << 30 };
+
+/* Which device an actor is of. */
+struct choose_device {
+    struct msy_actor actor;
+    bool known, is;
+    uint32_t run; /* 1 + the place in undo->runs of its last selected change; 0: none. */
+    uint64_t seq; /* Of that change. */
+};
+
+struct choose {
+    struct msy_undo *undo;
+    struct msy_store_txn *txn;
+    const struct msy_undo_choice *choice;
+    struct msy_floor floor;
+    struct msy_change_header *header; /* Owned: too large for a stack frame. */
+    struct choose_device *devices;    /* Owned: CHOOSE_DEVICES of them, by the actor's last byte. */
+    uint8_t prefix[MSY_KEY_BYTES_MAX];
+    size_t prefix_len;
+    bool overflows; /* There are too many places to list. */
+};
+
+void msy_undo_init(struct msy_undo *undo, struct msy_alloc *alloc, uint32_t space)
+{
+    memset(undo, 0, sizeof *undo);
+    undo->alloc = alloc;
+    undo->space = space;
+    undo->from = UINT64_MAX;
+    undo->ops_max = MESHSYNC_TXN_OPS_MAX;
+    msy_buf_init(&undo->flags, alloc, CHOOSE_LOG_BYTES_MAX);
+    msy_buf_init(&undo->scopes, alloc, CHOOSE_LOG_BYTES_MAX);
+    msy_buf_init(&undo->removals, alloc, CHOOSE_LOG_BYTES_MAX);
+    msy_buf_init(&undo->keys, alloc, (size_t)MSY_UNDO_PATHS_MAX * MSY_KEY_BYTES_MAX);
+}
+
+void msy_undo_fini(struct msy_undo *undo)
+{
+    msy_buf_fini(&undo->flags);
+    msy_buf_fini(&undo->scopes);
+    msy_buf_fini(&undo->removals);
+    msy_free(undo->alloc, undo->records, undo->records_cap * sizeof *undo->records);
+    msy_free(undo->alloc, undo->targets.items, undo->targets.cap * sizeof *undo->targets.items);
+    msy_free(undo->alloc, undo->runs.items, undo->runs.cap * sizeof *undo->runs.items);
+    msy_buf_fini(&undo->keys);
+    msy_free(undo->alloc, undo->places, undo->places_cap * sizeof *undo->places);
+    undo->places = NULL;
+    undo->places_cap = 0;
+}
+
+/* ---- Changes ---- */
+
+static meshsync_status choose_put(struct msy_undo *undo, uint64_t lsn)
+{
+    return msy_undo_mark(undo, lsn, MSY_UNDO_SELECTED | MSY_UNDO_AFFECTED);
+}
+
+static meshsync_status choose_commits(struct choose *at, meshsync_error *error)
+{
+    const struct msy_undo_choice *choice = at->choice;
+    for (uint32_t i = 0; i < choice->commits_count; i++) {
+        uint64_t lsn = 0;
+        meshsync_status status =
+            msy_history_find(at->txn, at->undo->space, &choice->commits[i].actor,
+                             choice->commits[i].seq, NULL, &lsn);
+        status = status == MESHSYNC_OK ? choose_put(at->undo, lsn) : status;
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_NOT_FOUND
+                       ? msy_fail(error, status,
+                                  "this node does not have the commit: it is of another space, or "
+                                  "has not arrived yet; wait for its version first")
+                       : status;
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status choose_is_of(struct choose *at, bool *is)
+{
+    const struct msy_actor *actor = &at->header->actor;
+    struct choose_device *device = &at->devices[actor->id[sizeof actor->id - 1] % CHOOSE_DEVICES];
+    struct msy_epoch epoch;
+    if (!device->known || !msy_actor_equal(&device->actor, actor)) {
+        meshsync_status status = msy_history_epoch(at->txn, at->undo->space, actor, &epoch);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
+        *device = (struct choose_device){
+            .actor = *actor,
+            .known = true,
+            .is = memcmp(epoch.device, at->choice->device, sizeof epoch.device) == 0};
+    }
+    *is = device->is;
+    return MESHSYNC_OK;
+}
+
+/* Of which only the name is left. When it was made nobody knows, but whose it is. */
+static meshsync_status choose_name(struct choose *at, uint64_t lsn, const struct msy_record *record)
+{
+    struct msy_tip name;
+    bool is = true;
+    msy_record_name(record, &name);
+    at->header->actor = name.actor;
+    if (lsn >= at->floor.past) {
+        return MESHSYNC_OK; /* Peers had forgotten it, and this node never had it. */
+    }
+    meshsync_status status = at->choice->device != NULL ? choose_is_of(at, &is) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && is) {
+        status = choose_put(at->undo, lsn);
+    }
+    return status;
+}
+
+/* Chooses the change at an LSN or not. E_END: none before it can be meant. */
+static meshsync_status choose_change(struct choose *at, uint64_t lsn)
+{
+    const struct msy_undo_choice *choice = at->choice;
+    struct msy_record record;
+    bool is = true;
+    meshsync_status status = msy_history_record_raw(at->txn, lsn, &record);
+    if (status != MESHSYNC_OK) { /* Of a space that was erased. */
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    if (lsn < at->floor.past && at->floor.hlc >> CHOOSE_HLC_COUNTER_BITS < choice->since_ms) {
+        return MESHSYNC_E_END;
+    }
+    if (record.space != at->undo->space) {
+        return MESHSYNC_OK;
+    }
+    if (msy_record_forgotten(&record)) {
+        return choose_name(at, lsn, &record);
+    }
+    status = msy_store_suspect(at->txn, lsn, msy_control_header(&record, at->header));
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const uint64_t ms = at->header->hlc >> CHOOSE_HLC_COUNTER_BITS;
+    if (ms < choice->since_ms) {
+        /* What this node wrote says that all before it was here at its time. */
+        return (record.flags & MSY_RECORD_LOCAL) != 0 ? MESHSYNC_E_END : MESHSYNC_OK;
+    }
+    if (choice->device != NULL) {
+        status = choose_is_of(at, &is);
+    }
+    if (status == MESHSYNC_OK && is && ms < choice->until_ms) {
+        status = choose_put(at->undo, lsn);
+    }
+    return status;
+}
+
+static meshsync_status choose_changes(struct choose *at, meshsync_error *error)
+{
+    meshsync_status status = msy_history_last_lsn(at->txn, &at->undo->last);
+    uint64_t last = at->undo->last;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (at->choice->commits != NULL) {
+        return choose_commits(at, error);
+    }
+    const struct msy_cut *cut = at->choice->cut;
+    const uint64_t first = cut != NULL && cut->from > 1 ? cut->from : 1;
+    for (; last >= first && status == MESHSYNC_OK; last--) {
+        if (cut == NULL || !msy_cut_has(cut, last)) {
+            status = choose_change(at, last);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* ---- Places ---- */
+
+static meshsync_status choose_place(struct msy_undo *undo, meshsync_bytes key, bool below)
+{
+    if (!msy_array_grow(undo->alloc, &undo->places, &undo->places_cap, undo->places_count + 1,
+                        sizeof *undo->places)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    undo->places[undo->places_count] = (struct msy_undo_place){
+        .at = (uint32_t)undo->keys.len, .len = (uint16_t)key.len, .below = below};
+    undo->places_count += 1;
+    return msy_buf_append(&undo->keys, key.data, key.len);
+}
+
+/* In a map, a write replaces the values above it and a value replaces the fields below it. It has
+ * no op for those that an earlier undo or delete had removed, and they may have to come back. */
+static meshsync_status choose_path(struct choose *at, const struct msy_schema *schema,
+                                   const struct msy_back_said *said)
+{
+    struct msy_undo *undo = at->undo;
+    const bool nested = schema->type == MESHSYNC_MAP && undo->records_count > 0;
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t len = 0; len < said->path.len && status == MESHSYNC_OK && !at->overflows;) {
+        const meshsync_bytes rest = {said->path.data + len, said->path.len - len};
+        len += nested ? msy_path_first_bytes(rest) : rest.len;
+        status = choose_place(
+            undo,
+            msy_key_state(key, undo->space, schema->collection, msy_bytes(said->path.data, len)),
+            len == said->path.len &&
+                (said->kind == MSY_OP_CLEAR || (nested && said->kind == MSY_OP_VALUE)));
+        at->overflows = undo->places_count >= MSY_UNDO_PATHS_MAX;
+    }
+    return status;
+}
+
+/* Lists the paths that one change touched. *any: some are in the collection and prefix. */
+static meshsync_status choose_ops(struct choose *at, const struct msy_back_change *change,
+                                  bool *any)
+{
+    const meshsync_bytes only = at->choice->collection;
+    uint32_t collection = UINT32_MAX;
+    struct msy_schema schema = {.collection = 0};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
+        const struct msy_back_op *op = &change->ops[i];
+        const meshsync_bytes name = change->collections[op->collection];
+        struct msy_back_said said;
+        if (name.len == 0 || (only.len > 0 && !msy_bytes_equal(name, only))) {
+            continue;
+        }
+        if (op->collection != collection) {
+            status = msy_schema_find(at->txn, at->undo->space, name, &schema);
+            schema.collection = status == MESHSYNC_OK ? schema.collection : 0;
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* No read shows it. */
+            collection = op->collection;
+        }
+        msy_back_read(change, op, &said);
+        if (schema.collection != 0 && said.path.len >= at->prefix_len &&
+            memcmp(said.path.data, at->prefix, at->prefix_len) == 0) {
+            *any = true;
+            status = choose_path(at, &schema, &said);
+        }
+    }
+    return status;
+}
+
+/* Adds a selected change to the runs that the record names. */
+static meshsync_status choose_extend(struct choose *at, const struct msy_back_change *change)
+{
+    struct msy_undo_dots *runs = &at->undo->runs;
+    struct choose_device *device =
+        &at->devices[change->actor.id[sizeof change->actor.id - 1] % CHOOSE_DEVICES];
+    meshsync_status status = MESHSYNC_OK;
+    /* Where actors forked, a sequence number does not identify a change. */
+    if (device->run == 0 || device->seq + 1 != change->seq || msy_store_forked(at->txn) ||
+        !msy_actor_equal(&device->actor, &change->actor)) {
+        for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) {
+            status = msy_undo_dots_add(at->undo->alloc, runs, change->lsn, 0);
+        }
+        *device = (struct choose_device){.actor = change->actor, .run = runs->count};
+    }
+    if (status == MESHSYNC_OK) {
+        device->seq = change->seq;
+        runs->items[device->run - 1].lsn = change->lsn;
+    }
+    return status;
+}
+
+static meshsync_status choose_places(struct choose *at)
+{
+    struct msy_undo *undo = at->undo;
+    struct msy_back back;
+    msy_back_init(&back, undo->alloc, at->txn, undo->space);
+    meshsync_status status = msy_undo_load(undo, &back, at->floor.past);
+    for (uint64_t lsn = undo->from; lsn <= undo->last && status == MESHSYNC_OK; lsn++) {
+        const uint8_t flags = msy_undo_flags(undo, lsn);
+        struct msy_back_change *change = NULL;
+        bool any = (flags & MSY_UNDO_RECORDED) != 0 && at->choice->collection.len == 0 &&
+                   at->prefix_len == 0;
+        if ((flags & MSY_UNDO_AFFECTED) == 0) {
+            continue;
+        }
+        status = msy_back_change(&back, lsn, &change);
+        status = status == MESHSYNC_OK ? choose_ops(at, change, &any) : status;
+        if (status == MESHSYNC_OK && (flags & MSY_UNDO_SELECTED) != 0) {
+            undo->told.changes += any ? 1 : 0;
+            status = choose_extend(at, change);
+        }
+    }
+    msy_back_fini(&back);
+    return status;
+}
+
+/* The path of the record: "undo", then the collection and the prefix if there is either. An undo
+ * that no record can describe writes none. */
+static void choose_record(struct msy_undo *undo, const struct msy_undo_choice *choice)
+{
+    const meshsync_bytes parts[] = {msy_key_name(MSY_UNDO_NOTE), choice->collection,
+                                    choice->prefix};
+    bool fits = undo->runs.count <= MSY_CHANGE_REFS_MAX;
+    for (size_t i = 0; i < (parts[1].len + parts[2].len > 0 ? 3U : 1U) && fits; i++) {
+        fits = msy_path_append(undo->path, &undo->path_len, sizeof undo->path, parts[i]);
+    }
+    undo->path_len = fits ? undo->path_len : 0;
+}
+
+/* Every collection, from the prefix on. */
+static meshsync_status choose_whole(struct choose *at)
+{
+    struct msy_undo *undo = at->undo;
+    struct msy_schema schema;
+    char after[MESHSYNC_NAME_BYTES_MAX + 1] = "";
+    undo->places_count = 0;
+    msy_buf_reset(&undo->keys);
+    for (;;) {
+        uint8_t key[MSY_KEY_BYTES_MAX];
+        meshsync_status status =
+            msy_schema_next(at->txn, undo->space, msy_key_name(after), &schema);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+        }
+        const meshsync_bytes name = msy_key_name(schema.name);
+        memcpy(after, schema.name, sizeof after);
+        if (schema.collection == 0 ||
+            (at->choice->collection.len > 0 && !msy_bytes_equal(name, at->choice->collection))) {
+            continue;
+        }
+        status = choose_place(undo,
+                              msy_key_state(key, undo->space, schema.collection,
+                                            msy_bytes(at->prefix, at->prefix_len)),
+                              true);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+}
+
+/* qsort() gives its function nothing but the items. */
+struct choose_sorted {
+    meshsync_bytes key;
+    bool below;
+};
+
+static int choose_order(const void *a, const void *b)
+{
+    const struct choose_sorted *left = (const struct choose_sorted *)a;
+    const struct choose_sorted *right = (const struct choose_sorted *)b;
+    const int order = msy_bytes_compare(left->key, right->key);
+    return order != 0 ? order : (int)right->below - (int)left->below;
+}
+
+/* Each place once, and none below another that has all below it. */
+static meshsync_status choose_sort(struct msy_undo *undo)
+{
+    const uint32_t count = undo->places_count;
+    meshsync_bytes all_below = {NULL, 0};
+    if (count < 2) {
+        return MESHSYNC_OK;
+    }
+    struct choose_sorted *sorted =
+        (struct choose_sorted *)msy_new_array(undo->alloc, count, sizeof *sorted);
+    if (sorted == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        const struct msy_undo_place *place = &undo->places[i];
+        sorted[i] = (struct choose_sorted){.key = {undo->keys.data + place->at, place->len},
+                                           .below = place->below};
+    }
+    qsort(sorted, count, sizeof *sorted, choose_order);
+    undo->places_count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const meshsync_bytes key = sorted[i].key;
+        if ((i > 0 && msy_bytes_equal(key, sorted[i - 1].key)) ||
+            (all_below.len > 0 && key.len >= all_below.len &&
+             memcmp(key.data, all_below.data, all_below.len) == 0)) {
+            continue;
+        }
+        all_below = sorted[i].below ? key : all_below;
+        undo->places[undo->places_count] =
+            (struct msy_undo_place){.at = (uint32_t)(key.data - undo->keys.data),
+                                    .len = (uint16_t)key.len,
+                                    .below = sorted[i].below};
+        undo->places_count += 1;
+    }
+    msy_free(undo->alloc, sorted, count * sizeof *sorted);
+    return MESHSYNC_OK;
+}
+
+static meshsync_status choose_run(struct choose *at, meshsync_error *error)
+{
+    const struct msy_undo_choice *choice = at->choice;
+    struct msy_schema schema;
+    if (choice->collection.len > 0) {
+        meshsync_status status =
+            msy_schema_find(at->txn, at->undo->space, choice->collection, &schema);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_NOT_FOUND
+                       ? msy_fail(error, status, "there is no collection \"%.*s\"",
+                                  (int)choice->collection.len,
+                                  (const char *)choice->collection.data)
+                       : status;
+        }
+    }
+    if (choice->prefix.len > 0 &&
+        !msy_path_append_prefix(at->prefix, &at->prefix_len, MESHSYNC_PATH_BYTES_MAX,
+                                choice->prefix)) {
+        return msy_fail(error, MESHSYNC_E_LIMIT, "the prefix is longer than a key can be");
+    }
+    meshsync_status status = msy_floor_read(at->txn, at->undo->space, &at->floor);
+    if (status == MESHSYNC_OK) {
+        status = choose_changes(at, error);
+    }
+    if (status != MESHSYNC_OK || at->undo->flags.len == 0) {
+        return status;
+    }
+    /* What a change had replaced is forgotten where the change itself may be. */
+    status = msy_since_check(at->txn, at->undo->space, MSY_FLOORS_ALL, at->undo->from, error);
+    if (status == MESHSYNC_OK) {
+        status = choose_places(at);
+    }
+    if (status == MESHSYNC_OK && at->overflows) {
+        status = choose_whole(at);
+    }
+    choose_record(at->undo, choice);
+    return status == MESHSYNC_OK ? choose_sort(at->undo) : status;
+}
+
+meshsync_status msy_undo_choose(struct msy_undo *undo, struct msy_store_txn *txn,
+                                const struct msy_undo_choice *choice, meshsync_error *error)
+{
+    struct choose at = {.undo = undo, .txn = txn, .choice = choice};
+    at.header = (struct msy_change_header *)msy_new(undo->alloc, sizeof *at.header);
+    at.devices =
+        (struct choose_device *)msy_new_array(undo->alloc, CHOOSE_DEVICES, sizeof *at.devices);
+    meshsync_status status =
+        at.header != NULL && at.devices != NULL ? choose_run(&at, error) : MESHSYNC_E_NO_MEMORY;
+    msy_free(undo->alloc, at.header, sizeof *at.header);
+    msy_free(undo->alloc, at.devices, CHOOSE_DEVICES * sizeof *at.devices);
+    return status;
+}

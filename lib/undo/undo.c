@@ -1,0 +1,398 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "undo/undo.h"
+
+#include "base/path.h"
+#include "leaf/control.h"
+#include "undo/path.h"
+
+static bool undo_counts(const void *user, uint64_t lsn, bool holds)
+{
+    return holds && !msy_undo_has((const struct msy_undo *)user, lsn);
+}
+
+static meshsync_status undo_enter(struct msy_undo_path *at, meshsync_bytes key)
+{
+    const uint32_t number = msy_get_be32(key.data + 4);
+    meshsync_bytes name;
+    at->key = key;
+    at->path = msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES);
+    at->effect = (struct msy_undo_effect){.changed = false};
+    if (number == at->collection) {
+        return MESHSYNC_OK;
+    }
+    at->collection = 0;
+    meshsync_status status = msy_control_name(at->txn, at->undo->space, number, &name);
+    if (status == MESHSYNC_OK) {
+        status = msy_schema_find(at->txn, at->undo->space, name, &at->schema);
+    }
+    at->collection = status == MESHSYNC_OK ? number : 0;
+    return status;
+}
+
+/* ---- Counters in maps ---- */
+
+/* NOLINTBEGIN(readability-non-const-parameter): the type of msy_undo_visit. */
+/* Lists the ops in effect that replace all at and below their path. */
+static meshsync_status undo_look_replacing(void *user, struct msy_undo_op *op, bool *stop)
+{
+    struct msy_undo_path *at = (struct msy_undo_path *)user;
+    (void)stop;
+    return !op->chosen && (op->said.kind == MSY_OP_VALUE || op->said.kind == MSY_OP_CLEAR)
+               ? msy_undo_dot_add(at, &at->later, op->change->lsn, 0)
+               : MESHSYNC_OK;
+}
+
+/* Keeps what had emptied the counter before such an op, which therefore has no reset of its own. */
+static meshsync_status undo_look_kept(void *user, struct msy_undo_op *op, bool *stop)
+{
+    struct msy_undo_path *at = (struct msy_undo_path *)user;
+    const uint64_t lsn = op->change->lsn;
+    const bool resets =
+        op->said.kind == MSY_OP_RESET ||
+        (op->said.kind == MSY_OP_ADD && (op->said.kills_count > 0 || at->killers.count > 0));
+    meshsync_status status = MESHSYNC_OK;
+    bool seen = false;
+    (void)stop;
+    for (uint32_t i = 0;
+         op->chosen && resets && i < at->later.count && !seen && status == MESHSYNC_OK; i++) {
+        status = msy_undo_follows(at, at->later.items[i].lsn, lsn, &seen);
+    }
+    return seen ? msy_undo_dot_add(at, &at->killers, lsn, 0) : status;
+}
+/* NOLINTEND(readability-non-const-parameter) */
+
+static void undo_toggle_kept(struct msy_undo_path *at, uint8_t flag)
+{
+    for (uint32_t i = 0; i < at->killers.count; i++) {
+        uint8_t *flags = &at->undo->flags.data[at->undo->last - at->killers.items[i].lsn];
+        *flags = (uint8_t)((*flags & ~MSY_UNDO_KEPT) | flag);
+    }
+}
+
+static meshsync_status undo_replay(struct msy_undo_path *at, meshsync_bytes value)
+{
+    meshsync_status status = msy_leaf_read(&at->then, at->key, value);
+    return status == MESHSYNC_OK ? msy_without(&at->without, at->key, &at->then) : status;
+}
+
+static meshsync_status undo_counter(struct msy_undo_path *at, meshsync_bytes value)
+{
+    meshsync_status status = MESHSYNC_OK;
+    at->later.count = 0;
+    at->killers.count = 0;
+    if (at->schema.type == MESHSYNC_MAP) {
+        status = msy_undo_ops_at(at, at->key, undo_look_replacing, at);
+        status = status == MESHSYNC_OK ? msy_undo_ops_above(at, undo_look_replacing, at) : status;
+        status = status == MESHSYNC_OK ? msy_undo_ops_at(at, at->key, undo_look_kept, at) : status;
+    }
+    undo_toggle_kept(at, MSY_UNDO_KEPT);
+    if (status == MESHSYNC_OK && at->killers.count > 0) {
+        status = undo_replay(at, value);
+    }
+    at->effect.existed = at->effect.existed || msy_undo_counts(&at->now);
+    status = status == MESHSYNC_OK ? msy_undo_counter(at) : status;
+    undo_toggle_kept(at, 0);
+    return status;
+}
+
+/* ---- Counting ---- */
+
+/* The history of the path at hand, as far as the report needs it. */
+struct undo_history {
+    struct msy_undo *undo;
+    uint64_t selected; /* The newest selected op; 0: none. */
+    uint64_t standing; /* The newest op in effect that replaces the data, other than an erasure. */
+    bool value;        /* It wrote a value. */
+    uint64_t erasure;  /* The newest erasure. */
+};
+
+static meshsync_status undo_look_history(void *user, struct msy_undo_op *op, bool *stop)
+{
+    struct undo_history *history = (struct undo_history *)user;
+    struct msy_undo *undo = history->undo;
+    const uint64_t lsn = op->change->lsn;
+    const uint8_t flags = msy_undo_flags(undo, lsn);
+    undo->switches = undo->switches || msy_undo_switches(undo, lsn);
+    if ((flags & MSY_UNDO_SELECTED) != 0 && op->said.kind != MSY_OP_CLEAR &&
+        history->selected == 0) {
+        history->selected = lsn;
+    }
+    if ((flags & MSY_UNDO_ERASURE) != 0) {
+        history->erasure = lsn > history->erasure ? lsn : history->erasure;
+    } else if (!op->chosen && op->said.kind != MSY_OP_ADD && history->standing == 0) {
+        history->standing = lsn;
+        history->value = op->op->blank || op->said.kind == MSY_OP_VALUE;
+    }
+    *stop = lsn < undo->from;
+    return MESHSYNC_OK;
+}
+
+/* Adds a path that the undo empties to the count of its collection. */
+static meshsync_status undo_note_removal(struct msy_undo_path *at)
+{
+    struct msy_buf *removals = &at->undo->removals;
+    struct msy_removal removal = {.count = 0};
+    if (at->scalar_len > 0 && at->key.len > at->scalar_len &&
+        memcmp(at->key.data, at->scalar, at->scalar_len) == 0) {
+        return MESHSYNC_OK; /* As for a put, fields that one value replaces do not count. */
+    }
+    if (removals->len > 0) { /* Paths come in order of their collections. */
+        memcpy(&removal, removals->data + removals->len - sizeof removal, sizeof removal);
+    }
+    const bool same = strcmp(removal.collection, at->schema.name) == 0;
+    removals->len -= same ? sizeof removal : 0;
+    removal.count = same ? removal.count + 1 : 1;
+    memcpy(removal.collection, at->schema.name, sizeof removal.collection);
+    return msy_buf_append(removals, &removal, sizeof removal);
+}
+
+static meshsync_status undo_tell(struct msy_undo_path *at, struct msy_undo_told *told)
+{
+    const struct msy_undo_effect *effect = &at->effect;
+    struct undo_history history = {.undo = at->undo};
+    at->later.count = 0;
+    meshsync_status status =
+        msy_undo_ops(at, at->path, at->now.last_lsn, 0, undo_look_history, &history);
+    if (status == MESHSYNC_OK && (!effect->changed || !effect->exists)) {
+        status = msy_undo_ops_above(at, undo_look_replacing, at);
+    }
+    uint64_t newest = history.standing;
+    for (uint32_t i = 0; i < at->later.count; i++) {
+        const uint64_t lsn = at->later.items[i].lsn;
+        uint64_t *max =
+            (msy_undo_flags(at->undo, lsn) & MSY_UNDO_ERASURE) != 0 ? &history.erasure : &newest;
+        *max = lsn > *max ? lsn : *max;
+    }
+    /* A value would come back, but for an erasure that is selected or followed the selection. */
+    const bool erased = history.value && newest == history.standing && history.erasure > newest &&
+                        ((msy_undo_flags(at->undo, history.erasure) & MSY_UNDO_SELECTED) != 0 ||
+                         history.erasure > history.selected);
+    const bool lost = effect->lost || (erased && !effect->exists);
+    const bool left =
+        effect->superseded || (history.selected != 0 &&
+                               (newest > history.selected || history.erasure > history.selected));
+    told->lost += lost ? 1 : 0;
+    told->left += left && !lost && !effect->changed ? 1 : 0;
+    told->changed += effect->changed ? 1 : 0;
+    told->restored += effect->changed && effect->restored && effect->exists ? 1 : 0;
+    told->added += effect->changed && effect->added ? 1 : 0;
+    if (effect->scalar) {
+        memcpy(at->scalar, at->key.data, at->key.len);
+        at->scalar_len = at->key.len;
+    }
+    return status == MESHSYNC_OK && effect->changed && effect->existed && !effect->exists
+               ? undo_note_removal(at)
+               : status;
+}
+
+/* ---- One path ---- */
+
+/* Is a removal of a path above left out, or selected? The latter may be an erasure. */
+static bool undo_removed_above(const struct msy_undo_path *at)
+{
+    const struct msy_without_clears *removals = &at->without.removals;
+    bool removed = removals->undone;
+    for (uint32_t i = 0; i < removals->count && !removed; i++) {
+        removed = (msy_undo_flags(at->undo, removals->items[i].lsn) & MSY_UNDO_SELECTED) != 0;
+    }
+    return removed;
+}
+
+static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, meshsync_bytes value,
+                                 struct msy_undo_told *told)
+{
+    const size_t bytes = at->request->bytes.len;
+    const uint32_t intents = at->request->intents_count;
+    at->request_begun = intents;
+    meshsync_status status = undo_enter(at, key);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* No program knows it. */
+    }
+    status = msy_store_doubt_leaf(at->txn, key, msy_leaf_read(&at->now, key, value));
+    if (status == MESHSYNC_OK && at->now.last_lsn < at->undo->from &&
+        msy_path_first_bytes(at->path) == at->path.len) {
+        return MESHSYNC_OK; /* Nobody touched it, and nothing is above it. */
+    }
+    if (status == MESHSYNC_OK) {
+        msy_undo_resolve(at);
+        status = undo_replay(at, value);
+    }
+    if (status == MESHSYNC_OK && at->now.last_lsn < at->undo->from && !undo_removed_above(at)) {
+        return MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_undo_values(at);
+    }
+    if (status == MESHSYNC_OK && (at->now.has_counter || at->then.has_counter)) {
+        status = undo_counter(at, value);
+    }
+    if (status == MESHSYNC_E_LIMIT && intents > 0) { /* It belongs to the next change, whole. */
+        at->request->bytes.len = bytes;
+        at->request->intents_count = intents;
+        return MESHSYNC_E_END;
+    }
+    return status == MESHSYNC_OK ? undo_tell(at, told) : status;
+}
+
+/* ---- A step ---- */
+
+static meshsync_status undo_path_init(struct msy_undo_path *at, struct msy_undo *undo,
+                                      struct msy_store_txn *txn, struct msy_request *request)
+{
+    at->undo = undo;
+    at->alloc = undo->alloc;
+    at->txn = txn;
+    at->request = request;
+    msy_leaf_init(&at->now, undo->alloc);
+    msy_leaf_init(&at->then, undo->alloc);
+    msy_buf_init(&at->context, undo->alloc,
+                 (size_t)MSY_CHANGE_KILLS_MAX * 2 * MSY_VARINT_BYTES_MAX);
+    msy_buf_init(&at->payload, undo->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    at->header = (struct msy_change_header *)msy_new(undo->alloc, sizeof *at->header);
+    meshsync_status status = msy_without_init(&at->without, undo->alloc, txn, undo->space);
+    at->without.from = undo->from;
+    at->without.counts = undo_counts;
+    at->without.user = undo;
+    if (status != MESHSYNC_OK || at->header == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    if (undo->from < at->without.past) {
+        return MESHSYNC_E_FORGOTTEN; /* Since the changes were chosen. */
+    }
+    return msy_history_last_lsn(txn, &at->looked_lsn);
+}
+
+static void undo_path_free(struct msy_undo_path *at)
+{
+    struct msy_alloc *alloc = at->alloc;
+    msy_without_fini(&at->without);
+    if (at->has_seen) {
+        msy_seen_fini(&at->seen);
+    }
+    msy_leaf_fini(&at->now);
+    msy_leaf_fini(&at->then);
+    msy_buf_fini(&at->context);
+    msy_buf_fini(&at->payload);
+    msy_free(alloc, at->header, sizeof *at->header);
+    msy_free(alloc, at->dots.items, at->dots.cap * sizeof *at->dots.items);
+    msy_free(alloc, at->killers.items, at->killers.cap * sizeof *at->killers.items);
+    msy_free(alloc, at->later.items, at->later.cap * sizeof *at->later.items);
+    msy_free(alloc, at, sizeof *at);
+}
+
+/* All paths at and below a place, from undo->next on. */
+static meshsync_status undo_below(struct msy_undo *undo, struct msy_undo_path *at,
+                                  meshsync_bytes prefix)
+{
+    struct msy_store_each row = {.txn = at->txn,
+                                 .table = MSY_TABLE_STATE,
+                                 .prefix = prefix,
+                                 .from = msy_bytes(undo->next, undo->next_len)};
+    bool full = false;
+    while (msy_store_each(&row)) {
+        row.status = undo_path(at, row.key, row.value, &undo->step);
+        full = row.status == MESHSYNC_E_END;
+        if (full) {
+            memcpy(at->full_key, row.key.data, row.key.len);
+            at->full_len = row.key.len;
+        }
+    }
+    return row.status == MESHSYNC_OK && full ? MESHSYNC_E_END : row.status;
+}
+
+static meshsync_status undo_place(struct msy_undo *undo, struct msy_undo_path *at)
+{
+    const struct msy_undo_place *place = &undo->places[undo->place];
+    const meshsync_bytes key = {undo->keys.data + place->at, place->len};
+    meshsync_bytes value;
+    at->full_len = 0;
+    if (place->below) {
+        return undo_below(undo, at, key);
+    }
+    meshsync_status status = msy_store_get(at->txn, MSY_TABLE_STATE, key, &value);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    return undo_path(at, key, value, &undo->step);
+}
+
+/* Every step has a record, and only the last one names the selection. So an interrupted undo has
+ * switched nothing off, and undoing the last step undoes all of them. */
+static meshsync_status undo_finish_step(struct msy_undo *undo, struct msy_undo_path *at)
+{
+    struct msy_request *request = at->request;
+    const size_t bytes = request->bytes.len;
+    const uint32_t intents = request->intents_count;
+    const bool last = undo->place == undo->places_count && !undo->finished;
+    undo->finished = undo->finished || last;
+    if (undo->path_len == 0) {
+        return MESHSYNC_OK;
+    }
+    at->request_begun = 0;
+    if (last && undo->switches) {
+        meshsync_status status = msy_undo_write_record(at, true);
+        if (status != MESHSYNC_E_LIMIT || intents == 0) {
+            return status;
+        }
+        request->bytes.len = bytes; /* It gets a step of its own. */
+        request->intents_count = intents;
+        undo->finished = false;
+    }
+    at->refs_count = 0; /* The room for an empty record was reserved. */
+    at->names_count = 0;
+    return intents > 0 ? msy_undo_write_record(at, false) : MESHSYNC_OK;
+}
+
+meshsync_status msy_undo_step(struct msy_undo *undo, struct msy_store_txn *txn,
+                              struct msy_request *request)
+{
+    struct msy_undo_path *at = (struct msy_undo_path *)msy_new(undo->alloc, sizeof *at);
+    if (at == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    undo->was_finished = undo->finished;
+    undo->place_before = undo->place;
+    undo->before_len = undo->next_len;
+    memcpy(undo->before, undo->next, undo->next_len);
+    memset(&undo->step, 0, sizeof undo->step);
+    meshsync_status status = undo_path_init(at, undo, txn, request);
+    while (status == MESHSYNC_OK && undo->place < undo->places_count) {
+        status = undo_place(undo, at);
+        undo->next_len = at->full_len;
+        memcpy(undo->next, at->full_key, at->full_len);
+        undo->place += status == MESHSYNC_OK ? 1 : 0;
+    }
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
+        status = undo_finish_step(undo, at);
+    }
+    undo_path_free(at);
+    return status;
+}
+
+void msy_undo_done(struct msy_undo *undo)
+{
+    undo->told.changed += undo->step.changed;
+    undo->told.restored += undo->step.restored;
+    undo->told.left += undo->step.left;
+    undo->told.lost += undo->step.lost;
+    undo->told.added += undo->step.added;
+    undo->ops_max =
+        undo->ops_max > MESHSYNC_TXN_OPS_MAX / 2 ? MESHSYNC_TXN_OPS_MAX : undo->ops_max * 2;
+}
+
+void msy_undo_again(struct msy_undo *undo)
+{
+    undo->finished = undo->was_finished;
+    undo->place = undo->place_before;
+    undo->next_len = undo->before_len;
+    memcpy(undo->next, undo->before, undo->before_len);
+    undo->ops_max = undo->ops_max > 1 ? undo->ops_max / 2 : 1;
+}
+
+void msy_undo_rewind(struct msy_undo *undo)
+{
+    undo->told = (struct msy_undo_told){.changes = undo->told.changes};
+    undo->finished = false;
+    undo->place = 0;
+    undo->next_len = 0;
+}

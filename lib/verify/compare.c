@@ -1,0 +1,512 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A naive replay: op after op, one leaf at a time in a store in memory, in as many passes as bound
+ * the memory; each pass takes the paths of one residue of a hash, whose ops are looked up once for
+ * many passes (verify_route.h). It knows nothing of write sets, batches or sorting.
+ */
+#include "verify/compare.h"
+
+#include "base/call.h"
+#include "log/log.h"
+#include "secure/crypto.h"
+#include "state/state.h"
+#include "verify/compacted.h"
+#include "verify/model.h"
+
+/* What a pass takes of memory, some 400 bytes an op, and what the way to the ops of many does. */
+enum { REPLAY_PASS_OPS = 200000, REPLAY_ROUTE_PASSES = 64 };
+
+meshsync_status msy_verify_tell(struct msy_verify_watch *watch, uint32_t from, uint32_t to,
+                                uint64_t done, uint64_t all)
+{
+    if (watch == NULL || watch->tell == NULL || all == 0) {
+        return MESHSYNC_OK;
+    }
+    uint32_t permille = from + (uint32_t)((double)(to - from) * (double)done / (double)all);
+    if (permille <= watch->permille) {
+        return MESHSYNC_OK;
+    }
+    watch->permille = permille;
+    return msy_call_progress(watch->tell, watch->user, permille) == 0 ? MESHSYNC_OK
+                                                                      : MESHSYNC_E_CANCELLED;
+}
+
+/* ---- The log ---- */
+
+/* Of the change at hand: the numbers of its collections, and whether it counts. */
+static meshsync_status replay_numbers(struct msy_model *at)
+{
+    struct msy_space_row_descriptor row;
+    meshsync_status status = msy_history_counts(at->txn, at->space, at->lsn, &at->counts);
+    if (status == MESHSYNC_OK && at->version == 0) {
+        status = msy_access_row(at->txn, at->space, &row);
+        at->version = status == MESHSYNC_OK ? (int32_t)row.version : 0;
+        at->totals = status == MESHSYNC_OK && row.totals;
+    }
+    for (uint32_t i = 0; i < at->change->collections_count && status == MESHSYNC_OK; i++) {
+        status =
+            msy_control_number(at->txn, at->space, at->change->collections[i], &at->numbers[i]);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+/* Ops of one change of this pass. */
+static meshsync_status replay_some(struct msy_model *at, const struct msy_record *record,
+                                   uint32_t count)
+{
+    const struct msy_op_place *places = at->route.places;
+    meshsync_status status = msy_change_parse_some(at->change, record->change, places, count);
+    if (status != MESHSYNC_OK) { /* It was parsed before. */
+        return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_STORE_CORRUPT;
+    }
+    msy_buf_reset(&at->hashes);
+    status = msy_buf_reserve(&at->hashes, (size_t)count * MSY_CHANGE_HASH_BYTES);
+    if (status == MESHSYNC_OK) {
+        status = msy_change_some_hashes(&msy_hasher_default, at->change, places, at->hashes.data);
+    }
+    if (status == MESHSYNC_OK) {
+        status = replay_numbers(at);
+    }
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        status = msy_model_op(at, i, places[i].index);
+    }
+    return status;
+}
+
+/* All of a change that nobody has looked at before. */
+static meshsync_status replay_change(struct msy_model *at, const struct msy_record *record)
+{
+    uint8_t root[MSY_CHANGE_HASH_BYTES];
+    if (msy_record_forgotten(record)) {
+        at->change->ops_count = 0;
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_change_parse(at->change, record->change, NULL);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_STORE_CORRUPT;
+    }
+    msy_buf_reset(&at->hashes);
+    status = msy_buf_reserve(&at->hashes, (size_t)at->change->ops_count * MSY_CHANGE_HASH_BYTES);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_change_op_hashes(&msy_hasher_default, at->change, at->hashes.data, root);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (memcmp(root, at->change->header.root, sizeof root) != 0) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    status = replay_numbers(at);
+    for (uint32_t i = 0; i < at->change->ops_count && status == MESHSYNC_OK; i++) {
+        status = msy_model_op(at, i, i);
+    }
+    return status;
+}
+
+/* Puts the ops of a change on the lists of the passes from first on. */
+static meshsync_status replay_lead(struct msy_model *at, const struct msy_record *record,
+                                   uint32_t first)
+{
+    meshsync_status status = msy_change_parse(at->change, record->change, NULL);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK; /* Counted as damaged. */
+    }
+    status = replay_numbers(at);
+    for (uint32_t i = 0; i < at->change->ops_count && status == MESHSYNC_OK; i++) {
+        const struct msy_op *op = &at->change->ops[i];
+        const struct msy_op_place place = {.index = i, .at = op->at};
+        uint8_t bytes[MSY_KEY_BYTES_MAX];
+        uint32_t pass = msy_model_pass_of(
+            at, msy_key_state(bytes, at->space, at->numbers[op->collection], op->path));
+        uint32_t from = op->kind == MSY_OP_CLEAR ? first : pass; /* Below it are paths of all. */
+        uint32_t end = op->kind == MSY_OP_CLEAR ? first + at->route.lists_count : pass + 1;
+        for (; from < end && op->form != MSY_OP_GONE && status == MESHSYNC_OK; from++) {
+            if (from >= first && from - first < at->route.lists_count) {
+                status = msy_route_add(&at->route, from - first, at->lsn, place);
+            }
+        }
+    }
+    return status;
+}
+
+/* Looks up the ops of the passes from first on. */
+static meshsync_status replay_routes(struct msy_model *at, uint32_t first)
+{
+    uint32_t left = at->passes - first;
+    msy_route_close(&at->route);
+    meshsync_status status = msy_route_open(
+        &at->route, at->alloc, left < REPLAY_ROUTE_PASSES ? left : REPLAY_ROUTE_PASSES);
+    for (uint64_t lsn = 1; status == MESHSYNC_OK; lsn = at->lsn + 1) {
+        struct msy_record record;
+        at->lsn = msy_trail_from(at->trail, at->space, lsn);
+        status = at->lsn == UINT64_MAX ? MESHSYNC_E_END
+                                       : msy_history_record_from(at->txn, &at->lsn, &record);
+        if (status == MESHSYNC_OK && record.space == at->space && !msy_record_forgotten(&record)) {
+            status = replay_lead(at, &record, first);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status replay_listed(struct msy_model *at, struct msy_verify_watch *watch)
+{
+    uint32_t list = at->pass % REPLAY_ROUTE_PASSES;
+    uint64_t all = at->route.lists[list].bytes.len;
+    uint32_t count = 0;
+    msy_route_begin(&at->route, list);
+    meshsync_status status = msy_route_next(&at->route, &at->lsn, &count);
+    while (status == MESHSYNC_OK) {
+        struct msy_record record;
+        status = msy_history_record_raw(at->txn, at->lsn, &record);
+        if (status == MESHSYNC_OK) {
+            status = replay_some(at, &record, count);
+        }
+        if (status == MESHSYNC_OK) {
+            uint64_t done = all - msy_cursor_left(&at->route.cursor);
+            status = msy_verify_tell(watch, MSY_VERIFY_LOG_PERMILLE, 1000, at->pass * all + done,
+                                     at->passes * all);
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_route_next(&at->route, &at->lsn, &count);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* ---- Comparing ---- */
+
+/* Live dots of a replayed leaf enter the digest of its collection. */
+static meshsync_status replay_count_leaf(struct msy_model *at, meshsync_bytes key,
+                                         meshsync_bytes value)
+{
+    meshsync_status status = msy_leaf_read(&at->leaf, key, value);
+    for (uint32_t i = 0; i < at->leaf.entries_count && status == MESHSYNC_OK; i++) {
+        const struct msy_leaf_entry *entry = &at->leaf.entries[i];
+        struct msy_model_name *name = NULL;
+        status = msy_model_named(at, entry->lsn, &name);
+        if (status == MESHSYNC_OK) {
+            status = msy_model_count_dot(at, msy_get_be32(key.data + 4), &name->actor, name->seq,
+                                         entry->index, entry->op_hash);
+        }
+    }
+    return status == MESHSYNC_OK ? msy_model_count_totals(at, key) : status;
+}
+
+/* One leaf of the replay. *known is increased where the store has a leaf that counts. */
+static meshsync_status replay_compare_leaf(struct msy_model *at, meshsync_bytes key,
+                                           meshsync_bytes value, uint64_t *known)
+{
+    meshsync_bytes stored;
+    bool same = false;
+    bool spent = false;
+    meshsync_status got = msy_store_get(at->txn, MSY_TABLE_STATE, key, &stored);
+    if (got == MESHSYNC_OK) {
+        got = msy_spent_leaf(at->txn, key, stored, &spent);
+    }
+    *known += got != MESHSYNC_E_NOT_FOUND && !spent ? 1 : 0;
+    if (got == MESHSYNC_OK || got == MESHSYNC_E_NOT_FOUND) {
+        got = msy_spent_same(at->txn, key, stored, value, &same);
+    }
+    if (got != MESHSYNC_OK || !same) {
+        at->report->damaged_leaves += 1;
+        got = at->mode == MSY_VERIFY_MEND
+                  ? msy_store_put(at->txn, MSY_TABLE_STATE, key, value, MSY_PUT_ANY)
+                  : got;
+    }
+    return got == MESHSYNC_OK || got == MESHSYNC_E_STORE_CORRUPT ? replay_count_leaf(at, key, value)
+                                                                 : got;
+}
+
+/* *known: how many leaves of the replay the store has. */
+static meshsync_status replay_compare_model(struct msy_model *at, uint64_t *known)
+{
+    uint8_t prefix[4];
+    struct msy_store_each row = {
+        .txn = at->model, .table = MSY_TABLE_STATE, .prefix = msy_bytes(prefix, sizeof prefix)};
+    *known = 0;
+    msy_put_be32(prefix, at->space);
+    while (msy_store_each(&row)) {
+        at->report->leaves += 1;
+        row.status = replay_compare_leaf(at, row.key, row.value, known);
+    }
+    return row.status;
+}
+
+/* Takes away stored leaves of this pass that the replay does not know. */
+static meshsync_status replay_drop_stored(struct msy_model *at)
+{
+    uint8_t from[MSY_KEY_BYTES_MAX];
+    size_t len = 4;
+    struct msy_store_iter *iter = NULL;
+    meshsync_bytes key;
+    meshsync_bytes value;
+    msy_put_be32(from, at->space);
+    meshsync_status status = msy_store_iter_open(at->txn, MSY_TABLE_STATE, &iter);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_store_seek(iter, msy_bytes(from, len), &key, &value);
+    while (status == MESHSYNC_OK && memcmp(key.data, from, 4) == 0) {
+        bool spent = !msy_model_has(at, key);
+        meshsync_status known = spent ? MESHSYNC_OK : msy_spent_leaf(at->txn, key, value, &spent);
+        if (known == MESHSYNC_OK && !spent) {
+            known = msy_store_get(at->model, MSY_TABLE_STATE, key, &value);
+        }
+        if (known == MESHSYNC_E_NOT_FOUND) {
+            len = key.len;
+            memcpy(from, key.data, len);
+            status = msy_store_del(at->txn, MSY_TABLE_STATE, msy_bytes(from, len));
+            if (status == MESHSYNC_OK) {
+                status = msy_store_seek(iter, msy_bytes(from, len), &key, &value);
+            }
+        } else {
+            status = known == MESHSYNC_OK ? msy_store_next(iter, &key, &value) : known;
+        }
+    }
+    msy_store_iter_close(iter);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Counts the leaves that the store has for each pass. */
+static meshsync_status replay_count_stored(struct msy_model *at)
+{
+    uint8_t prefix[4];
+    struct msy_store_each row = {
+        .txn = at->txn, .table = MSY_TABLE_STATE, .prefix = msy_bytes(prefix, sizeof prefix)};
+    at->stored = (uint64_t *)msy_new_array(at->alloc, at->passes, sizeof *at->stored);
+    if (at->stored == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_put_be32(prefix, at->space);
+    while (msy_store_each(&row)) {
+        bool spent = false;
+        row.status = msy_spent_leaf(at->txn, row.key, row.value, &spent);
+        at->stored[msy_model_pass_of(at, row.key)] += spent ? 0 : 1;
+    }
+    return row.status;
+}
+
+static meshsync_status replay_pass(struct msy_model *at, struct msy_verify_watch *watch)
+{
+    uint64_t known = 0;
+    meshsync_status status = msy_store_open_memory(at->alloc, &at->memory, NULL);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_store_begin(at->memory, MSY_TXN_WRITE, &at->model);
+    if (status == MESHSYNC_OK) {
+        status = replay_listed(at, watch);
+        if (status == MESHSYNC_OK) {
+            status = replay_compare_model(at, &known);
+        }
+        if (status == MESHSYNC_OK && at->stored[at->pass] > known) {
+            at->report->damaged_leaves += at->stored[at->pass] - known;
+            status = at->mode == MSY_VERIFY_MEND ? replay_drop_stored(at) : status;
+        }
+        msy_store_abort(at->model);
+    }
+    msy_store_close(at->memory);
+    return status;
+}
+
+static meshsync_status replay_put_digest(struct msy_model *at,
+                                         const struct msy_model_digest *digest)
+{
+    at->report->damaged_leaves += 1;
+    return msy_sums_write(at->txn, at->space, digest->collection, digest->entries, &digest->sum);
+}
+
+/* A collection in which nothing lives has a digest, too: the empty one. */
+static meshsync_status replay_all_digests(struct msy_model *at)
+{
+    uint8_t key[9];
+    struct msy_model_digest *digest = NULL;
+    struct msy_store_each row = {.txn = at->txn, .table = MSY_TABLE_NAMES};
+    row.prefix = msy_bytes(msy_key_collection_number(key, at->space, 0).data, sizeof key - 4);
+    while (msy_store_each(&row)) {
+        if (row.key.len == sizeof key) {
+            const uint32_t collection = msy_get_be32(row.key.data + row.prefix.len);
+            row.status = msy_model_digest_of(at, collection, &digest);
+        }
+    }
+    return row.status;
+}
+
+static meshsync_status replay_compare_digests(struct msy_model *at)
+{
+    meshsync_status status = replay_all_digests(at);
+    for (uint32_t i = 0; i < at->digests_count && status == MESHSYNC_OK; i++) {
+        uint64_t entries = 0;
+        struct msy_model_digest *digest = at->digests[i];
+        status = msy_sums_read(at->txn, at->space, digest->collection, &entries, &digest->stored);
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Read as empty. */
+        bool same = status == MESHSYNC_OK && entries == digest->entries &&
+                    memcmp(&digest->stored, &digest->sum, sizeof digest->sum) == 0;
+        if (!same && at->mode == MSY_VERIFY_MEND) {
+            status = replay_put_digest(at, digest);
+        } else {
+            at->report->damaged_indexes += same ? 0 : 1;
+        }
+    }
+    return status;
+}
+
+static meshsync_status replay_init(struct msy_model *at)
+{
+    msy_buf_init(&at->hashes, at->alloc, (size_t)MSY_CHANGE_OPS_MAX * MSY_CHANGE_HASH_BYTES);
+    msy_buf_init(&at->value, at->alloc, MSY_MODEL_LEAF_BYTES_MAX);
+    msy_leaf_init(&at->leaf, at->alloc);
+    at->change = (struct msy_change *)msy_new(at->alloc, sizeof *at->change);
+    at->header = (struct msy_change_header *)msy_new(at->alloc, sizeof *at->header);
+    at->names =
+        (struct msy_model_name *)msy_new_array(at->alloc, MSY_MODEL_NAMES, sizeof *at->names);
+    if (at->change == NULL || at->header == NULL || at->names == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_change_init(at->change, at->alloc);
+    return MESHSYNC_OK;
+}
+
+static void replay_fini(struct msy_model *at)
+{
+    msy_leaf_fini(&at->leaf);
+    msy_buf_fini(&at->value);
+    msy_buf_fini(&at->hashes);
+    for (uint32_t i = 0; i < at->digests_count; i++) {
+        msy_free(at->alloc, at->digests[i], sizeof **at->digests);
+    }
+    msy_free(at->alloc, at->digests, at->digests_cap * sizeof(struct msy_model_digest *));
+    if (at->change != NULL && at->header != NULL && at->names != NULL) {
+        msy_change_fini(at->change);
+    }
+    msy_free(at->alloc, at->names, MSY_MODEL_NAMES * sizeof *at->names);
+    msy_free(at->alloc, at->change, sizeof *at->change);
+    msy_free(at->alloc, at->header, sizeof *at->header);
+}
+
+meshsync_status msy_verify_state(const struct msy_verify_job *job)
+{
+    struct msy_model at = {.alloc = job->alloc,
+                           .txn = job->txn,
+                           .space = job->space,
+                           .mode = job->mode,
+                           .trail = job->trail,
+                           .report = job->report};
+    uint32_t pass_ops = job->pass_ops == 0 ? REPLAY_PASS_OPS : job->pass_ops;
+    at.passes = (uint32_t)(job->report->ops / pass_ops) + 1;
+    meshsync_status status = replay_init(&at);
+    if (status == MESHSYNC_OK) {
+        status = replay_count_stored(&at);
+    }
+    for (at.pass = 0; at.pass < at.passes && status == MESHSYNC_OK; at.pass++) {
+        if (at.pass % REPLAY_ROUTE_PASSES == 0) {
+            status = replay_routes(&at, at.pass);
+        }
+        status = status == MESHSYNC_OK ? replay_pass(&at, job->watch) : status;
+    }
+    if (status == MESHSYNC_OK) {
+        status = replay_compare_digests(&at);
+    }
+    msy_route_close(&at.route);
+    msy_free(at.alloc, at.stored, at.passes * sizeof *at.stored);
+    replay_fini(&at);
+    return status;
+}
+
+/* ---- In steps ---- */
+
+struct msy_replay {
+    struct msy_model at;
+};
+
+static void replay_end_pass(struct msy_model *at)
+{
+    msy_store_abort(at->model);
+    msy_store_close(at->memory);
+    at->model = NULL;
+    at->memory = NULL;
+}
+
+meshsync_status msy_replay_open(struct msy_alloc *alloc, uint32_t space, uint32_t passes,
+                                struct msy_replay **out)
+{
+    struct msy_replay *replay = (struct msy_replay *)msy_new(alloc, sizeof *replay);
+    *out = replay;
+    if (replay == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    replay->at.alloc = alloc;
+    replay->at.space = space;
+    replay->at.passes = passes;
+    meshsync_status status = replay_init(&replay->at);
+    if (status != MESHSYNC_OK) {
+        msy_replay_close(replay);
+        *out = NULL;
+    }
+    return status;
+}
+
+void msy_replay_close(struct msy_replay *replay)
+{
+    if (replay != NULL) {
+        replay_end_pass(&replay->at);
+        replay_fini(&replay->at);
+        msy_free(replay->at.alloc, replay, sizeof *replay);
+    }
+}
+
+meshsync_status msy_replay_pass(struct msy_replay *replay, uint32_t pass)
+{
+    struct msy_model *at = &replay->at;
+    replay_end_pass(at);
+    at->pass = pass;
+    at->counted = false;
+    meshsync_status status = msy_store_open_memory(at->alloc, &at->memory, NULL);
+    return status == MESHSYNC_OK ? msy_store_begin(at->memory, MSY_TXN_WRITE, &at->model) : status;
+}
+
+meshsync_status msy_replay_record(struct msy_replay *replay, struct msy_store_txn *txn,
+                                  uint64_t lsn, const struct msy_record *record, uint32_t *ops)
+{
+    struct msy_model *at = &replay->at;
+    at->txn = txn;
+    at->lsn = lsn;
+    meshsync_status status = replay_change(at, record);
+    *ops = at->change->ops_count;
+    return status;
+}
+
+struct msy_store_txn *msy_replay_model(const struct msy_replay *replay)
+{
+    return replay->at.model;
+}
+
+bool msy_replay_has(const struct msy_replay *replay, meshsync_bytes key)
+{
+    return msy_model_has(&replay->at, key);
+}
+
+meshsync_status msy_replay_count(struct msy_replay *replay, struct msy_store_txn *txn,
+                                 meshsync_bytes key, meshsync_bytes value)
+{
+    replay->at.txn = txn;
+    return replay_count_leaf(&replay->at, key, value);
+}
+
+void msy_replay_counted(struct msy_replay *replay)
+{
+    replay->at.counted = true;
+}
+
+bool msy_replay_digest(const struct msy_replay *replay, uint32_t index, uint32_t *collection,
+                       uint64_t *entries, struct msy_lthash *sum)
+{
+    if (index >= replay->at.digests_count) {
+        return false;
+    }
+    *collection = replay->at.digests[index]->collection;
+    *entries = replay->at.digests[index]->entries;
+    *sum = replay->at.digests[index]->sum;
+    return true;
+}

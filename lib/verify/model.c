@@ -1,0 +1,590 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "verify/model.h"
+
+#include "base/array.h"
+#include "log/log.h"
+#include "state/state.h"
+#include "wire/msgpack_check.h"
+
+uint32_t msy_model_pass_of(const struct msy_model *at, meshsync_bytes key)
+{
+    static const uint8_t seed[16] = "replay-partition";
+    return (uint32_t)(msy_hash_short(seed, key) % at->passes);
+}
+
+bool msy_model_has(const struct msy_model *at, meshsync_bytes key)
+{
+    return msy_model_pass_of(at, key) == at->pass;
+}
+
+static int replay_digest_order(const void *item, const void *collection)
+{
+    uint32_t number = (*(struct msy_model_digest *const *)item)->collection;
+    uint32_t sought = *(const uint32_t *)collection;
+    return number < sought ? -1 : number > sought;
+}
+
+meshsync_status msy_model_digest_of(struct msy_model *at, uint32_t collection,
+                                    struct msy_model_digest **digest)
+{
+    uint32_t index = 0;
+    if (msy_array_find(at->digests, at->digests_count, sizeof(struct msy_model_digest *),
+                       &collection, replay_digest_order, &index)) {
+        *digest = at->digests[index];
+        return MESHSYNC_OK;
+    }
+    if (!msy_array_grow(at->alloc, &at->digests, &at->digests_cap, at->digests_count + 1,
+                        sizeof *at->digests)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    *digest = (struct msy_model_digest *)msy_new(at->alloc, sizeof **digest);
+    if (*digest == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_array_open(at->digests, at->digests_count, index, sizeof(struct msy_model_digest *));
+    at->digests[index] = *digest;
+    at->digests_count += 1;
+    (*digest)->collection = collection;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_model_count_dot(struct msy_model *at, uint32_t collection,
+                                    const struct msy_actor *actor, uint64_t seq, uint32_t index,
+                                    const uint8_t *op_hash)
+{
+    struct msy_model_digest *digest = NULL;
+    uint8_t key[32];
+    uint8_t nonce[12];
+    if (at->counted) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_model_digest_of(at, collection, &digest);
+    if (status == MESHSYNC_OK) {
+        memcpy(key, op_hash, MSY_LEAF_HASH_BYTES);
+        memcpy(key + MSY_LEAF_HASH_BYTES, actor->id, sizeof actor->id);
+        msy_put_be64(nonce, seq);
+        msy_put_be32(nonce + 8, index);
+        msy_lthash_add(&digest->sum, key, nonce);
+        digest->entries += 1;
+    }
+    return status;
+}
+
+meshsync_status msy_model_count_totals(struct msy_model *at, meshsync_bytes key)
+{
+    struct msy_model_digest *digest = NULL;
+    if (at->counted || !at->totals || !at->leaf.has_counter) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_model_digest_of(at, msy_get_be32(key.data + 4), &digest);
+    if (status == MESHSYNC_OK) {
+        msy_sums_add_counter(&digest->sum, key, &at->leaf);
+        digest->entries += 1;
+    }
+    return status;
+}
+
+/* Header of the change at an LSN into at->header. */
+static meshsync_status replay_header(struct msy_model *at, uint64_t lsn)
+{
+    struct msy_record record;
+    meshsync_bytes header_bytes;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    meshsync_status status = msy_history_record(at->txn, lsn, &record);
+    return status == MESHSYNC_OK ? msy_change_parse_header(record.change, at->header, &header_bytes,
+                                                           &signature, &body)
+                                 : status;
+}
+
+/* Only actor and seq, which are kept: a large change has the dots of many leaves. */
+meshsync_status msy_model_named(struct msy_model *at, uint64_t lsn, struct msy_model_name **name)
+{
+    *name = &at->names[lsn & (MSY_MODEL_NAMES - 1)];
+    if ((*name)->lsn == lsn) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = replay_header(at, lsn);
+    if (status == MESHSYNC_OK) {
+        **name =
+            (struct msy_model_name){.lsn = lsn, .actor = at->header->actor, .seq = at->header->seq};
+    }
+    return status;
+}
+
+/* Names the change at an LSN. */
+static meshsync_status replay_tip(struct msy_model *at, uint64_t lsn, struct msy_tip *tip)
+{
+    struct msy_record record;
+    meshsync_status status = replay_header(at, lsn);
+    tip->actor = at->header->actor;
+    tip->seq = at->header->seq;
+    if (status == MESHSYNC_OK) {
+        status = msy_history_record(at->txn, lsn, &record);
+    }
+    if (status == MESHSYNC_OK) {
+        memcpy(tip->hash, record.hash, sizeof tip->hash);
+    }
+    return status;
+}
+
+/* ---- One leaf of the model ---- */
+
+static meshsync_status replay_load(struct msy_model *at, meshsync_bytes key)
+{
+    meshsync_bytes value;
+    msy_buf_reset(&at->value);
+    meshsync_status status = msy_store_get(at->model, MSY_TABLE_STATE, key, &value);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        msy_leaf_reset(&at->leaf);
+        return MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_buf_append(&at->value, value.data, value.len);
+    }
+    return status == MESHSYNC_OK ? msy_leaf_read(&at->leaf, key, msy_buf_bytes(&at->value))
+                                 : status;
+}
+
+static meshsync_status replay_save(struct msy_model *at, meshsync_bytes key)
+{
+    struct msy_buf out;
+    msy_buf_init(&out, at->alloc, MSY_MODEL_LEAF_BYTES_MAX);
+    meshsync_status status = msy_leaf_write(&at->leaf, key, &out);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_put(at->model, MSY_TABLE_STATE, key, msy_buf_bytes(&out), MSY_PUT_ANY);
+    }
+    msy_buf_fini(&out);
+    return status;
+}
+
+/* Key of a kill that waits in the model: be64 LSN, be32 index, CRC of the path's key. */
+static meshsync_bytes replay_kill_key(uint8_t key[16], uint64_t lsn, uint32_t index,
+                                      meshsync_bytes state)
+{
+    msy_put_be64(key, lsn);
+    msy_put_be32(key + 8, index);
+    msy_put_be32(key + 12, msy_crc32c(0, state.data, state.len));
+    return msy_bytes(key, 16);
+}
+
+static meshsync_status replay_kill(struct msy_model *at, meshsync_bytes state,
+                                   const struct msy_kill *kill)
+{
+    uint64_t lsn = at->lsn;
+    uint8_t key[16];
+    if (kill->ref > 0) {
+        const struct msy_ref *ref = &at->change->refs[kill->ref - 1];
+        uint8_t prefix[8];
+        msy_put_be64(prefix, ref->hash_prefix);
+        meshsync_status status =
+            msy_history_find(at->txn, at->space, &ref->actor, ref->seq, prefix, &lsn);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        }
+    }
+    if (lsn > at->lsn) {
+        static const uint8_t mark[1] = {1};
+        return msy_store_put(at->model, MSY_TABLE_KILLS,
+                             replay_kill_key(key, lsn, kill->index, state), msy_bytes(mark, 1),
+                             MSY_PUT_ANY);
+    }
+    int64_t found = msy_leaf_find(&at->leaf, lsn, kill->index);
+    if (found >= 0) {
+        msy_leaf_remove(&at->leaf, (uint32_t)found);
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status replay_entry(struct msy_model *at, meshsync_bytes state,
+                                    const struct msy_op *op, uint32_t index, const uint8_t *op_hash)
+{
+    uint8_t key[16];
+    meshsync_bytes mark;
+    bool dead = false;
+    struct msy_leaf_entry entry = {.lsn = at->lsn,
+                                   .index = index,
+                                   .kind = op->kind,
+                                   .payload = op->payload,
+                                   .payload_len = (uint32_t)op->payload.len};
+    meshsync_status status = msy_history_dead(at->txn, at->space, at->lsn, index, &dead);
+    if (status != MESHSYNC_OK || dead) {
+        return status; /* Who killed it is forgotten. */
+    }
+    status = msy_store_get(at->model, MSY_TABLE_KILLS, replay_kill_key(key, at->lsn, index, state),
+                           &mark);
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status; /* Killed before it came. */
+    }
+    memcpy(entry.op_hash, op_hash, sizeof entry.op_hash);
+    if (entry.payload_len > MSY_LEAF_INLINE_BYTES_MAX) {
+        entry.payload_at = (uint32_t)(op->payload.data - at->change->bytes.data);
+        entry.payload_crc = msy_crc32c(0, op->payload.data, op->payload.len);
+        entry.payload = msy_bytes(NULL, 0);
+    }
+    return msy_leaf_add(&at->leaf, &entry);
+}
+
+/* Key of an increment that does not count: 8 bytes for its path, be64 LSN, be32 index. */
+static meshsync_bytes replay_loose_key(uint8_t key[20], meshsync_bytes state, uint64_t lsn,
+                                       uint32_t index)
+{
+    static const uint8_t seed[16] = "loose-increments";
+    msy_put_be64(key, msy_hash_short(seed, state));
+    msy_put_be64(key + 8, lsn);
+    msy_put_be32(key + 16, index);
+    return msy_bytes(key, 20);
+}
+
+/* An increment that does not count is in the sums all the same once a reset says it. */
+static meshsync_status replay_loose(struct msy_model *at, meshsync_bytes state,
+                                    const struct msy_op *op, uint32_t index)
+{
+    const struct msy_change_header *header = &at->change->header;
+    uint8_t key[20];
+    uint8_t value[40];
+    struct msy_record record;
+    struct msy_cursor cursor;
+    struct msy_msgpack_head head;
+    msy_cursor_init(&cursor, op->payload);
+    if (!msy_mp_read(&cursor, &head)) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    memcpy(value, header->actor.id, 16);
+    msy_put_be64(value + 16, header->seq);
+    msy_put_be64(value + 24, head.number);
+    meshsync_status status = msy_history_record_raw(at->txn, at->lsn, &record);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memcpy(value + 32, record.hash, 8);
+    return msy_store_put(at->model, MSY_TABLE_PEERS, replay_loose_key(key, state, at->lsn, index),
+                         msy_bytes(value, sizeof value), MSY_PUT_ANY);
+}
+
+/* Did the author of the change at hand know the one that is noted? Only where actors forked it may
+ * have known another with the same name. */
+static meshsync_status replay_knew(struct msy_model *at, meshsync_bytes key, meshsync_bytes value,
+                                   bool *knew)
+{
+    struct msy_tip tip = {.seq = msy_get_be64(value.data + 16)};
+    struct msy_past past = {.txn = at->txn,
+                            .space = at->space,
+                            .header = &at->change->header,
+                            .lsn = at->lsn,
+                            .scratch = at->header};
+    memcpy(tip.actor.id, value.data, sizeof tip.actor.id);
+    memcpy(tip.hash, value.data + 32, 8);
+    *knew = msy_leaf_resets(&at->leaf, &tip.actor, tip.seq);
+    if (!*knew || !msy_store_forked(at->txn)) {
+        return MESHSYNC_OK;
+    }
+    msy_past_init(&past, at->alloc);
+    meshsync_status status = msy_past_knew(&past, &tip, msy_get_be64(key.data + 8), knew);
+    msy_past_fini(&past);
+    return status;
+}
+
+/* Takes the first increment that does not count and that the leaf's resets say into the sums.
+ * E_END: there is none. */
+static meshsync_status replay_tighten(struct msy_model *at, meshsync_bytes state)
+{
+    uint8_t key[20];
+    struct msy_store_each row = {.txn = at->model, .table = MSY_TABLE_PEERS};
+    bool found = false;
+    row.prefix = msy_bytes(replay_loose_key(key, state, 0, 0).data, 8);
+    while (msy_store_each(&row)) {
+        bool knew = false;
+        row.status = replay_knew(at, row.key, row.value, &knew);
+        if (row.status == MESHSYNC_OK && knew) {
+            uint64_t bits = msy_get_be64(row.value.data + 24);
+            int64_t delta = 0;
+            memcpy(&delta, &bits, sizeof delta);
+            msy_leaf_add_delta(&at->leaf, delta);
+            memcpy(key, row.key.data, sizeof key);
+            found = true;
+            row.status = MESHSYNC_E_END;
+        }
+    }
+    if (row.status != MESHSYNC_OK || !found) {
+        return row.status == MESHSYNC_OK ? MESHSYNC_E_END : row.status;
+    }
+    return msy_store_del(at->model, MSY_TABLE_PEERS, msy_bytes(key, sizeof key));
+}
+
+static meshsync_status replay_reset(struct msy_model *at, meshsync_bytes payload)
+{
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    msy_cursor_init(&cursor, payload);
+    (void)msy_mp_array(&cursor, &count);
+    at->leaf.has_counter = true;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        struct msy_leaf_reset reset;
+        uint32_t parts = 0;
+        (void)msy_mp_array(&cursor, &parts);
+        (void)msy_mp_bin_copy(&cursor, reset.actor.id, sizeof reset.actor.id);
+        (void)msy_mp_uint(&cursor, &reset.seq);
+        (void)msy_mp_uint(&cursor, &reset.plus);
+        (void)msy_mp_uint(&cursor, &reset.minus);
+        status = cursor.failed ? MESHSYNC_E_STORE_CORRUPT : msy_leaf_add_reset(&at->leaf, &reset);
+    }
+    return status;
+}
+
+static meshsync_status replay_delta(struct msy_model *at, meshsync_bytes payload)
+{
+    struct msy_cursor cursor;
+    struct msy_msgpack_head head;
+    int64_t delta = 0;
+    msy_cursor_init(&cursor, payload);
+    if (!msy_mp_read(&cursor, &head)) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    memcpy(&delta, &head.number, sizeof delta);
+    msy_leaf_add_delta(&at->leaf, delta);
+    return MESHSYNC_OK;
+}
+
+/* ---- Counters of which an undo took something back ---- */
+
+static meshsync_bytes replay_undone_key(uint8_t key[20], meshsync_bytes state)
+{
+    static const uint8_t seed[16] = "undone-counters!";
+    msy_put_be64(key, msy_hash_short(seed, state));
+    return msy_bytes(key, 8);
+}
+
+/* Does the change at hand have a reset at the path of one of its ops? *undone: an undo took
+ * something of the counter back, in this change or before. */
+static meshsync_status replay_look(struct msy_model *at, meshsync_bytes state,
+                                   const struct msy_op *op, bool *reset, bool *undone)
+{
+    static const uint8_t mark[1] = {1};
+    uint8_t key[20];
+    meshsync_bytes found;
+    *reset = false;
+    *undone = false;
+    if (at->version < 2) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_store_get(at->model, MSY_TABLE_PEERS, replay_undone_key(key, state), &found);
+    *undone = status == MESHSYNC_OK;
+    if (status == MESHSYNC_E_NOT_FOUND &&
+        msy_without_is_undo(op->kind, op->kills_count, op->payload)) {
+        status = msy_store_put(at->model, MSY_TABLE_PEERS, replay_undone_key(key, state),
+                               msy_bytes(mark, 1), MSY_PUT_ANY);
+        *undone = true;
+    }
+    for (uint32_t i = 0; i < at->change->ops_count && *undone && !*reset; i++) {
+        const struct msy_op *other = &at->change->ops[i];
+        *reset = other->kind == MSY_OP_RESET && other->collection == op->collection &&
+                 msy_bytes_equal(other->path, op->path);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Reads the counter anew from the path's history, with all of the change at hand. */
+static meshsync_status replay_counter(struct msy_model *at, meshsync_bytes state)
+{
+    struct msy_without without;
+    struct msy_leaf sums;
+    msy_leaf_init(&sums, at->alloc);
+    sums.last_lsn = at->lsn;
+    meshsync_status status = msy_without_init(&without, at->alloc, at->txn, at->space);
+    if (status == MESHSYNC_OK) {
+        status = msy_without_counter(&without, state, &sums);
+    }
+    at->leaf.resets_count = 0;
+    for (uint32_t i = 0; i < sums.resets_count && status == MESHSYNC_OK; i++) {
+        status = msy_leaf_add_reset(&at->leaf, &sums.resets[i]);
+    }
+    at->leaf.plus = sums.plus;
+    at->leaf.minus = sums.minus;
+    at->leaf.has_counter = sums.has_counter;
+    msy_without_fini(&without);
+    msy_leaf_fini(&sums);
+    return status;
+}
+
+/* ---- CLEAR: every leaf of this pass at and below the path ---- */
+
+static meshsync_status replay_clear_leaf(struct msy_model *at, meshsync_bytes key,
+                                         const struct msy_vector *vector, struct msy_past *past)
+{
+    meshsync_status status = replay_load(at, key);
+    for (uint32_t i = at->leaf.entries_count; i > 0 && status == MESHSYNC_OK; i--) {
+        const uint64_t lsn = at->leaf.entries[i - 1].lsn;
+        struct msy_tip tip;
+        bool covers = false;
+        if (lsn == at->lsn) {
+            continue;
+        }
+        status = replay_tip(at, lsn, &tip);
+        if (status == MESHSYNC_OK) {
+            status = msy_past_clears(past, vector, &tip, lsn, &covers);
+        }
+        if (status == MESHSYNC_OK && covers) {
+            msy_leaf_remove(&at->leaf, i - 1);
+        }
+    }
+    return status == MESHSYNC_OK ? replay_save(at, key) : status;
+}
+
+static meshsync_status replay_clear_vector(struct msy_model *at, meshsync_bytes payload,
+                                           struct msy_vector *vector)
+{
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    meshsync_status status = MESHSYNC_OK;
+    (void)at;
+    msy_cursor_init(&cursor, payload);
+    (void)msy_mp_array(&cursor, &count);
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        struct msy_tip tip;
+        uint32_t parts = 0;
+        memset(&tip, 0, sizeof tip);
+        (void)msy_mp_array(&cursor, &parts);
+        (void)msy_mp_bin_copy(&cursor, tip.actor.id, sizeof tip.actor.id);
+        (void)msy_mp_uint(&cursor, &tip.seq);
+        status = cursor.failed ? MESHSYNC_E_STORE_CORRUPT : msy_vector_raise(vector, &tip);
+    }
+    return status;
+}
+
+/* The first leaf of the model with the prefix, from a key on. E_END: there is none. */
+static meshsync_status replay_next(struct msy_model *at, meshsync_bytes prefix, meshsync_bytes from,
+                                   uint8_t found[MSY_KEY_BYTES_MAX], size_t *found_len)
+{
+    struct msy_store_each row = {
+        .txn = at->model, .table = MSY_TABLE_STATE, .prefix = prefix, .from = from};
+    *found_len = 0;
+    while (msy_store_each(&row)) {
+        memcpy(found, row.key.data, row.key.len);
+        *found_len = row.key.len;
+        row.status = MESHSYNC_E_END;
+    }
+    return row.status == MESHSYNC_OK && *found_len == 0 ? MESHSYNC_E_END : row.status;
+}
+
+static meshsync_status replay_clear(struct msy_model *at, meshsync_bytes prefix,
+                                    meshsync_bytes payload)
+{
+    uint8_t from[MSY_KEY_BYTES_MAX + 1];
+    size_t from_len = prefix.len;
+    struct msy_vector vector;
+    struct msy_past past = {.txn = at->txn,
+                            .space = at->space,
+                            .header = &at->change->header,
+                            .lsn = at->lsn,
+                            .scratch = at->header};
+    msy_vector_init(&vector, at->alloc);
+    msy_past_init(&past, at->alloc);
+    memcpy(from, prefix.data, prefix.len);
+    meshsync_status status = replay_clear_vector(at, payload, &vector);
+    while (status == MESHSYNC_OK) {
+        uint8_t found[MSY_KEY_BYTES_MAX];
+        size_t found_len = 0;
+        status = replay_next(at, prefix, msy_bytes(from, from_len), found, &found_len);
+        if (status == MESHSYNC_OK) {
+            status = replay_clear_leaf(at, msy_bytes(found, found_len), &vector, &past);
+            memcpy(from, found, found_len);
+            from[found_len] = 0;
+            from_len = found_len + 1;
+        }
+    }
+    msy_past_fini(&past);
+    msy_vector_fini(&vector);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* What an op does to the leaf at its path. */
+static meshsync_status replay_effect(struct msy_model *at, meshsync_bytes key,
+                                     const struct msy_op *op, uint32_t index,
+                                     const uint8_t *op_hash)
+{
+    meshsync_status status = MESHSYNC_OK;
+    if (op->kind == MSY_OP_ERASE || op->kind == MSY_OP_CLEAR) {
+        return MESHSYNC_OK;
+    }
+    if (op->kind != MSY_OP_ADD && op->kind != MSY_OP_RESET) {
+        return replay_entry(at, key, op, index, op_hash);
+    }
+    bool reset = false;
+    bool undone = false;
+    status = replay_look(at, key, op, &reset, &undone);
+    if (status == MESHSYNC_OK && undone && reset) {
+        status = replay_counter(at, key);
+    } else if (status == MESHSYNC_OK) {
+        status =
+            op->kind == MSY_OP_ADD ? replay_delta(at, op->payload) : replay_reset(at, op->payload);
+        while (status == MESHSYNC_OK && op->kind == MSY_OP_RESET) {
+            status = replay_tighten(at, key);
+        }
+        status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
+    if (status != MESHSYNC_OK || at->totals) {
+        return status;
+    }
+    return msy_model_count_dot(at, at->numbers[op->collection], &at->change->header.actor,
+                               at->change->header.seq, index, op_hash);
+}
+
+static meshsync_status replay_op(struct msy_model *at, meshsync_bytes key, const struct msy_op *op,
+                                 uint32_t index, const uint8_t *op_hash)
+{
+    meshsync_status status = replay_load(at, key);
+    for (uint32_t k = 0; k < op->kills_count && status == MESHSYNC_OK; k++) {
+        status = replay_kill(at, key, &at->change->kills[op->kills_first + k]);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    at->leaf.last_lsn = at->lsn;
+    status = replay_effect(at, key, op, index, op_hash);
+    return status == MESHSYNC_OK ? replay_save(at, key) : status;
+}
+
+/* An op that does not count leaves only its place in the path's history. */
+static meshsync_status replay_hole(struct msy_model *at, meshsync_bytes key,
+                                   const struct msy_op *op, uint32_t index)
+{
+    meshsync_status status = replay_load(at, key);
+    at->leaf.last_lsn = at->lsn;
+    bool reset = false;
+    bool undone = false;
+    if (status == MESHSYNC_OK && op->kind == MSY_OP_ADD) {
+        status = replay_look(at, key, op, &reset, &undone);
+    }
+    if (status == MESHSYNC_OK && op->kind == MSY_OP_ADD && !undone) {
+        status = replay_loose(at, key, op, index);
+        while (status == MESHSYNC_OK && !msy_store_forked(at->txn)) {
+            status = replay_tighten(at, key);
+        }
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? replay_save(at, key) : status;
+}
+
+/* The i-th op that was parsed, whose index in its change is given. */
+meshsync_status msy_model_op(struct msy_model *at, uint32_t i, uint32_t index)
+{
+    const struct msy_op *op = &at->change->ops[i];
+    const uint8_t *op_hash = at->hashes.data + (size_t)i * MSY_CHANGE_HASH_BYTES;
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    if (op->form == MSY_OP_GONE) {
+        return MESHSYNC_OK;
+    }
+    meshsync_bytes key = msy_key_state(bytes, at->space, at->numbers[op->collection], op->path);
+    const bool counts =
+        at->counts || msy_control_always(at->change->collections[op->collection], op->path);
+    if (msy_model_has(at, key)) {
+        meshsync_status status =
+            counts ? replay_op(at, key, op, index, op_hash) : replay_hole(at, key, op, index);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    return op->kind == MSY_OP_CLEAR && counts ? replay_clear(at, key, op->payload) : MESHSYNC_OK;
+}

@@ -1,0 +1,632 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The checks of the log itself: hashes, signatures, chains, causes, indexes. */
+#include "verify/verify.h"
+
+#include "base/error.h"
+#include "log/log.h"
+#include "secure/crypto.h"
+#include "verify/compacted.h"
+#include "verify/compare.h"
+
+struct verify_log {
+    struct msy_alloc *alloc;
+    struct msy_store_txn *txn;
+    uint32_t space;
+    uint8_t space_id[MESHSYNC_SPACE_ID_BYTES];
+    meshsync_verify_report *report;
+    enum msy_verify_mode mode;
+    const struct msy_trail *trail;  /* Lent; may be NULL. */
+    struct msy_verify_watch *watch; /* Lent; may be NULL. */
+    struct msy_verified *verified;  /* Lent; may be NULL. */
+    bool unsigned_too;              /* Signatures are not looked at. */
+    struct msy_change *change;
+    struct msy_buf hashes;
+    struct msy_buf message;
+    struct msy_vector tips;
+    struct msy_vector heads;
+    struct msy_vector maybe; /* Heads, unless a forgotten change had built on them. */
+};
+
+/* What a damaged store says of itself is a finding; anything else ends the check. */
+static meshsync_status verify_finding(meshsync_status status)
+{
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
+                                                                                : status;
+}
+
+static meshsync_status verify_signature(struct verify_log *at, meshsync_bytes header_bytes,
+                                        const uint8_t *signature, const uint8_t device[32],
+                                        bool *good)
+{
+    if (at->unsigned_too) {
+        *good = true;
+        return MESHSYNC_OK;
+    }
+    msy_buf_reset(&at->message);
+    at->report->signatures += 1;
+    meshsync_status status = msy_change_signed_bytes(header_bytes, &at->message);
+    *good = status == MESHSYNC_OK &&
+            msy_verify_once(at->verified, signature, msy_buf_bytes(&at->message), device);
+    return status;
+}
+
+/* A change whose own signature fails is authentic when a chained successor's verifies. The changes
+ * that prove another one are not forgotten. */
+static meshsync_status verify_successors(struct verify_log *at, struct msy_tip tip,
+                                         const uint8_t device[32], bool *good)
+{
+    struct msy_change_header *header = &at->change->header;
+    struct msy_actor path;
+    meshsync_status status = msy_history_path(at->txn, at->space, &tip, &path);
+    *good = false;
+    while (status == MESHSYNC_OK && !*good) {
+        uint64_t lsn = 0;
+        struct msy_record record;
+        meshsync_bytes header_bytes;
+        meshsync_bytes body;
+        const uint8_t *signature = NULL;
+        status = msy_history_indexed(at->txn, at->space, &path, tip.seq + 1, NULL, &lsn);
+        if (status == MESHSYNC_OK) {
+            status = msy_history_record(at->txn, lsn, &record);
+        }
+        if (status != MESHSYNC_OK ||
+            msy_change_parse_header(record.change, header, &header_bytes, &signature, &body) !=
+                MESHSYNC_OK ||
+            memcmp(header->prev, tip.hash, sizeof header->prev) != 0) {
+            break;
+        }
+        status = verify_signature(at, header_bytes, signature, device, good);
+        tip.seq += 1;
+        memcpy(tip.hash, record.hash, sizeof tip.hash);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Is a cause here, before lsn, with the hash that was named? */
+static meshsync_status verify_cause(struct verify_log *at, const struct msy_tip *cause,
+                                    size_t hash_len, uint64_t before_lsn, bool *good)
+{
+    uint64_t lsn = 0;
+    struct msy_record record;
+    meshsync_status status =
+        msy_history_find(at->txn, at->space, &cause->actor, cause->seq, cause->hash, &lsn);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_record(at->txn, lsn, &record);
+    }
+    *good = status == MESHSYNC_OK && lsn < before_lsn &&
+            memcmp(record.hash, cause->hash, hash_len) == 0;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_status verify_causes(struct verify_log *at, uint64_t lsn, bool *good)
+{
+    const struct msy_change_header *header = &at->change->header;
+    struct msy_tip before = header->predecessor;
+    meshsync_status status = MESHSYNC_OK;
+    *good = true;
+    if (header->seq > 1) {
+        before.actor = header->actor;
+        before.seq = header->seq - 1;
+        memcpy(before.hash, header->prev, sizeof before.hash);
+    }
+    if (header->seq > 1 || header->has_predecessor) {
+        status = verify_cause(at, &before, MSY_CHANGE_HASH_BYTES, lsn, good);
+    }
+    for (uint32_t i = 0; i < header->heads_count && *good && status == MESHSYNC_OK; i++) {
+        status = verify_cause(at, &header->heads[i], MSY_HEAD_HASH_BYTES, lsn, good);
+    }
+    return status;
+}
+
+/* Sets of changes by the first bytes of their hashes: so nothing is taken from the names that the
+ * store gives to the fork lines of those who forked. */
+static struct msy_actor verify_mark(const uint8_t hash[MSY_HEAD_HASH_BYTES])
+{
+    struct msy_actor mark;
+    memcpy(mark.id, hash, sizeof mark.id);
+    return mark;
+}
+
+static void verify_builds_on(struct verify_log *at, const uint8_t hash[MSY_HEAD_HASH_BYTES])
+{
+    const struct msy_actor mark = verify_mark(hash);
+    msy_vector_drop(&at->heads, &mark);
+    msy_vector_drop(&at->maybe, &mark);
+}
+
+/* A change that follows another one: hash of that, or NULL. */
+static meshsync_status verify_follows(struct verify_log *at, const struct msy_tip *tip,
+                                      const uint8_t *before)
+{
+    struct msy_tip marked = *tip;
+    if (before != NULL) {
+        const struct msy_actor mark = verify_mark(before);
+        msy_vector_drop(&at->tips, &mark);
+        verify_builds_on(at, before);
+    }
+    marked.actor = verify_mark(tip->hash);
+    meshsync_status status = msy_vector_raise(&at->tips, &marked);
+    return status == MESHSYNC_OK ? msy_vector_raise(&at->heads, &marked) : status;
+}
+
+/* The vector and the heads as they follow from the changes alone. */
+static meshsync_status verify_follow(struct verify_log *at, const struct msy_tip *tip)
+{
+    const struct msy_change_header *header = &at->change->header;
+    const uint8_t *before = header->seq > 1           ? header->prev
+                            : header->has_predecessor ? header->predecessor.hash
+                                                      : NULL;
+    for (uint32_t i = 0; i < header->heads_count; i++) {
+        verify_builds_on(at, header->heads[i].hash);
+    }
+    return verify_follows(at, tip, before);
+}
+
+/*
+ * Where actors forked: is this change's chain the one that it must have? That of the change before
+ * it, or a fork line that it begins itself; and nobody else has its number there.
+ */
+static meshsync_status verify_chain(struct verify_log *at, const struct msy_tip *tip, uint64_t lsn,
+                                    bool *good)
+{
+    const struct msy_change_header *header = &at->change->header;
+    struct msy_tip named = *tip;
+    struct msy_tip before = {.actor = tip->actor, .seq = tip->seq - 1};
+    struct msy_fork_line fork_line;
+    struct msy_actor expected = tip->actor;
+    uint64_t found = 0;
+    if (!msy_store_forked(at->txn)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_history_name(at->txn, at->space, &named);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_find(at->txn, at->space, &named.actor, tip->seq, NULL, &found);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_history_fork_line(at->txn, at->space, &named.actor, &fork_line);
+    }
+    if (status == MESHSYNC_OK && fork_line.seq == tip->seq) {
+        msy_change_fork_line_id(&msy_hasher_default, tip, &expected);
+    } else if ((status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) && tip->seq > 1) {
+        memcpy(before.hash, header->prev, sizeof before.hash);
+        status = msy_history_name(at->txn, at->space, &before);
+        expected = before.actor;
+    }
+    *good = *good && found == lsn && msy_actor_equal(&expected, &named.actor);
+    return verify_finding(status);
+}
+
+static meshsync_status verify_authentic(struct verify_log *at, const struct msy_tip *tip,
+                                        bool *good)
+{
+    struct msy_epoch epoch;
+    struct msy_actor actor;
+    meshsync_status status = msy_history_epoch(at->txn, at->space, &tip->actor, &epoch);
+    if (status != MESHSYNC_OK) {
+        *good = false;
+        return verify_finding(status);
+    }
+    if (at->change->header.seq == 1) {
+        msy_change_actor_id(&msy_hasher_default, &at->change->header, &actor);
+        if (!msy_actor_equal(&actor, &tip->actor)) {
+            *good = false;
+            return MESHSYNC_OK;
+        }
+    }
+    status =
+        verify_signature(at, at->change->header_bytes, at->change->signature, epoch.device, good);
+    return status != MESHSYNC_OK || *good ? status
+                                          : verify_successors(at, *tip, epoch.device, good);
+}
+
+/* Is the parsed change of the space, and the one that its record names? tip: its name. */
+static meshsync_status verify_content(struct verify_log *at, const struct msy_record *record,
+                                      struct msy_tip *tip, bool *same)
+{
+    uint8_t root[MSY_CHANGE_HASH_BYTES];
+    const struct msy_change *change = at->change;
+    memset(tip, 0, sizeof *tip);
+    tip->actor = change->header.actor;
+    tip->seq = change->header.seq;
+    msy_change_hash(&msy_hasher_default, change->header_bytes, change->signature, tip->hash);
+    msy_buf_reset(&at->hashes);
+    meshsync_status status =
+        msy_buf_reserve(&at->hashes, (size_t)change->ops_count * MSY_CHANGE_HASH_BYTES);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_change_op_hashes(&msy_hasher_default, change, at->hashes.data, root);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *same = memcmp(tip->hash, record->hash, sizeof tip->hash) == 0 &&
+            memcmp(root, change->header.root, sizeof root) == 0 &&
+            memcmp(at->space_id, change->header.space, sizeof at->space_id) == 0;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status verify_record(struct verify_log *at, uint64_t lsn,
+                                     const struct msy_record *record, bool *good)
+{
+    struct msy_tip tip;
+    uint64_t indexed = 0;
+    bool same = false;
+    *good = false;
+    meshsync_status status = msy_change_parse(at->change, record->change, NULL);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK;
+    }
+    status = verify_content(at, record, &tip, &same);
+    if (status != MESHSYNC_OK || !same) {
+        return status;
+    }
+    at->report->ops += at->change->ops_count;
+    status = verify_causes(at, lsn, good);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (*good) {
+        status = verify_chain(at, &tip, lsn, good);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    status = verify_follow(at, &tip);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_history_find(at->txn, at->space, &tip.actor, tip.seq, tip.hash, &indexed);
+    at->report->damaged_indexes += status != MESHSYNC_OK || indexed != lsn ? 1 : 0;
+    status = verify_finding(status);
+    /* Last: it may parse other headers over this one. */
+    return status == MESHSYNC_OK && *good ? verify_authentic(at, &tip, good) : status;
+}
+
+static bool verify_has(const struct msy_vector *marked, const struct msy_tip *tip)
+{
+    const struct msy_actor mark = verify_mark(tip->hash);
+    const struct msy_tip *other = msy_vector_get(marked, &mark);
+    return other != NULL && other->seq == tip->seq &&
+           memcmp(other->hash, tip->hash, sizeof other->hash) == 0;
+}
+
+/* How many of the stored tips are not what follows from the changes, or not under their name. Those
+ * of `maybe` may be there or not; NULL: there are none. */
+static meshsync_status verify_vector_differs(struct verify_log *at, const struct msy_vector *stored,
+                                             const struct msy_vector *follows,
+                                             const struct msy_vector *maybe)
+{
+    meshsync_status status = MESHSYNC_OK;
+    uint32_t missing = follows->count;
+    uint32_t wrong = 0;
+    for (uint32_t i = 0; i < stored->count && status == MESHSYNC_OK; i++) {
+        const struct msy_tip *tip = &stored->tips[i];
+        uint64_t lsn = 0;
+        status = msy_history_indexed(at->txn, at->space, &tip->actor, tip->seq, tip->hash, &lsn);
+        if (status == MESHSYNC_OK && verify_has(follows, tip)) {
+            missing -= 1;
+        } else if (status != MESHSYNC_OK || maybe == NULL || !verify_has(maybe, tip)) {
+            wrong += 1;
+        }
+        status = verify_finding(status);
+    }
+    at->report->damaged_indexes += missing > wrong ? missing : wrong;
+    return status;
+}
+
+/* ---- Changes of which only the name is left ---- */
+
+/* Hash of the change before a name in its chain, which must be here. */
+static meshsync_status verify_before(struct verify_log *at, uint64_t lsn, const struct msy_tip *tip,
+                                     uint8_t hash[MSY_CHANGE_HASH_BYTES], bool *good)
+{
+    struct msy_tip named = *tip;
+    struct msy_fork_line fork_line;
+    struct msy_record record;
+    struct msy_actor path;
+    uint64_t before = 0;
+    *good = false;
+    meshsync_status status = msy_history_path(at->txn, at->space, tip, &path);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_name(at->txn, at->space, &named);
+    }
+    if (status != MESHSYNC_OK) {
+        return verify_finding(status);
+    }
+    status = msy_history_fork_line(at->txn, at->space, &named.actor, &fork_line);
+    if (status == MESHSYNC_OK && fork_line.seq == tip->seq) {
+        memcpy(hash, fork_line.before, sizeof fork_line.before);
+        *good = true;
+        return MESHSYNC_OK;
+    }
+    status = msy_history_indexed(at->txn, at->space, &path, tip->seq - 1, NULL, &before);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_record(at->txn, before, &record);
+    }
+    if (status == MESHSYNC_OK) {
+        memcpy(hash, record.hash, MSY_CHANGE_HASH_BYTES);
+        *good = before < lsn;
+    }
+    return status == MESHSYNC_E_STORE_CORRUPT ? status : verify_finding(status);
+}
+
+/* What can still be known: its place in its chain, and that it was first seen here. Which heads it
+ * had built on cannot. */
+static meshsync_status verify_name(struct verify_log *at, uint64_t lsn,
+                                   const struct msy_record *record, bool *good)
+{
+    uint8_t before[MSY_CHANGE_HASH_BYTES];
+    struct msy_epoch epoch;
+    struct msy_tip tip;
+    uint64_t indexed = 0;
+    *good = false;
+    msy_record_name(record, &tip);
+    if (tip.seq < 2 || tip.seq > MSY_SEQ_MAX) { /* First changes say whose actor it is. */
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_history_find(at->txn, at->space, &tip.actor, tip.seq, tip.hash, &indexed);
+    at->report->damaged_indexes += status != MESHSYNC_OK || indexed != lsn ? 1 : 0;
+    if (status == MESHSYNC_OK) {
+        status = verify_before(at, lsn, &tip, before, good);
+    }
+    if (status == MESHSYNC_OK && *good) {
+        status = msy_history_epoch(at->txn, at->space, &tip.actor, &epoch);
+    }
+    if (status != MESHSYNC_OK || !*good) {
+        *good = false;
+        return status == MESHSYNC_E_STORE_CORRUPT ? status : verify_finding(status);
+    }
+    for (uint32_t i = 0; i < at->heads.count && status == MESHSYNC_OK; i++) {
+        status = msy_vector_raise(&at->maybe, &at->heads.tips[i]);
+    }
+    msy_vector_reset(&at->heads);
+    return status == MESHSYNC_OK ? verify_follows(at, &tip, before) : status;
+}
+
+/* The next epoch names the last change of this device: it must be here. Later ones may be too: a
+ * restored backup gets what it wrote since from its peers. */
+static meshsync_status verify_own(struct verify_log *at)
+{
+    uint8_t key[5];
+    meshsync_bytes value;
+    struct msy_tip own;
+    bool good = false;
+    meshsync_status status = msy_store_get(
+        at->txn, MSY_TABLE_SPACES, msy_key_space(key, at->space, MSY_SPACE_ROW_OWN), &value);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    if (value.len == 64) {
+        memcpy(own.actor.id, value.data, sizeof own.actor.id);
+        own.seq = msy_get_be64(value.data + 16);
+        memcpy(own.hash, value.data + 24, sizeof own.hash);
+        status = verify_cause(at, &own, MSY_CHANGE_HASH_BYTES, UINT64_MAX, &good);
+    }
+    at->report->damaged_indexes += good ? 0 : 1;
+    return verify_finding(status);
+}
+
+/* Are the stored vector and heads those that follow from the changes? stored: memory for them. */
+static meshsync_status verify_vectors(struct verify_log *at, struct msy_vector *stored)
+{
+    meshsync_status status = msy_history_tips(at->txn, MSY_TABLE_CLOCK, at->space, stored);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = verify_vector_differs(at, stored, &at->tips, NULL);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_history_tips(at->txn, MSY_TABLE_HEADS, at->space, stored);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return verify_vector_differs(at, stored, &at->heads, &at->maybe);
+}
+
+static meshsync_status verify_tables(struct verify_log *at)
+{
+    struct msy_vector stored;
+    uint8_t key[5];
+    meshsync_bytes value;
+    msy_vector_init(&stored, at->alloc);
+    meshsync_status status = verify_vectors(at, &stored);
+    msy_vector_fini(&stored);
+    at->report->damaged_indexes += status == MESHSYNC_E_STORE_CORRUPT ? 1 : 0;
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT) {
+        return status;
+    }
+    status = msy_store_get(at->txn, MSY_TABLE_SPACES,
+                           msy_key_space(key, at->space, MSY_SPACE_ROW_CHANGES), &value);
+    if (status != MESHSYNC_OK && verify_finding(status) != MESHSYNC_OK) {
+        return status;
+    }
+    /* A space without changes need not have the row. */
+    uint64_t counted = status == MESHSYNC_OK && value.len == 8 ? msy_get_be64(value.data) : 0;
+    at->report->damaged_indexes += counted != at->report->changes ? 1 : 0;
+    return verify_own(at);
+}
+
+static void verify_damaged(struct verify_log *at, uint64_t lsn)
+{
+    meshsync_verify_report *report = at->report;
+    report->damaged_changes += 1;
+    report->first_damaged_lsn = report->first_damaged_lsn == 0 ? lsn : report->first_damaged_lsn;
+}
+
+static meshsync_status verify_log(struct verify_log *at)
+{
+    uint64_t lsn = msy_trail_from(at->trail, at->space, 1);
+    uint64_t last = 0;
+    /* Where pages of the log are damaged every look at them fails: that must end, too. */
+    meshsync_status status = msy_history_last_lsn(at->txn, &last);
+    while (status == MESHSYNC_OK && lsn <= last) {
+        struct msy_record record;
+        bool good = false;
+        status = msy_history_record_from(at->txn, &lsn, &record);
+        if (status == MESHSYNC_E_STORE_CORRUPT) {
+            verify_damaged(at, lsn);
+            status = MESHSYNC_OK;
+        } else if (status == MESHSYNC_OK && record.space == at->space) {
+            at->report->changes += 1;
+            status = msy_record_forgotten(&record) ? verify_name(at, lsn, &record, &good)
+                                                   : verify_record(at, lsn, &record, &good);
+            if (status == MESHSYNC_E_STORE_CORRUPT) {
+                /* What it builds on is damaged, and comes before it: that was counted. */
+                good = at->report->damaged_changes + at->report->damaged_indexes > 0;
+                status = MESHSYNC_OK;
+            }
+            if (status == MESHSYNC_OK && !good) {
+                verify_damaged(at, lsn);
+            }
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_verify_tell(at->watch, 0, MSY_VERIFY_LOG_PERMILLE, lsn, last);
+        }
+        lsn = msy_trail_from(at->trail, at->space, lsn + 1);
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? verify_tables(at) : status;
+}
+
+static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *txn, uint32_t space,
+                                  meshsync_error *error)
+{
+    struct msy_space_row_descriptor row;
+    uint32_t number = space - 1;
+    uint64_t notes = 0;
+    at->change = (struct msy_change *)msy_new(at->alloc, sizeof *at->change);
+    if (at->change == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for verifying");
+    }
+    msy_change_init(at->change, at->alloc);
+    meshsync_status status = msy_history_next_space(txn, &number, &row);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+        return msy_fail(error, status, "the list of spaces cannot be read");
+    }
+    if (status == MESHSYNC_E_END || number != space) {
+        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no such space");
+    }
+    memcpy(at->space_id, row.id, sizeof at->space_id);
+    status = verify_log(at);
+    if (status == MESHSYNC_OK) {
+        status = msy_spent_check(txn, space, at->change, &notes);
+    }
+    at->report->damaged_indexes += notes;
+    /* Only a log that is whole says what the state should be. */
+    enum msy_verify_mode mode =
+        at->report->damaged_changes + at->report->damaged_indexes == 0 ? at->mode : MSY_VERIFY_LOOK;
+    const struct msy_verify_job job = {.alloc = at->alloc,
+                                       .txn = txn,
+                                       .space = space,
+                                       .mode = mode,
+                                       .trail = at->trail,
+                                       .watch = at->watch,
+                                       .report = at->report};
+    if (status == MESHSYNC_OK && notes == 0) { /* Without them a replay shows what is dead. */
+        status = msy_verify_state(&job);
+        /* What stops the replay of a damaged log was counted before. */
+        status = at->report->damaged_changes > 0 ? verify_finding(status) : status;
+    }
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "verifying could not be finished");
+    }
+    uint64_t damaged =
+        at->report->damaged_changes + at->report->damaged_leaves + at->report->damaged_indexes;
+    return damaged == 0 ? MESHSYNC_OK
+                        : msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
+                                   "damage: %llu changes, %llu leaves, %llu index entries",
+                                   (unsigned long long)at->report->damaged_changes,
+                                   (unsigned long long)at->report->damaged_leaves,
+                                   (unsigned long long)at->report->damaged_indexes);
+}
+
+static meshsync_status verify_space(struct verify_log *at, meshsync_error *error)
+{
+    size_t size = at->report->size;
+    memset(at->report, 0, sizeof *at->report);
+    at->report->size = size;
+    msy_buf_init(&at->hashes, at->alloc, (size_t)MSY_CHANGE_OPS_MAX * MSY_CHANGE_HASH_BYTES);
+    msy_buf_init(&at->message, at->alloc, 32768);
+    msy_vector_init(&at->tips, at->alloc);
+    msy_vector_init(&at->heads, at->alloc);
+    msy_vector_init(&at->maybe, at->alloc);
+    meshsync_status status = verify_run(at, at->txn, at->space, error);
+    if (at->change != NULL) {
+        msy_change_fini(at->change);
+        msy_free(at->alloc, at->change, sizeof *at->change);
+    }
+    msy_buf_fini(&at->hashes);
+    msy_buf_fini(&at->message);
+    msy_vector_fini(&at->tips);
+    msy_vector_fini(&at->heads);
+    msy_vector_fini(&at->maybe);
+    return status;
+}
+
+meshsync_status msy_verify_space(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
+                                 meshsync_verify_report *report, meshsync_error *error)
+{
+    return msy_verify_space_once(alloc, txn, space, NULL, report, error);
+}
+
+meshsync_status msy_verify_watched(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                   uint32_t space, struct msy_verify_watch *watch,
+                                   meshsync_verify_report *report, meshsync_error *error)
+{
+    struct verify_log at = {
+        .alloc = alloc, .txn = txn, .space = space, .report = report, .watch = watch};
+    return verify_space(&at, error);
+}
+
+meshsync_status msy_verify_space_once(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                      uint32_t space, struct msy_verified *verified,
+                                      meshsync_verify_report *report, meshsync_error *error)
+{
+    struct verify_log at = {
+        .alloc = alloc, .txn = txn, .space = space, .report = report, .verified = verified};
+    return verify_space(&at, error);
+}
+
+static meshsync_status verify_all(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                  const struct msy_trail *trail, uint64_t *mended,
+                                  meshsync_error *error)
+{
+    struct msy_space_row_descriptor row;
+    uint32_t number = 0;
+    meshsync_status status = msy_history_next_space(txn, &number, &row);
+    while (status == MESHSYNC_OK) {
+        meshsync_verify_report report = {.size = sizeof report};
+        struct verify_log at = {.alloc = alloc,
+                                .txn = txn,
+                                .space = number,
+                                .report = &report,
+                                .mode = MSY_VERIFY_MEND,
+                                .trail = trail,
+                                .unsigned_too = true};
+        status = verify_space(&at, error);
+        if (status == MESHSYNC_E_STORE_CORRUPT &&
+            report.damaged_changes + report.damaged_indexes == 0) {
+            *mended += report.damaged_leaves;
+            status = MESHSYNC_OK;
+        }
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        status = msy_history_next_space(txn, &number, &row);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK
+                                    : msy_fail(error, status, "the list of spaces cannot be read");
+}
+
+meshsync_status msy_verify_opening(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                   uint64_t *mended, meshsync_error *error)
+{
+    struct msy_trail trail = {.count = 0};
+    *mended = 0;
+    meshsync_status status = msy_trail_read(&trail, alloc, txn);
+    status = status == MESHSYNC_OK ? verify_all(alloc, txn, &trail, mended, error)
+                                   : msy_fail(error, status, "the log cannot be read");
+    msy_trail_fini(&trail, alloc);
+    return status;
+}
