@@ -16,126 +16,140 @@
     (CLI_BIT(CLI_OPT_CONTEXT) | CLI_BIT(CLI_OPT_IF_ABSENT) | CLI_BIT(CLI_OPT_IF_CONTEXT))
 
 static const char value_details[] =
-    "A value is text where it is valid UTF-8, otherwise bytes; with --json-value a JSON number is\n"
-    "an integer or float, true, false and null are themselves, a JSON string is text, and an\n"
-    "array or object is kept as JSON. --file takes the bytes of a file ('-': standard input).\n";
+    "VALUE is stored as text if it is valid UTF-8, otherwise as bytes. With\n"
+    "--json-value, a JSON number is stored as an integer or float, a string as text,\n"
+    "true and false as booleans, null as nil, and an array or object as JSON. --file\n"
+    "reads the value from a file ('-' for standard input).\n";
 
 static const char txn_details[] =
-    "Each line of standard input is an object\n"
+    "Each line of standard input is a JSON object:\n"
     "  {\"op\":\"put|del|incr|add|remove|mset|mdel\",\"collection\":C,\"key\":K,\n"
     "   \"field\":[PART,...],\"value\":V,\"delta\":N,\"due_ms\":UNIX_MS}\n"
-    "All lines become visible at once, here and at every other node, or none of them does.\n";
+    "The transaction is atomic: every node applies either all lines or none.\n";
 
 static const char import_details[] =
-    "jsonl: one object per line, as export writes it, or with --key any object: the value of its\n"
-    "member FIELD is the key. json: an array of objects, an object that holds one list, or one\n"
-    "object of keys and values. csv: a table with a line that names the columns. FILE '-' is\n"
-    "standard input. Byte order marks, UTF-16 and the separator are recognised; what can mean two\n"
-    "things is refused with the option that says which. Rows are committed in transactions of\n"
-    "1,000; after an error the rows before it are there.\n";
+    "FILE is a file, or '-' for standard input, in one of these formats:\n"
+    "    jsonl  one object per line, as written by 'export'; with --key, any object,\n"
+    "           whose member FIELD becomes the key\n"
+    "    json   an array of objects, an object that contains one such array, or a\n"
+    "           single object of keys and values\n"
+    "    csv    a table with a header line\n"
+    "Byte order marks, UTF-16 and the CSV separator are detected automatically.\n"
+    "Ambiguous input is rejected, and the error names the option that resolves it.\n"
+    "Rows are committed in transactions of 1,000; after an error, the rows that were\n"
+    "already committed are kept.\n";
 
 static const char watch_details[] =
-    "One JSON line per op, from now on; --from CURSOR goes on after the line that had this "
-    "cursor,\n"
-    "--from start begins with the first op. Ends by itself only with --limit or --timeout.\n";
+    "Prints one JSON line per operation, starting with the next one that is applied.\n"
+    "--from CURSOR resumes after the line with that cursor, and --from start begins\n"
+    "with the first operation. Runs until it is interrupted, unless --limit or\n"
+    "--timeout is given.\n";
 
 static const char run_details[] =
-    "Port 0 lets the system choose. Without --listen this node dials others but nobody can dial\n"
-    "it. --lan finds nodes of the same spaces on the local network, by multicast; others cannot "
-    "read\n"
-    "which spaces are told. --map-ports makes it known to peers where a router lets them in.\n"
-    "SIGTERM and SIGINT finish what is being written and stop. -v logs one\n"
-    "line per event on standard error.\n";
+    "Without --listen, the node connects to its peers but accepts no connections.\n"
+    "Port 0 lets the system choose a port. --lan uses multicast to discover nodes on\n"
+    "the local network that share a space with this one; outsiders cannot read which\n"
+    "spaces are announced. --map-ports sets up port forwarding on the router and\n"
+    "advertises the external address to peers. On SIGTERM or SIGINT, the node\n"
+    "finishes the writes in progress and exits. -v logs one line per event to\n"
+    "standard error.\n";
 
-static const char sync_details[] = "With each peer in turn, until both have the same or the budget "
-                                   "is spent; the next time goes on\n"
-                                   "there. Where no node runs this process is it for so long, and "
-                                   "dials the peers that it knows.\n";
+static const char sync_details[] =
+    "Syncs with each peer in turn, until both sides have the same changes or the\n"
+    "budget is used up. The next sync resumes where this one stopped. If no node is\n"
+    "running, the command starts one temporarily and connects to the known peers.\n";
 
 #define FILE_OUT_DETAILS                                                                           \
-    "FILE is a new file, a pipe, or '-' for standard output; the report then goes to standard\n"   \
-    "error.\n"
+    "FILE is a new file, a pipe, or '-' for standard output. With '-', the report\n"               \
+    "goes to standard error.\n"
 
 static const char file_out_details[] = FILE_OUT_DETAILS;
 static const char file_in_details[] = "FILE is a file, a pipe, or '-' for standard input.\n";
 
 static const char bundle_details[] = FILE_OUT_DETAILS
-    "Without --since everything is written. --since names a bundle that the other node made (with\n"
-    "'bundle request' or 'bundle create'), or for a one-way link the last one sent. A bundle is\n"
-    "not encrypted.\n";
+    "By default, the bundle contains all changes. To omit those that the receiver\n"
+    "already has, pass --since with a bundle that the receiver created ('bundle\n"
+    "request' or 'bundle create') or, on a one-way link, the last bundle that you\n"
+    "sent. Bundles are not encrypted.\n";
 
 static const char repair_details[] =
-    "A store that opens and verifies is left alone. Any other becomes data.mdb.damaged-N; nothing\n"
-    "is deleted, and the node keeps its key and id. Then join each space again with a ticket from\n"
-    "a peer ('space join'): what the peers have comes back, what this node wrote included. Where "
-    "a\n"
-    "backup is newer than what the peers have, restore that instead.\n";
+    "A store that opens and passes verification is not changed. A damaged store is\n"
+    "renamed to data.mdb.damaged-N. Nothing is deleted, and the node keeps its key\n"
+    "and ID. Afterwards, rejoin each space with a ticket from a peer ('space join')\n"
+    "to recover all data that the peers have, including this node's own writes. If\n"
+    "you have a backup that is newer than the peers' data, restore it instead.\n";
 
 static const char create_details[] =
-    "This device becomes the administrator: it decides who may read, write and invite, and can\n"
-    "remove devices. The recovery key is printed once: write it down.\n"
-    "With --version 1 there are no administrators, and nodes of release 0.1 can take part.\n"
-    "With --version 2 the space is strict: only administrators change policies and erase, and it\n"
-    "keeps all history for good, unless you add --compactable now. docs/guides/access.md compares "
-    "them.\n";
+    "This device becomes the administrator of the space: it controls who may read,\n"
+    "write and invite, and can revoke devices. The recovery key is printed only once,\n"
+    "so write it down.\n"
+    "--version 1 creates a space without administrators, which nodes of release 0.1\n"
+    "can join.\n"
+    "--version 2 creates a strict space: only administrators can change policies and\n"
+    "erase data, and all history is kept forever unless you also pass --compactable.\n"
+    "See docs/guides/access.md for a comparison.\n";
 
 static const char upgrade_details[] =
-    "The founder does this, and becomes the administrator. Data, members and their rights stay.\n"
-    "There is no way back, and no recovery key. Nodes whose meshnode has no 'space upgrade' get\n"
-    "no more data until they are updated. docs/guides/access.md says more.\n";
+    "Only the founder can upgrade a space, and becomes its administrator. Data,\n"
+    "members and permissions are preserved. The upgrade cannot be reversed and does\n"
+    "not create a recovery key. Nodes whose meshnode lacks the 'space upgrade'\n"
+    "command receive no more data until they are updated. See docs/guides/access.md.\n";
 
 static const char compact_details[] =
-    "Disk space is used again for new data. What lives stays, and so does what tags show. Earlier\n"
-    "versions cannot be read any more at this node, but for those of the last SPAN. What peers\n"
-    "lack that were here within 14 days stays, too. docs/guides/compaction.md says more.\n";
+    "The freed space is reused for new data. Current values and tagged versions are\n"
+    "kept, as are changes still needed by peers seen in the last 14 days. Other\n"
+    "earlier versions can no longer be read on this node, except those within the\n"
+    "--keep period. See docs/guides/compaction.md.\n";
 
 static const char erase_details[] =
-    "The keys are deleted, and their values leave histories, earlier versions and tags. No undo\n"
-    "brings them back. Keys themselves stay in the history. With SPACE alone it tells whether an\n"
-    "erasure still waits for an administrator: exit code 1. docs/guides/erasure.md says more.\n";
+    "Deletes the keys and removes their values from the history, earlier versions and\n"
+    "tags. This cannot be undone. The keys themselves remain in the history. With\n"
+    "only SPACE, the command checks whether an erasure is still waiting for an\n"
+    "administrator's confirmation, and exits with 1 if so. See\n"
+    "docs/guides/erasure.md.\n";
 
 static const char invite_details[] =
-    "Without options a ticket lets in any number of devices, for ever. --role, --uses, --mine and\n"
-    "--withdraw need a space of version 2.\n";
+    "By default, a ticket admits any number of devices and never expires. --role,\n"
+    "--uses, --mine and --withdraw require a version 2 space.\n";
 
 static const char decide_details[] =
-    "For administrators of a space of version 2. WHO is the id of a device, or its beginning\n"
-    "('access SPACE' lists them).\n";
+    "Requires an administrator of a version 2 space. Specify a device by its ID or a\n"
+    "unique prefix of it ('access SPACE' lists the devices).\n";
 
 static const char recover_details[] =
-    "The key is read from standard input, so that it stands in no list of commands. OLD is the\n"
-    "device to remove, such as a founder that is lost.\n";
+    "Reads the recovery key from standard input, which keeps it out of the shell\n"
+    "history and the process list. OLD is a device to revoke, such as a lost founder.\n";
 
 static const char access_details[] =
-    "WHO is the id of a device, or its beginning ('access SPACE' lists them). Exit code 1: it may\n"
-    "not.\n";
+    "WHO is a device ID or a unique prefix of one ('access SPACE' lists the devices).\n"
+    "Exits with 1 if the action is not permitted.\n";
 
 static const char diff_details[] =
-    "A version is a tag, a token, or a time as 2026-07-01T12:00Z; without the second one it is\n"
-    "that of now. Exit code 0: they are the same, 1: they differ, 2 and more: they could not be "
-    "compared.\n";
+    "A version is a tag, a version token, or a time such as 2026-07-01T12:00Z. The\n"
+    "second version defaults to the current one. Exits with 0 if the versions are\n"
+    "equal, 1 if they differ, and 2 or more if they could not be compared.\n";
 
 static const char tag_details[] =
-    "Reads with --at NAME then show the same at every node, whatever is written later or "
-    "elsewhere.\n"
-    "A tag never changes. With --as, NAME is an alias, which can be moved.\n";
+    "Reads with --at NAME return the same data on every node, regardless of later or\n"
+    "concurrent writes. A tag is immutable. With --as, NAME is an alias for another\n"
+    "tag, and can be moved later.\n";
 
 static const char undo_details[] =
-    "VERSION is that of a commit, as 'history' shows it. What was written since stays. A time is\n"
-    "written as 2026-07-01T12:00Z. A large undo is several commits; when one is cut short, run it\n"
-    "again.\n";
+    "VERSION is the version token of a commit, as shown by 'history'. Later writes\n"
+    "are kept. Times have the form 2026-07-01T12:00Z. A large undo is split into\n"
+    "several commits; if it is interrupted, run it again.\n";
 
 static const struct cli_command commands[] = {
-    {"demo", "", "Three nodes, real data, cuts and kills: see it work", NULL, CLI_BIT(CLI_OPT_KEEP),
+    {"demo", "", "Run a three-node demo with a partition and a crash", NULL, CLI_BIT(CLI_OPT_KEEP),
      CLI_LOCAL, 0, 0, cmd_demo},
-    {"init", "", "Make a node in the data folder", NULL, CLI_BIT(CLI_OPT_ANYWAY),
+    {"init", "", "Create a node in the data directory", NULL, CLI_BIT(CLI_OPT_ANYWAY),
      CLI_WRITES | CLI_CREATES, 0, 0, cmd_init},
-    {"id", "", "Print the id of the node", NULL, 0, CLI_PRINTS, 0, 0, cmd_id},
-    {"status", "", "Print what the node holds and did, and its peers", NULL, 0, CLI_PRINTS, 0, 0,
+    {"id", "", "Print the node's ID", NULL, 0, CLI_PRINTS, 0, 0, cmd_id},
+    {"status", "", "Show the node's spaces, statistics and peers", NULL, 0, CLI_PRINTS, 0, 0,
      cmd_status},
-    {"version", "", "Print the versions of meshnode and its parts", NULL, 0, CLI_LOCAL | CLI_PRINTS,
-     0, 0, cmd_version},
-    {"run", "", "Put the node on the network until it is told to stop", run_details,
+    {"version", "", "Print the versions of meshnode and its libraries", NULL, 0,
+     CLI_LOCAL | CLI_PRINTS, 0, 0, cmd_version},
+    {"run", "", "Run the node and sync with peers until it is stopped", run_details,
      CLI_BIT(CLI_OPT_LISTEN) | CLI_BIT(CLI_OPT_PEER) | CLI_BIT(CLI_OPT_LAN) |
          CLI_BIT(CLI_OPT_LAN_GROUP) | CLI_BIT(CLI_OPT_MAP_PORTS) | CLI_BIT(CLI_OPT_ROUTER) |
          CLI_BIT(CLI_OPT_EXCHANGE) | CLI_BIT(CLI_OPT_NO_REMEMBER) | CLI_BIT(CLI_OPT_NO_CREATE) |
@@ -143,23 +157,23 @@ static const struct cli_command commands[] = {
          CLI_BIT(CLI_OPT_DAY_BYTES) | CLI_BIT(CLI_OPT_HOURS) | CLI_BIT(CLI_OPT_HISTORY) |
          CLI_BIT(CLI_OPT_METERED) | CLI_BIT(CLI_OPT_VERBOSE),
      CLI_LOCAL, 0, 0, cmd_run},
-    {"peers", "", "Each peer: id, address, state, round-trip time, lag", NULL, 0,
+    {"peers", "", "List peers with their address, state, round-trip time and lag", NULL, 0,
      CLI_RUNNING | CLI_PRINTS, 0, 0, cmd_peers},
-    {"nodes", "", "Each node of the mesh: alive, suspect, dead or left, and why", NULL, 0,
+    {"nodes", "", "List the nodes of the mesh as alive, suspect, dead or left", NULL, 0,
      CLI_RUNNING | CLI_PRINTS, 0, 0, cmd_nodes},
-    {"space create", "NAME", "Found a space", create_details,
+    {"space create", "NAME", "Create a space", create_details,
      CLI_BIT(CLI_OPT_SPACE_VERSION) | CLI_BIT(CLI_OPT_COMPACTABLE), CLI_WRITES | CLI_CREATES, 1, 1,
      cmd_space_create},
-    {"space list", "", "The spaces of this node", NULL, 0, CLI_PRINTS, 0, 0, cmd_space_list},
-    {"space info", "NAME", "Facts about a space", NULL, 0, CLI_PRINTS, 1, 1, cmd_space_info},
-    {"space join", "TICKET", "Join a space by a ticket ('-': read it from standard input)", NULL,
+    {"space list", "", "List the spaces on this node", NULL, 0, CLI_PRINTS, 0, 0, cmd_space_list},
+    {"space info", "NAME", "Show details of a space", NULL, 0, CLI_PRINTS, 1, 1, cmd_space_info},
+    {"space join", "TICKET", "Join a space with a ticket ('-' reads it from standard input)", NULL,
      CLI_BIT(CLI_OPT_AS), CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 1, cmd_space_join},
-    {"space leave", "NAME", "Stop taking part in a space; its data stays", NULL,
+    {"space leave", "NAME", "Stop syncing a space, but keep its local data", NULL,
      CLI_BIT(CLI_OPT_ERASE), CLI_WRITES, 1, 1, cmd_space_leave},
-    {"space compact", "NAME", "Forget changes of which nothing lives any more, for disk space",
-     compact_details, CLI_BIT(CLI_OPT_KEEP_SPAN) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES | CLI_STAYS,
-     1, 1, cmd_space_compact},
-    {"space upgrade", "NAME", "Raise a space to version 2, in which devices can be removed",
+    {"space compact", "NAME", "Discard obsolete history to free disk space", compact_details,
+     CLI_BIT(CLI_OPT_KEEP_SPAN) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES | CLI_STAYS, 1, 1,
+     cmd_space_compact},
+    {"space upgrade", "NAME", "Upgrade a space to version 2, which can revoke devices",
      upgrade_details, CLI_BIT(CLI_OPT_WITH_OLD) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES, 1, 1,
      cmd_space_upgrade},
     {"space invite", "NAME", "Print a ticket: a secret that lets its holder join", invite_details,
@@ -167,127 +181,131 @@ static const struct cli_command commands[] = {
          CLI_BIT(CLI_OPT_MINE) | CLI_BIT(CLI_OPT_INVITES) | CLI_BIT(CLI_OPT_WITHDRAW),
      CLI_WRITES, 1, 1, cmd_space_invite},
     {"access explain", "SPACE WHO ACTION [COLLECTION [KEY]]",
-     "Say whether a device may read, write, delete, tag or invite, and why", access_details, 0, 0,
-     3, 5, cmd_access_explain},
-    {"access grant", "SPACE WHO ROLE", "Decide what a device may do: reader, writer, member, admin",
+     "Explain whether a device may read, write, delete, tag or invite", access_details, 0, 0, 3, 5,
+     cmd_access_explain},
+    {"access grant", "SPACE WHO ROLE", "Set a device's role: reader, writer, member or admin",
      decide_details, CLI_BIT(CLI_OPT_LEVEL), CLI_WRITES, 3, 3, cmd_access_grant},
-    {"access revoke", "SPACE WHO", "Remove a device: what it writes from now on counts nowhere",
+    {"access revoke", "SPACE WHO", "Revoke a device, so that all nodes ignore its further writes",
      decide_details,
      CLI_BIT(CLI_OPT_WITH_INVITED) | CLI_BIT(CLI_OPT_WITHDRAW_TICKETS) | CLI_BIT(CLI_OPT_DRY_RUN),
      CLI_WRITES, 2, 2, cmd_access_revoke},
-    {"access replace", "SPACE OLD NEW", "Give a new device the rights of an old one, which goes",
-     decide_details, CLI_BIT(CLI_OPT_WITHDRAW_TICKETS), CLI_WRITES, 3, 3, cmd_access_replace},
-    {"access recover", "SPACE [OLD]",
-     "Become the founder by the recovery key, in the place of a lost device", recover_details,
-     CLI_BIT(CLI_OPT_WITHDRAW_TICKETS), CLI_WRITES | CLI_STDIN, 1, 2, cmd_access_recover},
-    {"access name", "SPACE NAME", "Give this device a name that all members see", NULL, 0,
+    {"access replace", "SPACE OLD NEW",
+     "Give a new device the role of an old one, and revoke the old one", decide_details,
+     CLI_BIT(CLI_OPT_WITHDRAW_TICKETS), CLI_WRITES, 3, 3, cmd_access_replace},
+    {"access recover", "SPACE [OLD]", "Regain the founder's rank with the recovery key",
+     recover_details, CLI_BIT(CLI_OPT_WITHDRAW_TICKETS), CLI_WRITES | CLI_STDIN, 1, 2,
+     cmd_access_recover},
+    {"access name", "SPACE NAME", "Give this device a name that all members can see", NULL, 0,
      CLI_WRITES, 2, 2, cmd_access_name},
-    {"access log", "SPACE", "Who granted and removed, when and whom", NULL, 0, CLI_PRINTS, 1, 1,
+    {"access log", "SPACE", "List all grants and revocations", NULL, 0, CLI_PRINTS, 1, 1,
      cmd_access_log},
-    {"access", "SPACE", "The devices of a space, what each may do, and who let it in", NULL, 0,
+    {"access", "SPACE", "List a space's devices, their permissions and who admitted them", NULL, 0,
      CLI_PRINTS, 1, 1, cmd_access},
-    {"collection list", "SPACE", "The collections of a space", NULL, 0, CLI_PRINTS, 1, 1,
+    {"collection list", "SPACE", "List the collections of a space", NULL, 0, CLI_PRINTS, 1, 1,
      cmd_collection},
-    {"collection", "SPACE NAME", "Make a collection, or change its view, priority or policy", NULL,
+    {"collection", "SPACE NAME", "Create a collection, or change its view, priority or policy",
+     NULL,
      CLI_BIT(CLI_OPT_TYPE) | CLI_BIT(CLI_OPT_VIEW) | CLI_BIT(CLI_OPT_PRIORITY) |
          CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_GUARD) | CLI_BIT(CLI_OPT_TTL) |
          CLI_BIT(CLI_OPT_KEEPS),
      CLI_WRITES, 2, 3, cmd_collection},
-    {"meter", "off|critical|notes", "Say whether links cost, and what goes over them by itself",
-     NULL, 0, CLI_RUNNING, 1, 1, cmd_meter},
-    {"sync", "", "Sync a metered node, or one that does not run, once", sync_details,
+    {"meter", "off|critical|notes", "Set which data syncs automatically over metered links", NULL,
+     0, CLI_RUNNING, 1, 1, cmd_meter},
+    {"sync", "", "Sync a metered or stopped node once", sync_details,
      CLI_BIT(CLI_OPT_BUDGET) | CLI_BIT(CLI_OPT_TIMEOUT) | CLI_BIT(CLI_OPT_PEER),
      CLI_WRITES | CLI_STAYS, 0, 0, cmd_sync},
-    {"peer add", "ADDR:PORT", "Dial a peer from now on", NULL, 0, CLI_RUNNING, 1, 1, cmd_peer_add},
-    {"peer remove", "ADDR:PORT", "Stop dialling a peer and end its session", NULL, 0, CLI_RUNNING,
+    {"peer add", "ADDR:PORT", "Add a peer for the running node to connect to", NULL, 0, CLI_RUNNING,
+     1, 1, cmd_peer_add},
+    {"peer remove", "ADDR:PORT", "Disconnect from a peer and stop dialing it", NULL, 0, CLI_RUNNING,
      1, 1, cmd_peer_remove},
     {"put", "SPACE COLLECTION KEY [VALUE]", "Set a register", value_details,
      WRITE_OPTIONS | VALUE_OPTIONS | CONDITION_OPTIONS, CLI_WRITES | CLI_STDIN, 3, 4, cmd_put},
-    {"get", "SPACE COLLECTION KEY", "Print a register or counter", NULL, CLI_BIT(CLI_OPT_AT),
-     CLI_PRINTS, 3, 3, cmd_get},
-    {"del", "SPACE COLLECTION KEY", "Remove what is at a key", NULL,
+    {"get", "SPACE COLLECTION KEY", "Print the value of a register or counter", NULL,
+     CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 3, 3, cmd_get},
+    {"del", "SPACE COLLECTION KEY", "Delete a key", NULL,
      REMOVE_OPTIONS | CLI_BIT(CLI_OPT_CONTEXT) | CLI_BIT(CLI_OPT_IF_CONTEXT), CLI_WRITES, 3, 3,
      cmd_del},
-    {"scan", "SPACE COLLECTION", "List keys and values in order", NULL,
+    {"scan", "SPACE COLLECTION", "List keys and values in key order", NULL,
      CLI_BIT(CLI_OPT_PREFIX) | CLI_BIT(CLI_OPT_FROM_KEY) | CLI_BIT(CLI_OPT_LIMIT) |
          CLI_BIT(CLI_OPT_REVERSE) | CLI_BIT(CLI_OPT_AT),
      CLI_PRINTS, 2, 2, cmd_scan},
-    {"incr", "SPACE COLLECTION KEY [N]", "Add to a counter: 1, or N, which may be negative", NULL,
+    {"incr", "SPACE COLLECTION KEY [N]", "Add N to a counter (default 1; may be negative)", NULL,
      WRITE_OPTIONS, CLI_WRITES, 3, 4, cmd_incr},
-    {"add", "SPACE COLLECTION KEY ELEMENT...", "Put elements into a set", NULL, WRITE_OPTIONS,
+    {"add", "SPACE COLLECTION KEY ELEMENT...", "Add elements to a set", NULL, WRITE_OPTIONS,
      CLI_WRITES | CLI_ANY_ARGS, 4, 4, cmd_add},
-    {"remove", "SPACE COLLECTION KEY ELEMENT...", "Take elements out of a set", NULL,
+    {"remove", "SPACE COLLECTION KEY ELEMENT...", "Remove elements from a set", NULL,
      REMOVE_OPTIONS, CLI_WRITES | CLI_ANY_ARGS, 4, 4, cmd_remove},
-    {"members", "SPACE COLLECTION KEY [ELEMENT...]", "List a set, or ask for some elements", NULL,
-     CLI_BIT(CLI_OPT_AT), CLI_ANY_ARGS | CLI_PRINTS, 3, 3, cmd_members},
+    {"members", "SPACE COLLECTION KEY [ELEMENT...]",
+     "List a set, or test whether it contains the given elements", NULL, CLI_BIT(CLI_OPT_AT),
+     CLI_ANY_ARGS | CLI_PRINTS, 3, 3, cmd_members},
     {"mset", "SPACE COLLECTION KEY FIELD[.FIELD...] [VALUE]", "Set a field of a map", value_details,
      WRITE_OPTIONS | VALUE_OPTIONS | CONDITION_OPTIONS, CLI_WRITES | CLI_STDIN, 4, 5, cmd_mset},
-    {"mget", "SPACE COLLECTION KEY [FIELD[.FIELD...]]", "Print a field of a map, or all of it",
-     NULL, CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 3, 4, cmd_mget},
-    {"mdel", "SPACE COLLECTION KEY FIELD[.FIELD...]", "Remove a field of a map and what is below",
-     NULL, REMOVE_OPTIONS, CLI_WRITES, 4, 4, cmd_mdel},
+    {"mget", "SPACE COLLECTION KEY [FIELD[.FIELD...]]", "Print a map or one of its fields", NULL,
+     CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 3, 4, cmd_mget},
+    {"mdel", "SPACE COLLECTION KEY FIELD[.FIELD...]",
+     "Delete a field of a map, including its nested fields", NULL, REMOVE_OPTIONS, CLI_WRITES, 4, 4,
+     cmd_mdel},
     {"txn", "SPACE", "Apply JSON lines from standard input as one transaction", txn_details,
      REMOVE_OPTIONS | CLI_BIT(CLI_OPT_ENCODING) | CLI_BIT(CLI_OPT_TTL),
      CLI_WRITES | CLI_STDIN | CLI_STAYS, 1, 1, cmd_txn},
-    {"import", "SPACE COLLECTION FILE", "Read rows from a file into a collection", import_details,
+    {"import", "SPACE COLLECTION FILE", "Import rows from a file into a collection", import_details,
      REMOVE_OPTIONS | CLI_BIT(CLI_OPT_TTL) | CLI_BIT(CLI_OPT_FORMAT_IN) | CLI_BIT(CLI_OPT_KEY) |
          CLI_BIT(CLI_OPT_ENCODING) | CLI_BIT(CLI_OPT_SEPARATOR) | CLI_BIT(CLI_OPT_DECIMAL) |
          CLI_BIT(CLI_OPT_SKIP_LINES) | CLI_BIT(CLI_OPT_COMMENT) | CLI_BIT(CLI_OPT_QUOTE) |
          CLI_BIT(CLI_OPT_SHORT_ROWS) | CLI_BIT(CLI_OPT_LIST) | CLI_BIT(CLI_OPT_REPLACE) |
          CLI_BIT(CLI_OPT_SPREADSHEET) | CLI_BIT(CLI_OPT_VERBOSE),
      CLI_WRITES | CLI_STDIN | CLI_STAYS, 3, 3, cmd_import},
-    {"export", "SPACE COLLECTION", "Write a collection so that import can read it", NULL,
+    {"export", "SPACE COLLECTION", "Print a collection in a format that 'import' can read", NULL,
      CLI_BIT(CLI_OPT_FORMAT_OUT) | CLI_BIT(CLI_OPT_SPREADSHEET) | CLI_BIT(CLI_OPT_SEPARATOR) |
          CLI_BIT(CLI_OPT_DECIMAL) | CLI_BIT(CLI_OPT_AT),
      CLI_STAYS | CLI_PRINTS, 2, 2, cmd_export},
-    {"watch", "SPACE", "Follow what is written, here and elsewhere", watch_details,
+    {"watch", "SPACE", "Print local and remote writes as they are applied", watch_details,
      CLI_BIT(CLI_OPT_FROM_CURSOR) | CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_LIMIT) |
          CLI_BIT(CLI_OPT_TIMEOUT),
      CLI_STAYS | CLI_PRINTS, 1, 1, cmd_watch},
-    {"conflicts", "SPACE", "List every place that holds more than one value", NULL,
+    {"conflicts", "SPACE", "List the keys and fields that have concurrent values", NULL,
      CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 1, 1, cmd_conflicts},
     {"history", "SPACE COLLECTION KEY [FIELD[.FIELD...]]",
-     "Who changed a key, when, what and why, the newest first", NULL, CLI_BIT(CLI_OPT_LIMIT),
+     "Show who changed a key, when, how and why, newest first", NULL, CLI_BIT(CLI_OPT_LIMIT),
      CLI_PRINTS, 3, 4, cmd_history},
-    {"diff", "SPACE VERSION [VERSION]", "What changed between two versions, or since one",
-     diff_details, CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX), CLI_STAYS, 2, 3,
-     cmd_diff},
-    {"tag", "SPACE [NAME]", "Give the data of now a name that every node knows, or list the names",
-     tag_details,
+    {"diff", "SPACE VERSION [VERSION]", "Show the differences between two versions", diff_details,
+     CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX), CLI_STAYS, 2, 3, cmd_diff},
+    {"tag", "SPACE [NAME]", "Tag the current version for all nodes, or list the tags", tag_details,
      CLI_BIT(CLI_OPT_OF) | CLI_BIT(CLI_OPT_NOTE) | CLI_BIT(CLI_OPT_AT) | CLI_BIT(CLI_OPT_DELETE) |
          CLI_BIT(CLI_OPT_CHECK),
      CLI_WRITES, 1, 2, cmd_tag},
-    {"undo", "SPACE [VERSION]",
-     "Take back a commit, what a device wrote, or everything since a version", undo_details,
+    {"undo", "SPACE [VERSION]", "Undo a commit, a device's writes, or all writes since a version",
+     undo_details,
      CLI_BIT(CLI_OPT_BY) | CLI_BIT(CLI_OPT_SINCE_TIME) | CLI_BIT(CLI_OPT_UNTIL) |
          CLI_BIT(CLI_OPT_TO) | CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX) |
          CLI_BIT(CLI_OPT_DRY_RUN) | CLI_BIT(CLI_OPT_WHY) | CLI_BIT(CLI_OPT_MASS),
      CLI_WRITES | CLI_STAYS, 1, 2, cmd_undo},
     {"erase", "SPACE [COLLECTION KEY...]",
-     "Destroy all values that keys ever had, at all nodes, for good", erase_details,
+     "Permanently erase all current and past values of keys on all nodes", erase_details,
      CLI_BIT(CLI_OPT_FIELD) | CLI_BIT(CLI_OPT_WHY), CLI_WRITES | CLI_STAYS | CLI_ANY_ARGS, 1, 1,
      cmd_erase},
-    {"wait", "SPACE", "Wait until a version is here, or at K peers", NULL,
+    {"wait", "SPACE", "Wait until a version has reached this node or K peers", NULL,
      CLI_BIT(CLI_OPT_VERSION) | CLI_BIT(CLI_OPT_PEERS) | CLI_BIT(CLI_OPT_AGREED) |
          CLI_BIT(CLI_OPT_TIMEOUT),
      CLI_STAYS, 1, 1, cmd_wait},
-    {"digest", "SPACE", "Print the digest, which is equal where the data is", NULL, 0, CLI_PRINTS,
+    {"digest", "SPACE", "Print a digest for comparing the data of two nodes", NULL, 0, CLI_PRINTS,
      1, 1, cmd_digest},
-    {"verify", "SPACE", "Rebuild the state from the log and compare; check every signature", NULL,
-     0, CLI_STAYS, 1, 1, cmd_verify},
-    {"backup", "FILE", "Write a consistent copy of the whole node, its identity included",
+    {"verify", "SPACE", "Check the stored state against the log, and check all signatures", NULL, 0,
+     CLI_STAYS, 1, 1, cmd_verify},
+    {"backup", "FILE", "Write a consistent copy of the node, including its secret key",
      file_out_details, 0, CLI_WRITES | CLI_FILE_0, 1, 1, cmd_backup},
-    {"bundle create", "SPACE FILE", "Write changes to a file, for a node that no network reaches",
+    {"bundle create", "SPACE FILE", "Write changes to a file for offline transfer to another node",
      bundle_details, CLI_BIT(CLI_OPT_SINCE), CLI_FILE_1, 2, 2, cmd_bundle_create},
-    {"bundle request", "SPACE FILE", "Write what this node holds, to make a bundle for it from",
-     file_out_details, 0, CLI_FILE_1, 2, 2, cmd_bundle_request},
-    {"bundle apply", "FILE", "Take in the changes of a bundle, checked as from the network",
-     file_in_details, CLI_BIT(CLI_OPT_TRUST), CLI_WRITES | CLI_FILE_0, 1, 1, cmd_bundle_apply},
-    {"restore", "FILE", "Make a node from a backup, in an empty or missing data folder",
-     file_in_details, 0, CLI_LOCAL, 1, 1, cmd_restore},
-    {"shrink", "", "Give the free room in the store's file back to the disk; no node may run", NULL,
-     0, CLI_LOCAL, 0, 0, cmd_shrink},
-    {"repair", "", "Move a store that is damaged aside, to begin anew from its peers",
+    {"bundle request", "SPACE FILE",
+     "Write a summary of this node's changes for 'bundle create --since'", file_out_details, 0,
+     CLI_FILE_1, 2, 2, cmd_bundle_request},
+    {"bundle apply", "FILE", "Verify and apply the changes in a bundle", file_in_details,
+     CLI_BIT(CLI_OPT_TRUST), CLI_WRITES | CLI_FILE_0, 1, 1, cmd_bundle_apply},
+    {"restore", "FILE", "Restore a backup into an empty or new data directory", file_in_details, 0,
+     CLI_LOCAL, 1, 1, cmd_restore},
+    {"shrink", "", "Return the store's free space to the disk (the node must be stopped)", NULL, 0,
+     CLI_LOCAL, 0, 0, cmd_shrink},
+    {"repair", "", "Move a damaged store aside, so that it can be rebuilt from peers",
      repair_details, 0, CLI_LOCAL, 0, 0, cmd_repair},
 };
 
