@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates, joins and leaves spaces, writes control records such as collection schemas, and gathers
+ * information about a space. */
 #include "node/admin.h"
 
 #include <stdio.h>
@@ -10,7 +12,8 @@
 #include "wire/value.h"
 
 enum { CONTROL_RECORD_BYTES_MAX = 512, CONTROL_TRIES_MAX = 8 };
-/* The columns of a collection: a name and a type each, with their heads. */
+/* Maximum encoded size of a collection's columns: a name and a type for each column, plus the
+ * msgpack headers. */
 enum {
     CONTROL_FIELDS_BYTES_MAX =
         5 + MESHSYNC_FIELDS_MAX * (4 + MESHSYNC_NAME_BYTES_MAX + MESHSYNC_FIELD_TYPE_BYTES_MAX)
@@ -18,21 +21,20 @@ enum {
 
 /* ---- Spaces ---- */
 
-/* Gives an event about spaces to the writer and waits for the answer. The event's bytes are the
- * name. */
+/* Submits a space event to the writer and waits for the result. name becomes the event's bytes. */
 static meshsync_status admin_call(meshsync_node *node, const struct msy_replica_event *event,
                                   const char *name, struct msy_answer *answer,
                                   meshsync_error *error)
 {
     struct msy_work *work = msy_work_new(node);
     if (work == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the writer's work");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     work->event = *event;
     meshsync_status status = msy_buf_append(&work->bytes, name, strlen(name));
     if (status != MESHSYNC_OK) {
         work->release(work);
-        return msy_fail(error, status, "no memory for a name");
+        return msy_fail(error, status, "out of memory");
     }
     work->event.bytes = msy_buf_bytes(&work->bytes);
     status = msy_writer_call(&node->writer, work, answer);
@@ -46,16 +48,16 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
                                  const meshsync_space_plan *plan, char *key, meshsync_space **space,
                                  meshsync_error *error)
 {
-    /* The usual space takes nothing from members that they could do in version 1. */
-    const bool usual = plan == NULL || plan->version == 0;
-    const bool second = usual || plan->version == 2;
-    const bool keyed = second && key != NULL;
+    /* A default space leaves members all the rights that they had in space version 1. */
+    const bool is_default = plan == NULL || plan->version == 0;
+    const bool version2 = is_default || plan->version == 2;
+    const bool keyed = version2 && key != NULL;
     struct msy_terms terms = {.has_recovery = keyed,
-                              .compactable = usual || plan->compactable != 0,
+                              .compactable = is_default || plan->compactable != 0,
                               .totals = true,
-                              .lenient = usual};
+                              .lenient = is_default};
     struct msy_replica_event event = {
-        .type = MSY_REPLICA_CREATE, .version = second ? 2 : 1, .terms = &terms};
+        .type = MSY_REPLICA_CREATE, .version = version2 ? 2 : 1, .terms = &terms};
     struct msy_answer answer = {.space = 0};
     uint8_t seed[MSY_SIGN_SEED_BYTES];
     if (keyed) {
@@ -98,8 +100,8 @@ static bool admin_knows_peer(struct msy_remember *remember, const char *address)
     return false;
 }
 
-/* Saves the ticket's addresses first: after a crash, a node that has joined must still know its
- * peers. A refused join leaves none of them behind. */
+/* Saves the ticket's addresses before joining, so that a node that crashes after the join still
+ * knows its peers. If the join fails, the addresses are removed again. */
 static meshsync_status admin_join_ticket(meshsync_node *node, const struct msy_ticket *ticket,
                                          const char *name, struct msy_answer *answer,
                                          meshsync_error *error)
@@ -123,7 +125,8 @@ static meshsync_status admin_join_ticket(meshsync_node *node, const struct msy_t
                 msy_remember_forget(node->remember, ticket->addresses[i]);
             }
         }
-        (void)msy_remember_save(node->remember, &logged); /* Closing the node retries. */
+        (void)msy_remember_save(node->remember, &logged); /* If saving fails, it is retried when the
+                                                             node closes. */
     }
     return status;
 }
@@ -202,7 +205,7 @@ meshsync_status msy_admin_write(meshsync_space *space, const struct msy_intent *
     struct msy_answer answer;
     struct msy_work *work = msy_work_new(node);
     if (work == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the writer's work");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     meshsync_status status = admin_add(&work->request, record, error);
     if (status != MESHSYNC_OK) {
@@ -218,12 +221,13 @@ meshsync_status msy_admin_write(meshsync_space *space, const struct msy_intent *
         *error = answer.error;
     }
     if (status == MESHSYNC_OK && token != NULL) {
-        (void)msy_token_make(&answer.tip, answer.tip.seq > 0 ? 1 : 0, token); /* It always fits. */
+        (void)msy_token_make(&answer.tip, answer.tip.seq > 0 ? 1 : 0, token); /* One tip always
+                                                                                 fits. */
     }
     return status;
 }
 
-/* Commits one record: a MSGPACK value at the path of parts in the control collection. */
+/* Commits one control record. parts form its path, and array is its MSGPACK value. */
 static meshsync_status admin_record(meshsync_space *space, const meshsync_bytes *parts,
                                     size_t parts_count, enum meshsync_condition_kind condition,
                                     meshsync_bytes array, meshsync_error *error)
@@ -252,7 +256,7 @@ meshsync_status msy_admin_name(meshsync_space *space, const char *name, meshsync
     meshsync_status status = msy_buf_end(&array, start);
     status = status == MESHSYNC_OK
                  ? admin_record(space, parts, 2, MESHSYNC_IF_ANY, msy_buf_bytes(&array), error)
-                 : msy_fail(error, status, "the name: %s", meshsync_strerror(status));
+                 : msy_fail(error, status, "device name: %s", meshsync_strerror(status));
     msy_buf_fini(&array);
     return status;
 }
@@ -272,44 +276,46 @@ static meshsync_status admin_row(meshsync_space *space, struct msy_store_txn *tx
 
 /* ---- Collections ---- */
 
-/* [1, type, view, merge name, merge version, priority, born, views, fields] */
-static meshsync_status admin_schema_array(const struct msy_collection_wish *wish,
+/* Encodes a schema record: [1, type, view, merge name, merge version, priority, born, views,
+ * fields]. */
+static meshsync_status admin_schema_array(const struct msy_collection_wish *spec,
                                           struct msy_buf *array)
 {
-    uint64_t priority = wish->priority < 0 ? MESHSYNC_PRIORITY_NORMAL : (uint64_t)wish->priority;
+    uint64_t priority = spec->priority < 0 ? MESHSYNC_PRIORITY_NORMAL : (uint64_t)spec->priority;
     size_t start = msy_buf_begin(array);
-    (void)msy_mp_put_array(array, wish->born == 0 ? 6 : (wish->fields.len == 0 ? 8 : 9));
+    (void)msy_mp_put_array(array, spec->born == 0 ? 6 : (spec->fields.len == 0 ? 8 : 9));
     (void)msy_mp_put_uint(array, 1);
-    (void)msy_mp_put_uint(array, (uint64_t)wish->type);
-    (void)msy_mp_put_uint(array, (uint64_t)wish->view);
-    (void)msy_mp_put_str(array, msy_key_name(wish->merge_name));
-    (void)msy_mp_put_uint(array, wish->merge_version);
+    (void)msy_mp_put_uint(array, (uint64_t)spec->type);
+    (void)msy_mp_put_uint(array, (uint64_t)spec->view);
+    (void)msy_mp_put_str(array, msy_key_name(spec->merge_name));
+    (void)msy_mp_put_uint(array, spec->merge_version);
     (void)msy_mp_put_uint(array, priority);
-    if (wish->born != 0) {
-        (void)msy_mp_put_uint(array, wish->born);
-        (void)msy_mp_put_uint(array, wish->views);
-        (void)msy_buf_append(array, wish->fields.data, wish->fields.len);
+    if (spec->born != 0) {
+        (void)msy_mp_put_uint(array, spec->born);
+        (void)msy_mp_put_uint(array, spec->views);
+        (void)msy_buf_append(array, spec->fields.data, spec->fields.len);
     }
     return msy_buf_end(array, start);
 }
 
-/* Copies the history of an existing collection into its new record. */
-static void admin_past(const struct msy_schema *schema, uint64_t born,
-                       struct msy_collection_wish *wish)
+/* Carries the creation timestamp and the set of former views of an existing collection over into
+ * its new schema record. */
+static void admin_inherit(const struct msy_schema *schema, uint64_t born,
+                          struct msy_collection_wish *spec)
 {
-    bool older = schema->view == wish->view && schema->merge_version > wish->merge_version &&
-                 strcmp(schema->merge_name, wish->merge_name) == 0;
-    wish->born = born;
-    wish->views = schema->views;
-    if (schema->view != wish->view || older) {
-        wish->views |= schema->view < 32 ? 1u << schema->view : 0;
+    bool older = schema->view == spec->view && schema->merge_version > spec->merge_version &&
+                 strcmp(schema->merge_name, spec->merge_name) == 0;
+    spec->born = born;
+    spec->views = schema->views;
+    if (schema->view != spec->view || older) {
+        spec->views |= schema->view < 32 ? 1u << schema->view : 0;
     }
 }
 
-/* Copies the columns of an existing collection into old, and into the wish if that has none. *same:
- * they do not change. */
+/* Copies the columns of an existing collection into old. If spec has no columns, it gets these.
+ * Sets *same if the columns do not change. */
 static meshsync_status admin_fields(const struct msy_schema *schema, struct msy_buf *old,
-                                    struct msy_collection_wish *wish, bool *same)
+                                    struct msy_collection_wish *spec, bool *same)
 {
     size_t start = msy_buf_begin(old);
     if (schema->fields_count > 0) {
@@ -317,16 +323,17 @@ static meshsync_status admin_fields(const struct msy_schema *schema, struct msy_
         (void)msy_buf_append(old, schema->fields.data, schema->fields.len);
     }
     meshsync_status status = msy_buf_end(old, start);
-    if (status == MESHSYNC_OK && wish->fields.len == 0) {
-        wish->fields = msy_buf_bytes(old);
+    if (status == MESHSYNC_OK && spec->fields.len == 0) {
+        spec->fields = msy_buf_bytes(old);
     }
-    *same = status == MESHSYNC_OK && msy_bytes_equal(wish->fields, msy_buf_bytes(old));
+    *same = status == MESHSYNC_OK && msy_bytes_equal(spec->fields, msy_buf_bytes(old));
     return status;
 }
 
-/* Compares the wish with the existing collection. *same: nothing needs to change. Fills in the
- * properties that stay; its columns are then in old. E_TYPE. */
-static meshsync_status admin_compare(meshsync_space *space, struct msy_collection_wish *wish,
+/* Compares spec with the existing collection, if there is one, and sets *same if nothing needs to
+ * change. Fills in the properties that spec inherits; inherited columns point into old. Returns
+ * E_TYPE if the types differ. */
+static meshsync_status admin_compare(meshsync_space *space, struct msy_collection_wish *spec,
                                      struct msy_buf *old, bool *same, meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
@@ -337,51 +344,52 @@ static meshsync_status admin_compare(meshsync_space *space, struct msy_collectio
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_schema_find(txn, space->number, msy_key_name(wish->name), &schema);
+    status = msy_schema_find(txn, space->number, msy_key_name(spec->name), &schema);
     uint64_t born = status == MESHSYNC_OK ? schema.born : 0;
     if (status == MESHSYNC_OK && born == 0) {
         status = msy_control_stamp(txn, schema.lsn, &born);
     }
     if (status == MESHSYNC_OK) {
-        status = admin_fields(&schema, old, wish, &same_fields);
+        status = admin_fields(&schema, old, spec, &same_fields);
     }
     msy_node_end_read(txn);
     if (status == MESHSYNC_E_NOT_FOUND) {
         return MESHSYNC_OK;
     }
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the schema of \"%s\" cannot be read", wish->name);
+        return msy_fail(error, status, "the schema of \"%s\" cannot be read", spec->name);
     }
-    if (schema.type != wish->type && (schema.others >> wish->type & 1) != 0) {
+    if (schema.type != spec->type && (schema.others >> spec->type & 1) != 0) {
         return msy_fail(error, MESHSYNC_E_TYPE,
-                        "\"%s\" was made as a %s here or elsewhere, but as a %s before: what is in "
-                        "it can be read, and a %s needs another name",
-                        wish->name, msy_schema_type_name(wish->type),
-                        msy_schema_type_name(schema.type), msy_schema_type_name(wish->type));
+                        "\"%s\" was created as a %s on some node, but first as a %s: its data can "
+                        "be read; use another name for the %s",
+                        spec->name, msy_schema_type_name(spec->type),
+                        msy_schema_type_name(schema.type), msy_schema_type_name(spec->type));
     }
-    if (schema.type != wish->type) {
-        return msy_fail(error, MESHSYNC_E_TYPE, "\"%s\" exists and is a %s, not a %s", wish->name,
-                        msy_schema_type_name(schema.type), msy_schema_type_name(wish->type));
+    if (schema.type != spec->type) {
+        return msy_fail(error, MESHSYNC_E_TYPE, "\"%s\" exists and is a %s, not a %s", spec->name,
+                        msy_schema_type_name(schema.type), msy_schema_type_name(spec->type));
     }
-    wish->priority = wish->priority < 0 ? schema.priority : wish->priority;
-    admin_past(&schema, born, wish);
+    spec->priority = spec->priority < 0 ? schema.priority : spec->priority;
+    admin_inherit(&schema, born, spec);
     *same =
-        wish->keep ||
-        (same_fields && schema.view == wish->view && schema.merge_version == wish->merge_version &&
-         schema.priority == wish->priority && strcmp(schema.merge_name, wish->merge_name) == 0);
+        spec->keep ||
+        (same_fields && schema.view == spec->view && schema.merge_version == spec->merge_version &&
+         schema.priority == spec->priority && strcmp(schema.merge_name, spec->merge_name) == 0);
     return MESHSYNC_OK;
 }
 
-/* Writes the record. *again: another writer created the collection meanwhile. */
+/* Writes the schema record. Sets *again if another writer created the collection in the
+ * meantime. */
 static meshsync_status admin_write_schema(meshsync_space *space,
-                                          const struct msy_collection_wish *wish, bool *again,
+                                          const struct msy_collection_wish *spec, bool *again,
                                           meshsync_error *error)
 {
-    const meshsync_bytes parts[] = {msy_key_name("schema"), msy_key_name(wish->name)};
-    enum meshsync_condition_kind condition = wish->born == 0 ? MESHSYNC_IF_ABSENT : MESHSYNC_IF_ANY;
+    const meshsync_bytes parts[] = {msy_key_name("schema"), msy_key_name(spec->name)};
+    enum meshsync_condition_kind condition = spec->born == 0 ? MESHSYNC_IF_ABSENT : MESHSYNC_IF_ANY;
     struct msy_buf array;
-    msy_buf_init(&array, &space->node->alloc, CONTROL_RECORD_BYTES_MAX + wish->fields.len);
-    meshsync_status status = admin_schema_array(wish, &array);
+    msy_buf_init(&array, &space->node->alloc, CONTROL_RECORD_BYTES_MAX + spec->fields.len);
+    meshsync_status status = admin_schema_array(spec, &array);
     if (status == MESHSYNC_OK) {
         status = admin_record(space, parts, 2, condition, msy_buf_bytes(&array), error);
     } else {
@@ -393,31 +401,31 @@ static meshsync_status admin_write_schema(meshsync_space *space,
 }
 
 meshsync_status msy_admin_collection(meshsync_space *space,
-                                     const struct msy_collection_wish *wished,
+                                     const struct msy_collection_wish *requested,
                                      meshsync_error *error)
 {
-    struct msy_collection_wish wish = *wished;
+    struct msy_collection_wish spec = *requested;
     struct msy_buf old;
     bool same = false;
     bool again = true;
     meshsync_status status = MESHSYNC_OK;
     msy_buf_init(&old, &space->node->alloc, CONTROL_FIELDS_BYTES_MAX);
     for (uint32_t i = 0; i < CONTROL_TRIES_MAX && again; i++) {
-        wish = *wished;
+        spec = *requested;
         msy_buf_reset(&old);
-        status = admin_compare(space, &wish, &old, &same, error);
+        status = admin_compare(space, &spec, &old, &same, error);
         again = false;
         if (status == MESHSYNC_OK && !same) {
-            status = admin_write_schema(space, &wish, &again, error);
+            status = admin_write_schema(space, &spec, &again, error);
         }
     }
     msy_buf_fini(&old);
-    if (status == MESHSYNC_OK && !same && wish.view < 32 && (wish.views >> wish.view & 1) != 0) {
-        char words[160];
-        (void)snprintf(words, sizeof words,
+    if (status == MESHSYNC_OK && !same && spec.view < 32 && (spec.views >> spec.view & 1) != 0) {
+        char message[160];
+        (void)snprintf(message, sizeof message,
                        "the view of \"%s\" was changed back: an older program may have started",
-                       wish.name);
-        msy_node_clash(space->node, space->number, words);
+                       spec.name);
+        msy_node_clash(space->node, space->number, message);
     }
     return status;
 }
@@ -435,20 +443,20 @@ meshsync_status msy_admin_priority(meshsync_space *space, const char *name, int3
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "collection \"%s\": %s", name,
-                        status == MESHSYNC_E_NOT_FOUND ? "there is none" : "it cannot be read");
+                        status == MESHSYNC_E_NOT_FOUND ? "not found" : "read failed");
     }
-    const struct msy_collection_wish wish = {.name = name,
+    const struct msy_collection_wish spec = {.name = name,
                                              .merge_name = schema.merge_name,
                                              .type = schema.type,
                                              .view = schema.view,
                                              .merge_version = schema.merge_version,
                                              .priority = priority};
-    return msy_admin_collection(space, &wish, error);
+    return msy_admin_collection(space, &spec, error);
 }
 
-/* ---- Facts ---- */
+/* ---- Space information ---- */
 
-/* Counts all devices that are in. */
+/* Counts the devices that are members of the space. */
 static meshsync_status admin_members(meshsync_node *node, struct msy_store_txn *txn, uint32_t space,
                                      uint64_t *members)
 {
@@ -464,7 +472,8 @@ static meshsync_status admin_members(meshsync_node *node, struct msy_store_txn *
         if (status != MESHSYNC_OK) {
             return status;
         }
-        *members += access.member && access.why != MSY_ACCESS_RECOVERY ? 1 : 0; /* Not a device. */
+        /* The recovery key is not a device. */
+        *members += access.member && access.why != MSY_ACCESS_RECOVERY ? 1 : 0;
     }
 }
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes and restores backup files, and moves a damaged store out of the way. */
 #include "node/backup.h"
 
 #include <dirent.h>
@@ -24,11 +25,11 @@ enum {
     BACKUP_AT_STORE_ID = 32,
     BACKUP_AT_NODE_ID = 48,
     BACKUP_AT_SEED = 80,
-    BACKUP_AT_ADDRESSES = 112 /* Text up to the first zero. Releases 0.1 and 0.2 ignore it. */
+    BACKUP_AT_ADDRESSES = 112 /* Zero-terminated text. Releases 0.1 and 0.2 ignore it. */
 };
 
 static const uint8_t backup_magic[BACKUP_MAGIC_BYTES] = "meshsync backup";
-static const char backup_what[] = "the backup";
+static const char backup_label[] = "the backup";
 
 /* ---- Writing ---- */
 
@@ -73,25 +74,25 @@ static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *f
 {
     uint64_t end = 0;
     if (lseek(file->fd, BACKUP_HEADER_BYTES, SEEK_SET) < 0) {
-        return msy_file_fail(file, errno, "moving in the file", error);
+        return msy_file_fail(file, errno, "seek failed", error);
     }
-    meshsync_error why = {0};
-    meshsync_status status = msy_store_copy(node->store, file->fd, &why);
+    meshsync_error inner = {0};
+    meshsync_status status = msy_store_copy(node->store, file->fd, &inner);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         return msy_fail(error, status,
-                        "backup: the store is damaged, %.120s; set it aside and join again, or "
+                        "backup: the store is damaged: %.120s; set it aside and join again, or "
                         "restore an earlier backup",
-                        why.message);
+                        inner.message);
     }
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "backup: copying the store: %.160s", why.message);
+        return msy_fail(error, status, "backup: copy failed: %.160s", inner.message);
     }
     status = msy_file_size(file, &end, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (end <= BACKUP_HEADER_BYTES) {
-        return msy_fail(error, MESHSYNC_E_IO, "backup: the copy has no size");
+        return msy_fail(error, MESHSYNC_E_IO, "backup: the copy is empty");
     }
     status = backup_header(node, end - BACKUP_HEADER_BYTES, header, error);
     return status == MESHSYNC_OK ? msy_file_seal(file, end, error) : status;
@@ -101,10 +102,10 @@ meshsync_status msy_backup_write(meshsync_node *node, const char *path, meshsync
 {
     uint8_t *header = (uint8_t *)msy_new(&node->alloc, BACKUP_HEADER_BYTES);
     if (header == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "backup: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     struct msy_file file = {.fd = -1,
-                            .what = backup_what,
+                            .what = backup_label,
                             .alloc = &node->alloc,
                             .header = header,
                             .header_len = BACKUP_HEADER_BYTES};
@@ -123,10 +124,10 @@ meshsync_status msy_backup_write(meshsync_node *node, const char *path, meshsync
 struct restore {
     struct msy_alloc *alloc;
     const char *folder;
-    struct msy_file file; /* The backup. */
-    int folder_fd;        /* -1: not created yet. */
+    struct msy_file file; /* The backup file. */
+    int folder_fd;        /* -1 until the folder is opened. */
     bool made_folder;
-    uint64_t length; /* Length of the store's copy. */
+    uint64_t length; /* Length of the store's copy in bytes. */
     uint8_t *header;
     meshsync_error *error;
 };
@@ -139,7 +140,7 @@ static meshsync_status restore_check_empty(const struct restore *restore)
     if (entries == NULL) {
         return errno == ENOENT
                    ? MESHSYNC_OK
-                   : msy_file_fail(&restore->file, errno, "reading the folder", restore->error);
+                   : msy_file_fail(&restore->file, errno, "cannot read the folder", restore->error);
     }
     const struct dirent *entry = readdir(entries);
     while (entry != NULL && empty) {
@@ -159,18 +160,19 @@ static meshsync_status restore_check(struct restore *restore, const char *path)
         return status;
     }
     if (memcmp(restore->header, backup_magic, sizeof backup_magic) != 0) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the file is no backup");
+        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the file is not a backup");
     }
     uint32_t version = msy_get_be32(restore->header + BACKUP_AT_VERSION);
     uint32_t store_version = msy_get_be32(restore->header + BACKUP_AT_STORE_VERSION);
     if (version != BACKUP_VERSION || store_version > MSY_SCHEMA_VERSION_MAX) {
-        return msy_fail(error, MESHSYNC_E_STORE_VERSION,
-                        "the backup has version %u of store format %u, this library knows %d of %d",
-                        (unsigned)version, (unsigned)store_version, (int)BACKUP_VERSION,
-                        (int)MSY_SCHEMA_VERSION_MAX);
+        return msy_fail(
+            error, MESHSYNC_E_STORE_VERSION,
+            "backup format %u, store format %u: this release supports only %d and up to %d",
+            (unsigned)version, (unsigned)store_version, (int)BACKUP_VERSION,
+            (int)MSY_SCHEMA_VERSION_MAX);
     }
     restore->length = msy_get_be64(restore->header + BACKUP_AT_LENGTH);
-    /* A stream can be read only once, and that may take long. */
+    /* Check the folder first, because a stream can be read only once and reading may take long. */
     status = restore->file.is_stream ? restore_check_empty(restore) : MESHSYNC_OK;
     return status == MESHSYNC_OK
                ? msy_file_verify(&restore->file, restore->length, restore->folder, error)
@@ -181,11 +183,11 @@ static meshsync_status restore_folder(struct restore *restore)
 {
     restore->made_folder = mkdir(restore->folder, 0700) == 0;
     if (!restore->made_folder && errno != EEXIST) {
-        return msy_file_fail(&restore->file, errno, "making the folder", restore->error);
+        return msy_file_fail(&restore->file, errno, "cannot create the folder", restore->error);
     }
     restore->folder_fd = open(restore->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (restore->folder_fd < 0) {
-        return msy_file_fail(&restore->file, errno, "opening the folder", restore->error);
+        return msy_file_fail(&restore->file, errno, "cannot open the folder", restore->error);
     }
     return restore_check_empty(restore);
 }
@@ -195,14 +197,14 @@ static meshsync_status restore_copy(struct restore *restore)
     uint8_t *block = (uint8_t *)msy_new(restore->alloc, BACKUP_BLOCK_BYTES);
     meshsync_status status = MESHSYNC_OK;
     if (block == NULL) {
-        return msy_fail(restore->error, MESHSYNC_E_NO_MEMORY, "restore: no memory");
+        return msy_fail(restore->error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     const struct msy_file data = {
         .fd = openat(restore->folder_fd, "data.mdb", O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600),
         .what = "data.mdb",
         .alloc = restore->alloc};
     if (data.fd < 0) {
-        status = msy_file_fail(&restore->file, errno, "making data.mdb", restore->error);
+        status = msy_file_fail(&restore->file, errno, "cannot create data.mdb", restore->error);
     }
     for (uint64_t at = 0; at < restore->length && status == MESHSYNC_OK;) {
         uint64_t left = restore->length - at;
@@ -211,17 +213,17 @@ static meshsync_status restore_copy(struct restore *restore)
         if (status == MESHSYNC_OK) {
             status = msy_file_write(&data, block, n, at, restore->error);
         }
-        if (restore->file.is_stream) { /* Frees the spool as the copy grows, where that works. */
+        if (restore->file.is_stream) { /* Frees the copied part of the spool, if possible. */
             (void)fallocate(restore->file.fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                             (off_t)(BACKUP_HEADER_BYTES + at), (off_t)n);
         }
         at += n;
     }
     if (status == MESHSYNC_OK && fsync(data.fd) != 0) {
-        status = msy_file_fail(&restore->file, errno, "syncing data.mdb", restore->error);
+        status = msy_file_fail(&restore->file, errno, "cannot sync data.mdb", restore->error);
     }
     if (data.fd >= 0 && close(data.fd) != 0 && status == MESHSYNC_OK) {
-        status = msy_file_fail(&restore->file, errno, "closing data.mdb", restore->error);
+        status = msy_file_fail(&restore->file, errno, "cannot close data.mdb", restore->error);
     }
     msy_free(restore->alloc, block, BACKUP_BLOCK_BYTES);
     return status;
@@ -229,7 +231,7 @@ static meshsync_status restore_copy(struct restore *restore)
 
 /* Gives the restored store a new id, so that it refuses cursors and contexts of the original
  * store. */
-static meshsync_status restore_rename(struct restore *restore)
+static meshsync_status restore_new_id(struct restore *restore)
 {
     struct msy_store *store = NULL;
     struct msy_store_txn *txn = NULL;
@@ -259,7 +261,7 @@ static meshsync_status restore_rename(struct restore *restore)
     }
     msy_store_close(store);
     return status == MESHSYNC_OK ? MESHSYNC_OK
-                                 : msy_fail(restore->error, status, "restore: a new store id: %s",
+                                 : msy_fail(restore->error, status, "cannot set the store id: %s",
                                             meshsync_strerror(status));
 }
 
@@ -279,7 +281,7 @@ static meshsync_status restore_fill(struct restore *restore)
 {
     meshsync_status status = restore_copy(restore);
     if (status == MESHSYNC_OK) {
-        status = restore_rename(restore);
+        status = restore_new_id(restore);
     }
     if (status == MESHSYNC_OK) {
         restore->header[BACKUP_HEADER_BYTES - 1] = 0;
@@ -305,16 +307,16 @@ meshsync_status msy_backup_restore(const char *file, const char *folder, meshsyn
     struct msy_alloc alloc;
     struct restore restore = {.alloc = &alloc,
                               .folder = folder,
-                              .file = {.fd = -1, .what = backup_what, .alloc = &alloc},
+                              .file = {.fd = -1, .what = backup_label, .alloc = &alloc},
                               .folder_fd = -1,
                               .error = error};
     msy_alloc_init(&alloc, NULL, NULL, 0);
     if (msy_crypto_init() != MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_RESOURCE, "restore: no source of random numbers");
+        return msy_fail(error, MESHSYNC_E_RESOURCE, "no source of random numbers");
     }
     restore.header = (uint8_t *)msy_new(&alloc, BACKUP_HEADER_BYTES);
     if (restore.header == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "restore: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     restore.file.header = restore.header;
     restore.file.header_len = BACKUP_HEADER_BYTES;
@@ -357,13 +359,12 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
     unsigned number = 0;
     int taken = 0;
     if (lock_fd < 0) {
-        return aside_fail(folder, "writer.lock cannot be opened", error);
+        return aside_fail(folder, "cannot open writer.lock", error);
     }
     if (fcntl(lock_fd, F_OFD_SETLK, &lock) != 0) {
         return errno == EAGAIN || errno == EACCES
-                   ? msy_fail(error, MESHSYNC_E_STORE_LOCKED, "%.120s: it is open for writing",
-                              folder)
-                   : aside_fail(folder, "writer.lock cannot be locked", error);
+                   ? msy_fail(error, MESHSYNC_E_STORE_LOCKED, "%.120s is open for writing", folder)
+                   : aside_fail(folder, "cannot lock writer.lock", error);
     }
     while (taken == 0 && number < ASIDE_COUNT_MAX) {
         number += 1;
@@ -374,10 +375,10 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
         return msy_fail(error, MESHSYNC_E_LIMIT, "%.120s: too many stores were set aside", folder);
     }
     if (errno != ENOENT) { /* The file may exist, and must not be overwritten. */
-        return aside_fail(folder, "what was set aside before cannot be looked at", error);
+        return aside_fail(folder, "cannot stat data.mdb.damaged-*", error);
     }
     if (renameat(folder_fd, "data.mdb", folder_fd, name) != 0) {
-        return aside_fail(folder, "data.mdb cannot be moved", error);
+        return aside_fail(folder, "cannot move data.mdb", error);
     }
     /* Also move the journal, which has the newest commits. If this fails, the new store deletes the
      * old journal. */
@@ -385,7 +386,7 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
     (void)renameat(folder_fd, "journal", folder_fd, name);
     return fsync(folder_fd) == 0 || errno == EINVAL
                ? MESHSYNC_OK
-               : aside_fail(folder, "the folder cannot be synced", error);
+               : aside_fail(folder, "cannot sync the folder", error);
 }
 
 meshsync_status msy_backup_set_aside(const char *folder, meshsync_error *error)
@@ -393,7 +394,7 @@ meshsync_status msy_backup_set_aside(const char *folder, meshsync_error *error)
     struct stat found;
     int folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder_fd < 0) {
-        return aside_fail(folder, "the folder cannot be opened", error);
+        return aside_fail(folder, "cannot open the folder", error);
     }
     meshsync_status status = MESHSYNC_OK;
     int lock_fd = -1;

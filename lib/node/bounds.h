@@ -1,48 +1,53 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bounds of the threads and queues of a node, each with its unit and its reason. */
+/* Limits and intervals for the threads and queues of a node. */
 #ifndef MSY_NODE_BOUNDS_H
 #define MSY_NODE_BOUNDS_H
 
 #include "base/limits.h"
 
-/* Writer: most bytes and most pieces of work that wait for it. Over either limit asynchronous
- * commits get E_BUSY, and blocking commits wait. */
+/* Maximum bytes and work items in the writer's inbox. Above either limit, asynchronous commits fail
+ * with E_BUSY and blocking commits wait. */
 #define MSY_INBOX_BYTES_MAX (64u << 20)
 #define MSY_INBOX_COUNT_MAX 65536u
-/* Writer: with more waiting bytes than this the node stops reading its links, until half of them
- * are left. */
+/* When the writer's inbox holds more bytes than this, the node stops reading from its connections
+ * until the inbox has drained to half of this size. */
 #define MSY_INBOX_BYTES_HIGH (16u << 20)
-/* Writer: most pieces of work and bytes in one store transaction, which also has at most
- * MSY_BATCH_OPS_MAX ops. Writing a megabyte takes longer than a sync, and much larger transactions
- * do not use the journal. */
+/* Maximum work items and bytes in one store transaction, which is also limited to MSY_BATCH_OPS_MAX
+ * ops. Writing a megabyte takes longer than a disk sync, and much larger transactions bypass the
+ * journal. */
 #define MSY_BATCH_COUNT_MAX 4096u
 #define MSY_BATCH_BYTES_MAX (1u << 20)
-/* Writer: after a batch of at least this many commits, the next batch waits until half as many have
- * come, because the callers just answered will soon commit again. It waits at most an eighth of the
- * time that the last batch took, and at most this many us. */
+/*
+ * Group commit. After a batch of at least MSY_GATHER_COUNT_MIN commits, the writer waits until half
+ * as many new commits have arrived, because the same callers will soon commit again. The wait is
+ * limited to an eighth of the last batch's duration, and to MSY_GATHER_US_MAX microseconds.
+ */
 #define MSY_GATHER_COUNT_MIN 8u
 #define MSY_GATHER_US_MAX 2000
-/* Writer: between ticks of the replica machine, and between sweeps of dead readers, in ms. */
+/* Intervals in ms between ticks of the replica state machine, and between sweeps for the reader
+ * slots of dead processes. */
 #define MSY_WRITER_TICK_MS 1000
 #define MSY_WRITER_SWEEP_MS 10000
-/* Transactions kept for reuse, and the largest buffer that one of them keeps, in bytes. */
+/* Maximum number of transaction objects kept for reuse, and the largest buffer that such an object
+ * keeps, in bytes. */
 #define MSY_TXN_IDLE_MAX 4096u
 #define MSY_TXN_KEEP_BYTES_MAX (256u << 10)
-/* Collections whose type a transaction remembers. */
+/* Number of collections whose type a transaction caches. */
 #define MSY_TXN_TYPES_MAX 8u
-/* Asynchronous commits that wait for peers. */
+/* Maximum number of asynchronous commits and waits that are waiting for peers. */
 #define MSY_WAITS_MAX 65536u
-/* Watches: most events that one watch gets in one turn of the loop. */
+/* Maximum number of events delivered to one watch per iteration of the event loop. */
 #define MSY_WATCH_EVENTS_MAX 256
-/* Bundles: usual bytes of one message of changes, and of one piece of work for the writer. */
+/* Target sizes in bytes of a CHANGES message in a bundle, and of a work item for the writer when a
+ * bundle is applied. */
 #define MSY_BUNDLE_MESSAGE_BYTES_GOOD (256u << 10)
 #define MSY_BUNDLE_BATCH_BYTES_GOOD (4u << 20)
-/* Bundles: most earlier epochs that are listed beside the tips. */
+/* Maximum number of earlier epochs that a bundle lists in addition to the tips. */
 #define MSY_BUNDLE_EPOCHS_MAX 4096u
-/* Opening a store that was not closed properly: with more records and leaves than this, the node
- * checks only the pages and does not replay the log. */
+/* When a store is opened after an unclean shutdown and has more records and leaves than this, the
+ * node checks only the pages and does not replay the log. */
 #define MSY_CHECK_ENTRIES_MAX 20000u
-/* How often a node opened for reading looks for new changes, in ms. */
+/* Interval in ms at which a read-only node polls for new changes. */
 #define MSY_READER_POLL_MS 20
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the JSON text that lists the versions of the library, its formats and its dependencies. */
 #include "node/build.h"
 
 #include <pthread.h>
@@ -18,8 +19,8 @@ enum { BUILD_SPACE_VERSION = 2, BUILD_PROTOCOL = 1 };
 static pthread_once_t build_once = PTHREAD_ONCE_INIT;
 static char build_text[512];
 
-/* Writes the version text. For dynamically linked libraries it shows the loaded version, not that
- * of the headers. */
+/* Fills build_text. A dynamically linked dependency is reported with the version that was loaded,
+ * not the version of its headers. */
 static void build_compose(void)
 {
     int major = 0;
@@ -38,6 +39,6 @@ static void build_compose(void)
 
 const char *msy_build_info(void)
 {
-    (void)pthread_once(&build_once, build_compose); /* Fails only for a wrong argument. */
+    (void)pthread_once(&build_once, build_compose); /* Fails only for an invalid argument. */
     return build_text;
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Versions of this library's parts and dependencies. */
+/* Reports the versions of the library, its formats and its dependencies. */
 #ifndef MSY_NODE_BUILD_H
 #define MSY_NODE_BUILD_H
 
-/* One line of JSON. */
+/* Returns the versions as one line of JSON in a static buffer. */
 const char *msy_build_info(void);
 
 #endif

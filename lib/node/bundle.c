@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes bundle files from the log and applies them to a space. bundle.h describes the layout. */
 #include "node/bundle.h"
 
 #include "node/file.h"
@@ -20,7 +21,7 @@ enum {
 };
 
 static const uint8_t bundle_magic[BUNDLE_MAGIC_BYTES] = "meshsync bundle";
-static const char bundle_what[] = "the bundle";
+static const char bundle_label[] = "the bundle";
 
 /* A bundle being read or written. */
 struct bundle {
@@ -29,12 +30,13 @@ struct bundle {
     meshsync_bundle_info info;
     uint64_t at;               /* Current offset in the file. */
     uint64_t end;              /* Offset after the last message. */
-    struct msy_buf buf;        /* Messages to write, or that were read. */
-    struct msy_vector vector;  /* Version vector of the maker, with the epochs before its tips. */
-    struct msy_change *change; /* Scratch memory, owned: a change that is checked before writing, */
-    struct msy_buf hashes;     /* and the hashes of the change's ops. */
+    struct msy_buf buf;        /* Messages to be written, or the last message read. */
+    struct msy_vector vector;  /* The creator's version vector, plus the epochs that precede its
+                                  tips. */
+    struct msy_change *change; /* Owned scratch space for checking a change before it is written. */
+    struct msy_buf hashes;     /* Scratch space for the op hashes of that change. */
     struct msy_alloc *alloc;
-    bool trusted; /* Values in it may be blank. */
+    bool trusted; /* Accept redacted values. */
     meshsync_error *error;
 };
 
@@ -42,7 +44,7 @@ static void bundle_init(struct bundle *bundle, struct msy_alloc *alloc, meshsync
 {
     memset(bundle, 0, sizeof *bundle);
     bundle->file = (struct msy_file){.fd = -1,
-                                     .what = bundle_what,
+                                     .what = bundle_label,
                                      .alloc = alloc,
                                      .header = bundle->header,
                                      .header_len = sizeof bundle->header};
@@ -78,12 +80,12 @@ static meshsync_status bundle_open(struct bundle *bundle, const meshsync_node *n
         return status;
     }
     if (memcmp(header, bundle_magic, sizeof bundle_magic) != 0) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the file is no bundle");
+        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the file is not a bundle");
     }
     uint32_t version = msy_get_be32(header + BUNDLE_AT_VERSION);
     if (version != BUNDLE_VERSION) {
         return msy_fail(error, MESHSYNC_E_STORE_VERSION,
-                        "the bundle has format %u, this library knows %d", (unsigned)version,
+                        "the bundle has format %u, this release supports %d", (unsigned)version,
                         (int)BUNDLE_VERSION);
     }
     uint64_t length = msy_get_be64(header + BUNDLE_AT_LENGTH);
@@ -101,11 +103,11 @@ static meshsync_status bundle_open(struct bundle *bundle, const meshsync_node *n
 
 static meshsync_status bundle_malformed(const struct bundle *bundle)
 {
-    return msy_fail(bundle->error, MESHSYNC_E_PROTOCOL,
-                    "the bundle is malformed before its byte %llu", (unsigned long long)bundle->at);
+    return msy_fail(bundle->error, MESHSYNC_E_PROTOCOL, "the bundle is malformed before byte %llu",
+                    (unsigned long long)bundle->at);
 }
 
-/* Reads the next message into buf. E_END. */
+/* Reads the next message into buf. Returns E_END after the last message. */
 static meshsync_status bundle_next(struct bundle *bundle, uint8_t *type, meshsync_bytes *content)
 {
     uint8_t head[MSY_MESSAGE_HEAD_BYTES];
@@ -129,7 +131,7 @@ static meshsync_status bundle_next(struct bundle *bundle, uint8_t *type, meshsyn
     msy_buf_reset(&bundle->buf);
     status = msy_buf_reserve(&bundle->buf, len);
     if (status != MESHSYNC_OK) {
-        return msy_fail(bundle->error, status, "the bundle: no memory for a message");
+        return msy_fail(bundle->error, status, "out of memory");
     }
     status = msy_file_read(&bundle->file, bundle->buf.data, len, bundle->at, bundle->error);
     bundle->buf.len = len;
@@ -150,7 +152,7 @@ static meshsync_status bundle_base(struct bundle *base, const char *path,
     meshsync_status status = bundle_open(base, space->node, path);
     if (status == MESHSYNC_OK &&
         memcmp(base->info.space, space->id, sizeof base->info.space) != 0) {
-        status = msy_fail(base->error, MESHSYNC_E_INVALID, "the base is of another space");
+        status = msy_fail(base->error, MESHSYNC_E_INVALID, "the base belongs to another space");
     }
     while (status == MESHSYNC_OK) {
         status = bundle_next(base, &type, &content);
@@ -195,7 +197,7 @@ static meshsync_status bundle_put_vector(struct bundle *bundle)
     return status;
 }
 
-/* Checks that a record of the log really is the change that its key names. */
+/* Checks that a log record contains the change whose hash it claims. */
 static meshsync_status bundle_check(struct bundle *bundle, const struct msy_record *record)
 {
     if (msy_record_sealed(record)) {
@@ -217,9 +219,10 @@ static meshsync_status bundle_check(struct bundle *bundle, const struct msy_reco
                                                                    : MESHSYNC_E_STORE_CORRUPT;
 }
 
-/* Writes about one message of changes from the stream, within one transaction of the store. */
-static meshsync_status bundle_put_some(struct bundle *bundle, struct msy_stream *stream,
-                                       struct msy_store_txn *txn)
+/* Appends one CHANGES message of about MSY_BUNDLE_MESSAGE_BYTES_GOOD bytes from the stream, within
+ * one store transaction. */
+static meshsync_status bundle_put_message(struct bundle *bundle, struct msy_stream *stream,
+                                          struct msy_store_txn *txn)
 {
     uint64_t lsn = 0;
     struct msy_record record;
@@ -249,10 +252,9 @@ static meshsync_status bundle_unreadable(const struct bundle *bundle, meshsync_s
 {
     return status == MESHSYNC_E_FORGOTTEN
                ? msy_fail(bundle->error, status,
-                          "the receiver lacks changes that were forgotten here, and only a network "
-                          "session can replace them: connect the two nodes once, or give a base "
-                          "that has them")
-               : msy_fail(bundle->error, status, "reading the log for the bundle: %s",
+                          "the receiver lacks changes that were compacted here: connect the two "
+                          "nodes once, or use a base that includes these changes")
+               : msy_fail(bundle->error, status, "the log cannot be read: %s",
                           meshsync_strerror(status));
 }
 
@@ -268,7 +270,7 @@ static meshsync_status bundle_put_changes(struct bundle *bundle, meshsync_node *
         if (status != MESHSYNC_OK) {
             return status;
         }
-        status = bundle_put_some(bundle, stream, txn);
+        status = bundle_put_message(bundle, stream, txn);
         msy_node_end_read(txn);
         if (status != MESHSYNC_OK) {
             return bundle_unreadable(bundle, status);
@@ -278,9 +280,9 @@ static meshsync_status bundle_put_changes(struct bundle *bundle, meshsync_node *
     return status;
 }
 
-/* Adds earlier epochs to the vector, the latest first. A reader that lacks the epoch of a tip does
- * not know which earlier epochs the tip implies. Beyond the limit, the reader sends some changes
- * twice. */
+/* Adds earlier epochs to the vector, newest first. A reader that lacks the epoch of a tip cannot
+ * know which earlier epochs the tip implies. If the list is cut off at the limit, the reader's
+ * reply merely repeats some changes. */
 static meshsync_status bundle_expand(struct bundle *bundle, struct msy_store_txn *txn,
                                      uint32_t space)
 {
@@ -337,7 +339,7 @@ static meshsync_status bundle_plan(struct bundle *bundle, meshsync_space *space,
     status = bundle_plan_in(bundle, txn, space->number, theirs, stream);
     msy_node_end_read(txn);
     return status == MESHSYNC_OK ? MESHSYNC_OK
-                                 : msy_fail(bundle->error, status, "planning the bundle: %s",
+                                 : msy_fail(bundle->error, status, "cannot plan the bundle: %s",
                                             meshsync_strerror(status));
 }
 
@@ -377,7 +379,8 @@ static meshsync_status bundle_fill(struct bundle *bundle, meshsync_space *space,
     return status;
 }
 
-/* A bundle with another device's base is meant for that device, which must not be a removed one. */
+/* A bundle whose base comes from another device is meant for that device. Refuses the base if that
+ * device was revoked. */
 static meshsync_status bundle_check_maker(const struct bundle *base, const meshsync_space *space)
 {
     struct msy_store_txn *txn = NULL;
@@ -439,7 +442,7 @@ static meshsync_status bundle_space(const struct bundle *bundle, meshsync_node *
         meshsync_status status = msy_spaces_at(node, i, space, bundle->error);
         if (status == MESHSYNC_E_END) {
             return msy_fail(bundle->error, MESHSYNC_E_NOT_FOUND,
-                            "this node does not have the bundle's space: join it by a ticket");
+                            "this node does not have the bundle's space: join it with a ticket");
         }
         if (status != MESHSYNC_OK) {
             return status;
@@ -460,11 +463,12 @@ static meshsync_status bundle_space(const struct bundle *bundle, meshsync_node *
         return msy_fail(bundle->error, status, "space \"%s\": %s", (*space)->name,
                         meshsync_strerror(status));
     }
-    return left ? msy_fail(bundle->error, MESHSYNC_E_STATE, "space \"%s\" was left", (*space)->name)
+    return left ? msy_fail(bundle->error, MESHSYNC_E_STATE, "this node has left space \"%s\"",
+                           (*space)->name)
                 : status;
 }
 
-/* Gives the collected changes in *work to the writer, and counts the results. */
+/* Submits the changes collected in *work to the writer, and adds the results to the counts. */
 static meshsync_status bundle_submit(struct bundle *bundle, const meshsync_space *space,
                                      struct msy_work **work)
 {
@@ -489,9 +493,12 @@ static meshsync_status bundle_submit(struct bundle *bundle, const meshsync_space
                                  : msy_fail(bundle->error, status, "%s", answer.error.message);
 }
 
-/* Whoever had the file in hand could have blanked any value in it, so the user must vouch for it.
- * Ops that are gone need a roll call, which a file cannot answer. */
-static meshsync_status bundle_look(struct bundle *bundle, meshsync_bytes list)
+/*
+ * Checks and counts the changes of one message. Anyone with access to the file could have redacted
+ * values in it, so redacted changes are accepted only if the user trusts the file. Trimmed changes
+ * are never accepted: they require live-set reconciliation, which a file cannot answer.
+ */
+static meshsync_status bundle_precheck(struct bundle *bundle, meshsync_bytes list)
 {
     struct msy_change_header header;
     struct msy_cursor cursor;
@@ -504,14 +511,15 @@ static meshsync_status bundle_look(struct bundle *bundle, meshsync_bytes list)
         const enum msy_change_form form = msy_change_parse_header(change, &header, &header_bytes,
                                                                   &signature, &body) == MESHSYNC_OK
                                               ? msy_change_form_of(body)
-                                              : MSY_FORM_FULL; /* The replica rejects it. */
+                                              : MSY_FORM_FULL; /* The replica will reject a
+                                                                  malformed change. */
         bundle->info.changes += 1;
         if (form == MSY_FORM_PARTIAL) {
             return bundle_malformed(bundle);
         }
         if (form == MSY_FORM_BLANKED && !bundle->trusted) {
             return msy_fail(bundle->error, MESHSYNC_E_REFUSED,
-                            "values in the bundle are marked as erased, which no signature proves: "
+                            "values in the bundle are marked as erased, which cannot be verified: "
                             "if nobody can have altered the file, apply it as trusted (--trust)");
         }
     }
@@ -528,19 +536,19 @@ static meshsync_status bundle_gather(struct bundle *bundle, const meshsync_space
         return bundle_malformed(bundle);
     }
     if (space == NULL) {
-        return bundle_look(bundle, list);
+        return bundle_precheck(bundle, list);
     }
     if (*work == NULL) {
         *work = msy_work_new(space->node);
     }
     if (*work == NULL || msy_buf_append(&(*work)->bytes, list.data, list.len) != MESHSYNC_OK) {
-        return msy_fail(bundle->error, MESHSYNC_E_NO_MEMORY, "the bundle: no memory for changes");
+        return msy_fail(bundle->error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     return (*work)->bytes.len < MSY_BUNDLE_BATCH_BYTES_GOOD ? MESHSYNC_OK
                                                             : bundle_submit(bundle, space, work);
 }
 
-/* Applies all changes to the space. Without a space, only checks and counts them. */
+/* Applies all changes to the space. If space is NULL, only checks and counts them. */
 static meshsync_status bundle_read_all(struct bundle *bundle, const meshsync_space *space)
 {
     struct msy_work *work = NULL;
@@ -579,16 +587,17 @@ meshsync_status msy_bundle_apply(meshsync_node *node, const char *path, bool tru
         status = bundle_space(&bundle, node, &space);
     }
     if (status == MESHSYNC_OK) {
-        status = bundle_read_all(&bundle, NULL); /* So that a refused bundle changes nothing. */
+        status = bundle_read_all(&bundle, NULL); /* Check first, so that a refused bundle has no
+                                                    effect. */
     }
     if (status == MESHSYNC_OK) {
         status = bundle_read_all(&bundle, space);
     }
     if (status == MESHSYNC_OK && bundle.info.rejected > 0) {
-        status = msy_fail(
-            error, MESHSYNC_E_PROTOCOL,
-            "%llu changes of the bundle were rejected; %llu others were new and were applied",
-            (unsigned long long)bundle.info.rejected, (unsigned long long)bundle.info.accepted);
+        status = msy_fail(error, MESHSYNC_E_PROTOCOL,
+                          "%llu changes of the bundle were rejected; %llu new ones were applied",
+                          (unsigned long long)bundle.info.rejected,
+                          (unsigned long long)bundle.info.accepted);
     }
     *info = bundle.info;
     bundle_fini(&bundle);

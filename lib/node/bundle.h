@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Bundles (docs/guides/bundle.md): files with the messages of a session. A bundle has a header, the
- * maker's version vector as VECTOR messages, the missing changes as CHANGES messages, and a chained
- * hash over all of these.
- */
+/* Bundles: files that carry the messages of a sync session, for offline transfer
+ * (docs/guides/bundle.md). A bundle consists of a header, the creator's version vector as VECTOR
+ * messages, the changes as CHANGES messages, and a chained hash over all of these. */
 #ifndef MSY_NODE_BUNDLE_H
 #define MSY_NODE_BUNDLE_H
 
@@ -13,7 +11,8 @@
 
 enum msy_bundle_content { MSY_BUNDLE_VERSION_ALONE = 0, MSY_BUNDLE_CHANGES = 1 };
 
-/* base may be NULL. */
+/* Writes a bundle to path. base is the path of another bundle; the changes that its version vector
+ * covers are left out. base may be NULL. */
 meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const char *base,
                                  enum msy_bundle_content content, meshsync_bundle_info *info,
                                  meshsync_error *error);

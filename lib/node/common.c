@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What all parts of a node share: checks, the application's objects, reading, and notices. */
+/* Helpers shared by all parts of a node: state checks, ownership of the application's objects, read
+ * transactions, merge functions and notifications. */
 #include "node/common.h"
 
 #include <string.h>
@@ -17,7 +18,7 @@ meshsync_status msy_node_check(const meshsync_node *node, meshsync_error *error)
 meshsync_status msy_node_may_write(const meshsync_node *node, meshsync_error *error)
 {
     if (node->read_only) {
-        return msy_fail(error, MESHSYNC_E_READ_ONLY, "the node was opened for reading only");
+        return msy_fail(error, MESHSYNC_E_READ_ONLY, "the node is read-only");
     }
     return MESHSYNC_OK;
 }
@@ -27,7 +28,7 @@ meshsync_status msy_node_not_simulated(const meshsync_node *node, const char *in
 {
     return node->simulation == NULL ? MESHSYNC_OK
                                     : msy_fail(error, MESHSYNC_E_UNSUPPORTED,
-                                               "not for a simulated node: use %s", instead);
+                                               "not supported in a simulation: use %s", instead);
 }
 
 /* ---- The application's objects ---- */
@@ -62,7 +63,7 @@ meshsync_status msy_node_begin_read(meshsync_node *node, struct msy_store_txn **
     meshsync_status status = msy_store_begin(node->store, MSY_TXN_READ, txn);
     return status == MESHSYNC_OK
                ? MESHSYNC_OK
-               : msy_fail(error, status, "reading the store: %s", meshsync_strerror(status));
+               : msy_fail(error, status, "cannot read the store: %s", meshsync_strerror(status));
 }
 
 void msy_node_end_read(struct msy_store_txn *txn)
@@ -96,7 +97,7 @@ meshsync_status msy_node_add_merge(meshsync_node *node, const char *name, uint32
     void *other = NULL;
     struct msy_merge_entry *entry = (struct msy_merge_entry *)msy_new(&node->alloc, sizeof *entry);
     if (entry == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "merge function: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     entry->fn = fn;
     entry->user = user;
@@ -112,18 +113,18 @@ meshsync_status msy_node_add_merge(meshsync_node *node, const char *name, uint32
     if (known) {
         msy_free(&node->alloc, entry, sizeof *entry);
         return msy_fail(error, MESHSYNC_E_EXISTS,
-                        "merge function \"%s\" version %u is registered already", name,
+                        "merge function \"%s\" version %u is already registered", name,
                         (unsigned)version);
     }
     return MESHSYNC_OK;
 }
 
-/* ---- Notices ---- */
+/* ---- Notifications ---- */
 
 void msy_node_notice(meshsync_node *node, meshsync_event_type type, uint32_t space,
-                     const uint8_t *device, const char *words)
+                     const uint8_t *device, const char *message)
 {
-    struct msy_notice notice = {.type = (int32_t)type, .space = space, .words = words};
+    struct msy_notice notice = {.type = (int32_t)type, .space = space, .words = message};
     if (device != NULL) {
         memcpy(notice.device, device, sizeof notice.device);
     }
@@ -135,7 +136,7 @@ bool msy_node_show(meshsync_node *node, const struct msy_replica_effects *effect
     bool committed = false;
     bool spaces = false;
     for (uint32_t i = 0; i < effects->count; i++) {
-        /* Values that a peer knows to be dead are removed without a new record. */
+        /* Reconciliation with a peer removes superseded values without adding a log record. */
         committed =
             committed || effects->items[i].type == MSY_REPLICA_COMMITTED ||
             (effects->items[i].type == MSY_REPLICA_RECEIVED && effects->items[i].accepted > 0);
@@ -150,12 +151,12 @@ bool msy_node_show(meshsync_node *node, const struct msy_replica_effects *effect
     return committed || spaces;
 }
 
-void msy_node_clash(meshsync_node *node, uint32_t space, const char *words)
+void msy_node_clash(meshsync_node *node, uint32_t space, const char *message)
 {
-    msy_node_notice(node, MESHSYNC_EVENT_ALARM, space, NULL, words);
+    msy_node_notice(node, MESHSYNC_EVENT_ALARM, space, NULL, message);
     msy_log_write(&node->log, MSY_LOG_WARN, "replica",
-                  "programs disagree on the type or view of a collection of space %u: the list of "
-                  "collections shows it",
+                  "programs disagree on the type or view of a collection of space %u: see the list "
+                  "of collections",
                   (unsigned)space);
 }
 
@@ -194,13 +195,13 @@ void msy_node_say_full(const meshsync_node *node, meshsync_status status, meshsy
 {
     if (status == MESHSYNC_E_DISK_FULL) {
         (void)msy_fail(error, status,
-                       "the disk of %.100s is full, nothing was written; make room there, and "
-                       "writing goes on by itself; deletes may still fit",
+                       "the disk of %.100s is full, nothing was written: free some space to resume "
+                       "writing; deletes may still succeed",
                        node->options.path);
     } else if (status == MESHSYNC_E_STORE_FULL) {
         (void)msy_fail(error, status,
-                       "the store %.100s has reached its cap, nothing was written; open it with a "
-                       "greater store_bytes_max; deletes may still fit",
+                       "the store %.100s has reached its size limit, nothing was written: reopen "
+                       "it with a larger store_bytes_max; deletes may still succeed",
                        node->options.path);
     }
 }

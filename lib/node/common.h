@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The node itself, and what its parts share. A node owns its allocator, identity and store, both
- * state machines with their threads, and all objects that the application has handles of. Any
- * thread may call these functions, unless a comment says otherwise.
+ * Defines the node object and the helpers that its parts share. A node owns its allocator, identity
+ * and store, both state machines with their threads, and every object for which the application
+ * holds a handle. Any thread may call these functions unless a comment says otherwise.
  */
 #ifndef MSY_NODE_COMMON_H
 #define MSY_NODE_COMMON_H
@@ -25,13 +25,12 @@
 #include "state/state.h"
 #include "system/thread.h"
 
-/* First member of each object that the application has a handle of. Closing the node frees these
+/* Embedded in every object for which the application holds a handle. Closing the node frees these
  * objects. */
 struct msy_owned {
     struct msy_owned *next, **link;
     _Atomic uint64_t
-        pinned_ms; /* Monotonic time when the object began to pin a state of the store; 0: it pins
-                      none. */
+        pinned_ms; /* Monotonic time at which the object pinned a store snapshot, or 0. */
     void (*release)(struct msy_owned *owned);
 };
 
@@ -44,19 +43,19 @@ struct msy_merge_entry {
 };
 
 struct meshsync_node {
-    void *handle; /* The handle that the application has. */
+    void *handle; /* The application's handle for this node. */
     struct msy_alloc alloc;
     struct msy_log log;
     struct msy_process_mark mark;
-    meshsync_options options; /* path is owned. */
+    meshsync_options options; /* The node owns options.path. */
     size_t path_size;
     bool read_only;
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     struct msy_entropy entropy;
     struct msy_identity *identity;
     struct msy_store *store;
-    struct msy_remember *remember;           /* NULL: opened for reading, or simulated. */
-    const struct msy_simulation *simulation; /* Lent; NULL: a real node. */
+    struct msy_remember *remember;           /* NULL for a read-only or simulated node. */
+    const struct msy_simulation *simulation; /* Borrowed. NULL for a real node. */
     struct msy_news news;
     struct msy_notices notices;
     struct msy_spaces spaces;
@@ -64,29 +63,32 @@ struct meshsync_node {
     struct msy_network *network; /* Owned. */
     struct msy_waits waits;
     struct msy_watches watches;
-    pthread_t compactor; /* Forgets old changes (compact.h); joined while compacts is true. */
+    pthread_t compactor; /* Background compaction thread (compact.h). Must be joined if compacts is
+                            true. */
     _Atomic bool compacts;
-    _Atomic bool may_compact; /* The node was started. */
-    bool in_callback;         /* The network's thread runs a callback of the application. */
-    _Atomic bool syncing;     /* A caller waits for a round of syncing. */
-    _Atomic uint64_t rounds;  /* Number of rounds so far. */
-    _Atomic uint64_t schema_generation; /* Raised when schemas or members may have changed. */
+    _Atomic bool may_compact; /* The node was started, so the compaction thread may run. */
+    bool in_callback;         /* The network thread is running an application callback. */
+    _Atomic bool syncing;     /* A caller is waiting for a sync round. */
+    _Atomic uint64_t rounds;  /* Number of sync rounds requested so far. */
+    _Atomic uint64_t schema_generation; /* Incremented when schemas or members may have changed. */
     _Atomic uint64_t snapshots_held;
-    _Atomic uint32_t warned;                  /* A bit for each enum msy_warning that was logged. */
-    _Atomic(struct msy_merge_entry *) merges; /* Grows only; freed when the node closes. */
+    _Atomic uint32_t warned;                  /* One bit for each enum msy_warning already
+                                                 logged. */
+    _Atomic(struct msy_merge_entry *) merges; /* Entries are only added, and freed when the node
+                                                 closes. */
 
-    pthread_mutex_t lock; /* Guards the rest. */
+    pthread_mutex_t lock; /* Guards the members below. */
     struct msy_owned *owned;
-    struct meshsync_txn *txns_idle; /* List of objects for reuse, linked by next. */
+    struct meshsync_txn *txns_idle; /* Pool of transaction objects, linked by idle_next. */
     uint32_t txns_idle_count;
     bool closing;
-    bool finishing; /* Both threads have ended. */
+    bool finishing; /* The writer and network threads have ended. */
     bool close_async;
     meshsync_close_fn close_fn;
     void *close_user;
 };
 
-/* Monotonic time of the node. */
+/* Returns the node's monotonic time, which is virtual in a simulation. */
 static inline uint64_t msy_node_mono_ms(const meshsync_node *node)
 {
     return msy_clock_mono_of(node->simulation != NULL ? &node->simulation->clock : NULL);
@@ -97,16 +99,18 @@ static inline uint64_t msy_node_unix_ms(const meshsync_node *node)
     return msy_clock_unix_of(node->simulation != NULL ? &node->simulation->clock : NULL);
 }
 
-/* OK in the process that opened the node, else E_PROCESS_FORKED. */
+/* Returns E_FORKED unless this is the process that opened the node. */
 meshsync_status msy_node_check(const meshsync_node *node, meshsync_error *error);
-/* E_READ_ONLY. */
+/* Returns E_READ_ONLY for a read-only node. */
 meshsync_status msy_node_may_write(const meshsync_node *node, meshsync_error *error);
 
-/* Refuses a call that cannot work in a simulation. OK for other nodes. instead: what to use. */
+/* Returns E_UNSUPPORTED for a simulated node, and OK otherwise. The error message recommends the
+ * function named in `instead`. */
 meshsync_status msy_node_not_simulated(const meshsync_node *node, const char *instead,
                                        meshsync_error *error);
 
-/* Adds advice to the words of E_DISK_FULL and E_STORE_FULL. Other errors stay unchanged. */
+/* Writes a message with a remedy for E_DISK_FULL and E_STORE_FULL. Leaves other errors
+ * unchanged. */
 void msy_node_say_full(const meshsync_node *node, meshsync_status status, meshsync_error *error);
 
 void msy_node_own(meshsync_node *node, struct msy_owned *owned);
@@ -115,22 +119,22 @@ void msy_node_disown(meshsync_node *node, struct msy_owned *owned);
 meshsync_status msy_node_begin_read(meshsync_node *node, struct msy_store_txn **txn,
                                     meshsync_error *error);
 void msy_node_end_read(struct msy_store_txn *txn);
-/* Merge functions of the node, for msy_view_init(). */
+/* Returns the node's merge functions, for msy_view_init(). */
 struct msy_merge_port msy_node_merges(meshsync_node *node);
 meshsync_status msy_node_add_merge(meshsync_node *node, const char *name, uint32_t version,
                                    meshsync_merge_fn fn, void *user, meshsync_error *error);
-/* Sends a notice to the event queues. words may be NULL. */
+/* Sends a notification to the event queues. device and message may be NULL. */
 void msy_node_notice(meshsync_node *node, meshsync_event_type type, uint32_t space,
-                     const uint8_t *device, const char *words);
-/* Makes the effects of a commit visible to callers. Call this before any of them gets an answer.
- * True: there are new changes or spaces. */
+                     const uint8_t *device, const char *message);
+/* Makes the effects of a commit visible to the application. Must be called before any committer
+ * receives its result. Returns true if there are new changes or spaces. */
 bool msy_node_show(meshsync_node *node, const struct msy_replica_effects *effects);
-/* Reports that programs disagree on a collection. The notice to the queues names the collection,
- * the log does not. */
-void msy_node_clash(meshsync_node *node, uint32_t space, const char *words);
-/* Reports that a peer removed much of a guarded collection. */
+/* Reports that programs disagree on a collection's type or view. The notification names the
+ * collection, but the log message does not. */
+void msy_node_clash(meshsync_node *node, uint32_t space, const char *message);
+/* Reports that a peer mass-deleted values in a guarded collection. */
 void msy_node_guard(meshsync_node *node, const struct msy_replica_effect *effect);
-/* Reports an alarm of the replica machine. E_TYPE means that programs disagree on a collection. */
+/* Reports an alarm from the replica state machine. E_TYPE is passed to msy_node_clash(). */
 void msy_node_alarm(meshsync_node *node, uint32_t space, const meshsync_error *error);
 
 #endif

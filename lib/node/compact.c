@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Drives compaction, either on request or from a background thread. Each collection with a
+ * retention policy has its own watermark, and the other collections share one. This file decides
+ * how far each watermark may advance; the writer does the work in short steps. */
 #include "node/compact.h"
 
 #include <string.h>
@@ -6,26 +9,29 @@
 #include "node/steps.h"
 #include "system/clock.h"
 
-/* Pause between two rounds of the thread: a tenth of the history that stays, within these. */
+/* The background thread pauses between rounds for a tenth of the shortest retention period, clamped
+ * to this range. */
 enum { COMPACT_ROUNDS = 10, COMPACT_ROUND_MS_MIN = 1000, COMPACT_ROUND_MS_MAX = 3600000 };
-enum { COMPACT_LIVE_ROUND_MS = 10000 }; /* For a collection that keeps none. */
+enum { COMPACT_LIVE_ROUND_MS = 10000 }; /* Pause if a collection retains no history. */
 
-/* A checkpoint and its answers stay for ever. The thread asks for one when so many bytes wait. */
+/* A checkpoint and its acknowledgements are kept forever, so the background thread requests one
+ * only when at least this many bytes await compaction. */
 enum { COMPACT_ASK_BYTES = 65536 };
-/* How long a caller waits for the answers of administrators. */
+/* How long an explicit call waits for administrators to acknowledge a checkpoint. */
 enum { COMPACT_ANSWERS_MS = 3000 };
 
-/* ---- One floor ---- */
+/* ---- One watermark ---- */
 
-/* How far a floor can move now. */
+/* How far a compaction watermark can advance now. */
 struct compact_plan {
-    uint32_t collection; /* Whose it is (log/compact_collections.h). */
+    uint32_t collection; /* Selects the watermark (log/compact_collections.h). */
     uint64_t keep_ms;
     struct msy_keep keep;
-    uint64_t from;      /* The floor before this run. */
-    uint64_t wanted;    /* keep.lsn if administrators had signed for all. */
-    uint64_t looked_at; /* Changes from the floor up to keep.lsn. */
-    bool trims;         /* An earlier run was stopped before it had trimmed all. */
+    uint64_t from;      /* The watermark before this run. */
+    uint64_t wanted;    /* What keep.lsn would be if the administrators had acknowledged
+                           everything. */
+    uint64_t looked_at; /* Number of changes between the watermark and keep.lsn. */
+    bool trims;         /* An earlier run stopped before it had finished trimming. */
 };
 
 meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
@@ -35,26 +41,26 @@ meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn 
     bool known = true;
     bool allowed = true;
     meshsync_status status = msy_access_row(txn, space->number, &row);
-    const bool ruled = status == MESHSYNC_OK && row.version == 2;
-    msy_wipe(&row, sizeof row); /* It may hold the secret of an invitation. */
-    if (ruled) {
+    const bool version2 = status == MESHSYNC_OK && row.version == 2;
+    msy_wipe(&row, sizeof row); /* The row may hold the secret of an invitation. */
+    if (version2) {
         status = msy_checkpoint_allowed(txn, space->number, &known, &allowed);
     }
-    if (status == MESHSYNC_OK && ruled && allowed && judge != NULL) {
+    if (status == MESHSYNC_OK && version2 && allowed && judge != NULL) {
         status = msy_spaces_judge(space->node, txn, space->number, judge);
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "space \"%s\": %s", space->name, meshsync_strerror(status));
     }
-    return allowed
-               ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_UNSUPPORTED,
-                          "\"%s\" was created to keep all history, for good; one that is created "
-                          "as compactable can take its data by export and import",
-                          space->name);
+    return allowed ? MESHSYNC_OK
+                   : msy_fail(error, MESHSYNC_E_UNSUPPORTED,
+                              "\"%s\" was created to keep all history forever: export its data and "
+                              "import it into a compactable space",
+                              space->name);
 }
 
-/* For msy_keep_limit(). */
+/* Callback for msy_keep_limit(). Returns how many changes a device lags behind, or UINT64_MAX if it
+ * is not a known peer. */
 static uint64_t compact_lag(void *user, const uint8_t device[MESHSYNC_NODE_ID_BYTES])
 {
     meshsync_node *node = (meshsync_node *)user;
@@ -68,34 +74,35 @@ static uint64_t compact_lag(void *user, const uint8_t device[MESHSYNC_NODE_ID_BY
 }
 
 static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn *txn,
-                                     const struct msy_keep_wish *wish, struct compact_plan *plan,
+                                     const struct msy_keep_wish *spec, struct compact_plan *plan,
                                      meshsync_error *error)
 {
     meshsync_node *node = space->node;
     const struct msy_checkpoints in = {txn, &node->alloc, space->number};
-    struct msy_floor floor;
+    struct msy_floor watermark;
     meshsync_status status =
-        msy_keep_limit(txn, &node->alloc, space->number, wish, &plan->keep, error);
+        msy_keep_limit(txn, &node->alloc, space->number, spec, &plan->keep, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     uint64_t listed = 0;
     plan->wanted = plan->keep.lsn;
     plan->trims = msy_history_next_trim(txn, space->number, &listed) == MESHSYNC_OK;
-    status = msy_floors_read(txn, space->number, plan->collection, &floor);
-    if (status == MESHSYNC_OK && wish->judge != NULL) {
-        status = msy_keep_final(&in, wish->judge, node->id, &plan->keep);
+    status = msy_floors_read(txn, space->number, plan->collection, &watermark);
+    if (status == MESHSYNC_OK && spec->judge != NULL) {
+        status = msy_keep_final(&in, spec->judge, node->id, &plan->keep);
     }
     if (status == MESHSYNC_OK) {
-        plan->from = floor.lsn;
-        status = msy_keep_count(txn, space->number, floor.lsn, plan->keep.lsn, &plan->looked_at);
+        plan->from = watermark.lsn;
+        status =
+            msy_keep_count(txn, space->number, watermark.lsn, plan->keep.lsn, &plan->looked_at);
     }
     return status == MESHSYNC_OK
                ? MESHSYNC_OK
                : msy_fail(error, status, "the log cannot be read: %s", meshsync_strerror(status));
 }
 
-/* Finds out how far the space may forget, and who holds the rest. */
+/* Determines how far the watermark may advance, and what blocks further compaction. */
 static meshsync_status compact_plan(meshsync_space *space, struct compact_plan *plan,
                                     meshsync_error *error)
 {
@@ -108,13 +115,13 @@ static meshsync_status compact_plan(meshsync_space *space, struct compact_plan *
     }
     status = msy_compact_allowed(space, txn, &judge, error);
     if (status == MESHSYNC_OK) {
-        const struct msy_keep_wish wish = {.now_ms = msy_node_unix_ms(node),
+        const struct msy_keep_wish spec = {.now_ms = msy_node_unix_ms(node),
                                            .keep_ms = plan->keep_ms,
                                            .collection = plan->collection,
                                            .lag = compact_lag,
                                            .user = node,
                                            .judge = judge};
-        status = compact_limit(space, txn, &wish, plan, error);
+        status = compact_limit(space, txn, &spec, plan, error);
     }
     msy_judge_free(judge);
     msy_node_end_read(txn);
@@ -126,7 +133,7 @@ meshsync_status msy_compact_step(meshsync_node *node, const struct msy_replica_e
 {
     struct msy_work *work = msy_work_new(node);
     if (work == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the writer's work");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     work->event = *event;
     meshsync_status status = msy_writer_call(&node->writer, work, answer);
@@ -160,15 +167,16 @@ static meshsync_status compact_run(meshsync_space *space, const struct compact_p
     return status;
 }
 
-/* Bytes in use once all is in its place: what waits in memory would count twice. */
+/* Returns the bytes that the store uses. Flushes first, because data that is still buffered in
+ * memory would be counted twice. */
 static uint64_t compact_used(meshsync_node *node)
 {
     struct msy_store_stats stats;
-    (void)msy_store_rest(node->store); /* The next commit reports an error. */
+    (void)msy_store_rest(node->store); /* The next commit reports any error. */
     return msy_store_get_room(node->store, &stats) == MESHSYNC_OK ? stats.used_bytes : 0;
 }
 
-static meshsync_status compact_since(meshsync_space *space, uint64_t *ms, meshsync_error *error)
+static meshsync_status compact_horizon(meshsync_space *space, uint64_t *ms, meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
@@ -193,22 +201,22 @@ static bool compact_has_peer(meshsync_node *node)
     return false;
 }
 
-/* In a simulation time stands still during a call. */
+/* Never waits in a simulation, where time stands still during a call. */
 bool msy_compact_rest(meshsync_node *node, uint32_t *waited_ms)
 {
-    enum { LOOK_MS = 50 };
-    *waited_ms += LOOK_MS;
+    enum { POLL_MS = 50 };
+    *waited_ms += POLL_MS;
     return *waited_ms <= COMPACT_ANSWERS_MS && node->simulation == NULL && compact_has_peer(node) &&
-           msy_news_rest(&node->news, LOOK_MS);
+           msy_news_rest(&node->news, POLL_MS);
 }
 
-/* Plans anew while answers to a checkpoint can come. */
+/* Recomputes the plan for as long as acknowledgements of a checkpoint may still arrive. */
 static meshsync_status compact_await(meshsync_space *space, struct compact_plan *plan,
                                      meshsync_error *error)
 {
     uint32_t waited_ms = 0;
     meshsync_status status = MESHSYNC_OK;
-    const uint64_t wanted = plan->wanted; /* What is written meanwhile is not waited for. */
+    const uint64_t wanted = plan->wanted; /* Ignore changes that are written during the wait. */
     while (status == MESHSYNC_OK && plan->keep.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR &&
            plan->keep.lsn < wanted && msy_compact_rest(space->node, &waited_ms)) {
         status = compact_plan(space, plan, error);
@@ -216,7 +224,8 @@ static meshsync_status compact_await(meshsync_space *space, struct compact_plan 
     return status;
 }
 
-/* One round: what the plan allows is forgotten, and a checkpoint is asked for if more waits. */
+/* Compacts as far as the plan allows, and requests a checkpoint if at least ask_bytes remain
+ * blocked. */
 static meshsync_status compact_round(meshsync_space *space, const struct compact_plan *plan,
                                      uint32_t ask_bytes, meshsync_compact_report *report,
                                      meshsync_error *error)
@@ -235,23 +244,24 @@ static meshsync_status compact_round(meshsync_space *space, const struct compact
     return status;
 }
 
-/* What a call, or a round of the thread, is to do with a space. */
+/* The compaction of one space, by an explicit call or by a round of the background thread. */
 struct compact_job {
     meshsync_space *space;
     meshsync_compact_options options;
-    bool asked;           /* By a caller. */
-    bool others;          /* Also collections whose policy says nothing. */
-    bool waited;          /* For administrators: once is enough. */
-    uint64_t shortest_ms; /* Lowered to the histories of policies. */
-    uint64_t from, until; /* The longest stretch of the log that a floor has passed. */
+    bool asked;           /* The application requested the compaction. */
+    bool others;          /* Also compact collections that have no retention policy. */
+    bool waited;          /* The job has waited for administrators, which it does only once. */
+    uint64_t shortest_ms; /* Shortest retention period seen so far. */
+    uint64_t from, until; /* The longest log range that any watermark has passed. */
     meshsync_compact_report *report;
 };
 
-static meshsync_status compact_floor(struct compact_job *job, struct compact_plan *plan,
-                                     meshsync_error *error)
+static meshsync_status compact_to_watermark(struct compact_job *job, struct compact_plan *plan,
+                                            meshsync_error *error)
 {
     meshsync_compact_report *report = job->report;
-    const uint64_t looked_at = report->looked_at; /* All floors pass the same changes. */
+    const uint64_t looked_at = report->looked_at; /* All watermarks pass the same changes, so report
+                                                     the maximum. */
     meshsync_status status = compact_plan(job->space, plan, error);
     const uint64_t from = plan->from;
     report->looked_at = status == MESHSYNC_OK && job->options.dry_run != 0 ? plan->looked_at : 0;
@@ -276,8 +286,9 @@ static meshsync_status compact_floor(struct compact_job *job, struct compact_pla
     return status;
 }
 
-/* A run also discards and trims changes that an earlier run has passed, once their values are
- * superseded. So it has looked at all that it discarded, and at those that it passed and kept. */
+/* Corrects report->looked_at. A run also discards and trims changes that an earlier run had passed,
+ * if their values have been superseded since. So the count is all changes that this run discarded,
+ * plus those that it passed and kept. */
 static meshsync_status compact_recount(const struct compact_job *job, meshsync_error *error)
 {
     meshsync_compact_report *report = job->report;
@@ -287,7 +298,7 @@ static meshsync_status compact_recount(const struct compact_job *job, meshsync_e
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* The work is done: a damaged record only ends the count. */
+    /* Compaction has already succeeded, so a damaged record only cuts the count short. */
     (void)msy_keep_count(txn, job->space->number, job->from, job->until, &kept);
     msy_node_end_read(txn);
     report->looked_at = report->changes + (kept > report->trimmed ? kept : report->trimmed);
@@ -296,7 +307,8 @@ static meshsync_status compact_recount(const struct compact_job *job, meshsync_e
 
 /* ---- One space ---- */
 
-/* Goes to the next collection that has a floor of its own, or is to get one. E_END. */
+/* Advances schema to the next collection that has its own watermark or a retention policy. Returns
+ * E_END after the last one. */
 static meshsync_status compact_next(meshsync_space *space, struct msy_schema *schema,
                                     uint64_t *history_ms)
 {
@@ -322,9 +334,10 @@ static meshsync_status compact_next(meshsync_space *space, struct msy_schema *sc
     return status;
 }
 
-/* The first that holds something is told. collection: NULL, or the one whose policy it is. */
-static void compact_tell(meshsync_compact_report *report, const struct msy_keep *keep,
-                         const char *collection)
+/* Records in the report what blocks compaction, unless an earlier blocker is already recorded.
+ * collection names the collection whose policy set the retention period, or is NULL. */
+static void compact_report_blocker(meshsync_compact_report *report, const struct msy_keep *keep,
+                                   const char *collection)
 {
     if (report->held_by != MESHSYNC_HELD_BY_NOTHING) {
         return;
@@ -350,11 +363,11 @@ static meshsync_status compact_collection(struct compact_job *job, const struct 
         plan.keep_ms > 0 ? plan.keep_ms : (uint64_t)COMPACT_ROUNDS * COMPACT_LIVE_ROUND_MS;
     job->shortest_ms = span_ms < job->shortest_ms ? span_ms : job->shortest_ms;
     if (schema->collection == 0) {
-        return MESHSYNC_OK; /* Nobody has written in it yet. */
+        return MESHSYNC_OK; /* The collection has never been written to. */
     }
     meshsync_status status =
-        history_ms == MESHSYNC_HISTORY_ALL ? MESHSYNC_OK : compact_floor(job, &plan, error);
-    compact_tell(job->report, &plan.keep, longer ? schema->name : NULL);
+        history_ms == MESHSYNC_HISTORY_ALL ? MESHSYNC_OK : compact_to_watermark(job, &plan, error);
+    compact_report_blocker(job->report, &plan.keep, longer ? schema->name : NULL);
     return status;
 }
 
@@ -362,8 +375,8 @@ static meshsync_status compact_space(struct compact_job *job, meshsync_error *er
 {
     struct compact_plan plan = {.collection = MSY_FLOORS_OTHERS, .keep_ms = job->options.keep_ms};
     struct msy_schema schema = {.name = ""};
-    meshsync_status status = job->others ? compact_floor(job, &plan, error) : MESHSYNC_OK;
-    compact_tell(job->report, &plan.keep, NULL);
+    meshsync_status status = job->others ? compact_to_watermark(job, &plan, error) : MESHSYNC_OK;
+    compact_report_blocker(job->report, &plan.keep, NULL);
     while (status == MESHSYNC_OK) {
         uint64_t history_ms = 0;
         status = compact_next(job->space, &schema, &history_ms);
@@ -374,7 +387,7 @@ static meshsync_status compact_space(struct compact_job *job, meshsync_error *er
                            meshsync_strerror(status));
         }
     }
-    return status == MESHSYNC_E_END ? compact_since(job->space, &job->report->readable_ms, error)
+    return status == MESHSYNC_E_END ? compact_horizon(job->space, &job->report->readable_ms, error)
                                     : status;
 }
 
@@ -389,9 +402,10 @@ meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_
                : status;
 }
 
-/* ---- By itself ---- */
+/* ---- Background compaction ---- */
 
-/* Failures are logged, and the next round tries again. Returns the shortest history. */
+/* Compacts all spaces and returns the shortest retention period. Failures are logged, and the next
+ * round retries. */
 static uint64_t compact_all(meshsync_node *node)
 {
     const uint64_t history_ms = node->options.history_ms;
@@ -412,14 +426,13 @@ static uint64_t compact_all(meshsync_node *node)
         shortest_ms = job.shortest_ms;
         if (status != MESHSYNC_OK && status != MESHSYNC_E_UNSUPPORTED &&
             status != MESHSYNC_E_CANCELLED) {
-            msy_log_write(&node->log, MSY_LOG_WARN, "forget", "space %u: %s, tried again later",
+            msy_log_write(&node->log, MSY_LOG_WARN, "forget", "space %u: %s, will retry",
                           (unsigned)job.space->number, meshsync_strerror(status));
         } else if (report.changes + report.trimmed > 0) {
-            msy_log_write(
-                &node->log, MSY_LOG_INFO, "forget",
-                "space %u: %llu changes forgotten, %llu trimmed, %llu bytes free for new data",
-                (unsigned)job.space->number, (unsigned long long)report.changes,
-                (unsigned long long)report.trimmed, (unsigned long long)report.bytes);
+            msy_log_write(&node->log, MSY_LOG_INFO, "forget",
+                          "space %u: %llu changes forgotten, %llu trimmed, %llu bytes freed",
+                          (unsigned)job.space->number, (unsigned long long)report.changes,
+                          (unsigned long long)report.trimmed, (unsigned long long)report.bytes);
         }
     }
     return shortest_ms;
@@ -439,7 +452,7 @@ static void *compact_main(void *user)
     }
 }
 
-/* Does a policy of the space ask for forgetting? What cannot be read asks for nothing. */
+/* Returns true if a policy in the space limits history. A read error counts as false. */
 static bool compact_is_wanted(meshsync_node *node, uint32_t space)
 {
     struct msy_store_txn *txn = NULL;
@@ -455,7 +468,8 @@ static bool compact_is_wanted(meshsync_node *node, uint32_t space)
     return status == MESHSYNC_OK;
 }
 
-/* The writer and whoever starts the node may both come here. */
+/* Starts the background thread, once. The writer and the thread that starts the node may call this
+ * concurrently. */
 static meshsync_status compact_begin(meshsync_node *node, meshsync_error *error)
 {
     if (atomic_exchange(&node->compacts, true)) {
@@ -483,7 +497,7 @@ void msy_compact_look(meshsync_node *node, uint32_t space)
     meshsync_error error;
     if (space != 0 && atomic_load(&node->may_compact) && !atomic_load(&node->compacts) &&
         compact_is_wanted(node, space) && compact_begin(node, &error) != MESHSYNC_OK) {
-        msy_log_write(&node->log, MSY_LOG_WARN, "forget", "policies are not followed: %s",
+        msy_log_write(&node->log, MSY_LOG_WARN, "forget", "cannot start compaction: %s",
                       error.message);
     }
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Forgetting old changes: when the application asks, and by itself. */
+/* Compaction, which discards obsolete history on request or in the background. */
 #ifndef MSY_NODE_COMPACT_H
 #define MSY_NODE_COMPACT_H
 
@@ -7,27 +7,32 @@
 
 #include "node/common.h"
 
-/* options and report are whole. Blocks. Failures have words; what was forgotten before one stays
- * so. */
+/* Compacts a space and blocks until it is done. options and report must be full-size structs. A
+ * failure sets error, and does not roll back the steps already completed. */
 meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_options *options,
                                   meshsync_compact_report *report, meshsync_error *error);
 
-/* What erasing shares with it. E_UNSUPPORTED, with words: the space keeps all history. judge: NULL,
- * or gets one that the caller frees; it stays NULL in version 1. */
+/* Checks that the space allows compaction and erasure. Returns E_UNSUPPORTED if the space keeps all
+ * history. If judge is not NULL, it receives a permission snapshot that the caller must free.
+ * *judge is left unchanged for a version 1 space. */
 meshsync_status msy_compact_allowed(meshsync_space *space, struct msy_store_txn *txn,
                                     struct msy_judge **judge, meshsync_error *error);
-/* One event for the writer, and its answer. */
+/* Submits one event to the writer and waits for the result. */
 meshsync_status msy_compact_step(meshsync_node *node, const struct msy_replica_event *event,
                                  struct msy_answer *answer, meshsync_error *error);
-/* Rests while answers of administrators can come. False: that was long enough, or in vain. */
+/* Sleeps briefly while administrators may still acknowledge a checkpoint, and adds the time to
+ * *waited_ms. Returns false if the caller should stop waiting: the time is up, no peer is
+ * connected, or the node is closing. */
 bool msy_compact_rest(meshsync_node *node, uint32_t *waited_ms);
 
-/* The node is started: so is the thread that keeps only so much history as the option history_ms
- * and the policies say, if one of them limits it. */
+/* Called when the node starts. Starts the background thread if the history_ms option or a policy
+ * limits history. */
 meshsync_status msy_compact_start(meshsync_node *node, meshsync_error *error);
-/* Control records of a space have changed: a policy may need that thread now. */
+/* Called when a space's control records have changed. Starts the background thread if a policy now
+ * needs it. */
 void msy_compact_look(meshsync_node *node, uint32_t space);
-/* Waits until the thread has ended, after msy_news_close() and the end of the writer. */
+/* Waits for the background thread to end. Call this after msy_news_close(), once the writer has
+ * ended. */
 void msy_compact_join(meshsync_node *node);
 
 #endif

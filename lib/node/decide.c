@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds and commits access decisions: grants, revocations, device replacement, and recovery with
+ * the recovery key. */
 #include "node/decide.h"
 
 #include <stdio.h>
@@ -12,44 +14,44 @@
 enum {
     DECIDE_LEVEL_FOUNDER = 1,
     DECIDE_TRIES_MAX = 100,
-    DECIDE_WORDS_BYTES = MSY_DEVICE_WORDS_BYTES
+    DECIDE_LABEL_BYTES = MSY_DEVICE_WORDS_BYTES
 };
 
-/* A device that records speak of. */
+/* A device that appears in the space's control records. */
 struct decide_device {
     uint8_t id[32];
-    uint8_t inviter[32]; /* On whose right to invite it depends; zeros: nobody's. */
+    uint8_t inviter[32]; /* The device whose invite right this one depends on, or zeros. */
     struct msy_access access;
-    bool goes;    /* It is put out, or may no longer invite. */
-    bool decided; /* The change has a decision about it. */
+    bool goes;    /* The device is being revoked or loses its invite right. */
+    bool decided; /* The change already has a decision about this device. */
 };
 
-/* One decision, or several in one change, while they are made. */
+/* State for building one change with one or more access decisions. */
 struct decide {
     meshsync_space *space;
     struct msy_store_txn *txn;
-    struct msy_judge *judge;       /* Owned, as all below. */
-    struct decide_device *devices; /* In ascending order. */
+    struct msy_judge *judge;       /* Owned, as are devices, ruling and work. */
+    struct decide_device *devices; /* Sorted by id. */
     uint32_t devices_count, devices_cap;
     struct msy_ruling ruling;
     struct msy_work *work;
-    uint8_t author[32]; /* This node, or the recovery key. */
-    uint32_t level;     /* Of the author. */
+    uint8_t author[32]; /* The signer: this node or the recovery key. */
+    uint32_t level;     /* The author's level. */
     meshsync_error *error;
 };
 
-/* What is decided about a device. */
-struct decide_wish {
+/* The access that a decision gives to a device. */
+struct decide_spec {
     uint32_t actions;
     uint32_t level;
     bool out;
-    bool always; /* Also for all that the device wrote before. */
+    bool always; /* The decision also covers the device's earlier changes. */
 };
 
-/* ---- Words ---- */
+/* ---- Checks and error messages ---- */
 
 static const char *decide_name(const struct decide *decide, const uint8_t device[32],
-                               char name[DECIDE_WORDS_BYTES])
+                               char name[DECIDE_LABEL_BYTES])
 {
     return msy_device_words(decide->txn, decide->space->number, device, name);
 }
@@ -57,8 +59,8 @@ static const char *decide_name(const struct decide *decide, const uint8_t device
 static meshsync_status decide_refuse_version(struct decide *decide)
 {
     return msy_fail(decide->error, MESHSYNC_E_REFUSED,
-                    "\"%s\" is a space of version 1, where all members have all rights and nobody "
-                    "can be removed: its founder can change that by 'space upgrade'",
+                    "\"%s\" has space version 1, where nobody can be removed or restricted: its "
+                    "founder can run 'space upgrade'",
                     decide->space->name);
 }
 
@@ -72,58 +74,63 @@ static const char *decide_day(uint64_t at_ms, char day[16])
     return day;
 }
 
-/* Who made this node what it is: ": 8f0c1d2e3a4b5c6d decided so on 2026-05-03". */
-static void decide_why(struct decide *decide, const uint8_t device[32], char *words, size_t size)
+/* Describes the decision that gave a device its current access, for example ": 8f0c1d2e3a4b5c6d
+ * set its rights on 2026-05-03". Writes "" if there is no such decision. */
+static void decide_describe(struct decide *decide, const uint8_t device[32], char *text,
+                            size_t size)
 {
     struct msy_access access;
     uint8_t by[32];
     uint64_t at_ms = 0;
-    char name[DECIDE_WORDS_BYTES];
+    char name[DECIDE_LABEL_BYTES];
     char day[16];
-    words[0] = '\0';
+    text[0] = '\0';
     msy_judge_why(decide->judge, device, &access);
     if (access.decision_lsn != 0 &&
         msy_access_author(decide->txn, decide->space->number, access.decision_lsn, by, &at_ms) ==
             MESHSYNC_OK) {
-        (void)snprintf(words, size, ": %s %s on %s", decide_name(decide, by, name),
-                       access.why == MSY_ACCESS_REMOVED ? "removed it" : "decided so",
+        (void)snprintf(text, size, ": %s %s on %s", decide_name(decide, by, name),
+                       access.why == MSY_ACCESS_REMOVED ? "removed it" : "set its rights",
                        decide_day(at_ms, day));
     }
 }
 
-/* Nobody decides about equals, or about anybody above. */
+/* Checks that the author is an administrator who outranks both the device and the level to be
+ * granted. */
 static meshsync_status decide_check(struct decide *decide, const uint8_t device[32],
-                                    const struct decide_wish *wish)
+                                    const struct decide_spec *spec)
 {
-    char name[DECIDE_WORDS_BYTES];
-    char why[2 * DECIDE_WORDS_BYTES];
+    char name[DECIDE_LABEL_BYTES];
+    char why[2 * DECIDE_LABEL_BYTES];
     const struct msy_fold_answer now = msy_judge_now(decide->judge, device);
     if (decide->level >= MSY_FOLD_LEVELS) {
-        decide_why(decide, decide->author, why, sizeof why);
+        decide_describe(decide, decide->author, why, sizeof why);
         return msy_fail(decide->error, MESHSYNC_E_REFUSED,
-                        "this device is no administrator of \"%s\"%s", decide->space->name, why);
+                        "this device has no administrator rights in \"%s\"%s", decide->space->name,
+                        why);
     }
     if (memcmp(device, decide->author, sizeof decide->author) == 0) {
-        return msy_fail(decide->error, MESHSYNC_E_REFUSED,
-                        "nobody decides about itself: an administrator above level %u can",
-                        (unsigned)decide->level);
+        return msy_fail(
+            decide->error, MESHSYNC_E_REFUSED,
+            "a device cannot change its own access: ask an administrator who outranks level %u",
+            (unsigned)decide->level);
     }
     if (now.level <= decide->level) {
-        decide_why(decide, device, why, sizeof why);
+        decide_describe(decide, device, why, sizeof why);
         return msy_fail(decide->error, MESHSYNC_E_REFUSED,
-                        "%s is an administrator of level %u%s%s: somebody above can do that",
+                        "%s is an administrator of level %u%s%s; ask one who outranks it",
                         decide_name(decide, device, name), (unsigned)now.level,
                         now.level == decide->level ? ", like you" : "", why);
     }
-    if (wish->level <= decide->level) {
+    if (spec->level <= decide->level) {
         return msy_fail(decide->error, MESHSYNC_E_REFUSED,
-                        "an administrator of level %u makes others of the levels %u to %d only",
+                        "an administrator of level %u can grant the levels %u to %d only",
                         (unsigned)decide->level, (unsigned)decide->level + 1, MSY_FOLD_LEVELS - 1);
     }
     return MESHSYNC_OK;
 }
 
-/* ---- What is on record ---- */
+/* ---- Devices in the control records ---- */
 
 static meshsync_status decide_list(struct decide *decide)
 {
@@ -161,7 +168,7 @@ static struct decide_device *decide_find(struct decide *decide, const uint8_t id
                                                 sizeof *decide->devices, decide_order);
 }
 
-/* ---- Making the change ---- */
+/* ---- Building the change ---- */
 
 static void decide_fini(struct decide *decide)
 {
@@ -177,7 +184,8 @@ static void decide_fini(struct decide *decide)
     }
 }
 
-/* Begins to read a space of version 2. To be ended with decide_fini() in any case. */
+/* Begins a read transaction and checks that the space has version 2. Call decide_fini() afterwards,
+ * even on failure. */
 static meshsync_status decide_open(struct decide *decide, meshsync_space *space,
                                    meshsync_error *error)
 {
@@ -192,12 +200,13 @@ static meshsync_status decide_open(struct decide *decide, meshsync_space *space,
         return status;
     }
     status = msy_access_row(decide->txn, space->number, &row);
-    const bool second = row.version == 2;
+    const bool version2 = row.version == 2;
     msy_wipe(&row, sizeof row);
-    return status == MESHSYNC_OK && !second ? decide_refuse_version(decide) : status;
+    return status == MESHSYNC_OK && !version2 ? decide_refuse_version(decide) : status;
 }
 
-/* The same, with all that a decision needs. author: NULL for this node. */
+/* Calls decide_open(), then loads the permissions and the list of devices. author is NULL for this
+ * node. */
 static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
                                    const uint8_t *author, meshsync_error *error)
 {
@@ -214,19 +223,19 @@ static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
         status = decide->work != NULL ? decide_list(decide) : MESHSYNC_E_NO_MEMORY;
     }
     return status == MESHSYNC_OK ? status
-                                 : msy_fail(error, status, "the rights in \"%s\": %s", space->name,
-                                            meshsync_strerror(status));
+                                 : msy_fail(error, status, "cannot read the rights in \"%s\": %s",
+                                            space->name, meshsync_strerror(status));
 }
 
 /* Adds a decision to the change. */
 static meshsync_status decide_put(struct decide *decide, const uint8_t device[32],
-                                  const struct decide_wish *wish)
+                                  const struct decide_spec *spec)
 {
     const struct msy_decision decision = {
-        .out = wish->out, .actions = wish->actions, .level = wish->level};
+        .out = spec->out, .actions = spec->actions, .level = spec->level};
     meshsync_status status =
         msy_ruling_read(&decide->ruling, decide->txn, decide->space->number, device);
-    if (status == MESHSYNC_OK && !wish->always) {
+    if (status == MESHSYNC_OK && !spec->always) {
         status = msy_ruling_from(&decide->ruling, decide->txn, decide->space->number, decide->judge,
                                  device);
     }
@@ -237,35 +246,36 @@ static meshsync_status decide_put(struct decide *decide, const uint8_t device[32
     if (found != NULL) {
         found->decided = true;
     }
-    return status == MESHSYNC_OK
-               ? status
-               : msy_fail(decide->error, status, "the decision: %s", meshsync_strerror(status));
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(decide->error, status, "cannot build the decision: %s",
+                                            meshsync_strerror(status));
 }
 
-static meshsync_status decide_about(struct decide *decide, const uint8_t device[32],
-                                    const struct decide_wish *wish)
+static meshsync_status decide_check_and_put(struct decide *decide, const uint8_t device[32],
+                                            const struct decide_spec *spec)
 {
     struct decide_device *found = decide_find(decide, device);
-    if (found != NULL && (wish->actions & MSY_ACTION_INVITE) == 0) {
+    if (found != NULL && (spec->actions & MSY_ACTION_INVITE) == 0) {
         found->goes = true;
     }
-    meshsync_status status = decide_check(decide, device, wish);
-    return status == MESHSYNC_OK ? decide_put(decide, device, wish) : status;
+    meshsync_status status = decide_check(decide, device, spec);
+    return status == MESHSYNC_OK ? decide_put(decide, device, spec) : status;
 }
 
-/* Those that came by a ticket of a marked device are in by its right to invite, so they get a
- * decision of their own, which says what they may do now. */
-static meshsync_status decide_keep(struct decide *decide)
+/* A guest's membership depends on its inviter's invite right. Gives each remaining guest of an
+ * inviter that loses this right a decision of its own, which preserves the guest's current
+ * rights. */
+static meshsync_status decide_keep_guests(struct decide *decide)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < decide->devices_count && status == MESHSYNC_OK; i++) {
         const struct decide_device *device = &decide->devices[i];
         const struct decide_device *inviter = decide_find(decide, device->inviter);
-        const struct decide_wish wish = {
+        const struct decide_spec spec = {
             .actions = device->access.actions, .level = MSY_FOLD_LEVEL_OTHERS, .always = true};
         if (!device->goes && !device->decided && device->access.member &&
             device->access.why == MSY_ACCESS_INVITED && inviter != NULL && inviter->goes) {
-            status = decide_put(decide, device->id, &wish);
+            status = decide_put(decide, device->id, &spec);
         }
     }
     return status;
@@ -277,11 +287,12 @@ static meshsync_status decide_commit(struct decide *decide)
     struct msy_answer answer;
     meshsync_status status = msy_history_last_lsn(decide->txn, &work->event.lsn);
     if (status != MESHSYNC_OK) {
-        return msy_fail(decide->error, status, "the log: %s", meshsync_strerror(status));
+        return msy_fail(decide->error, status, "the log cannot be read: %s",
+                        meshsync_strerror(status));
     }
     msy_node_end_read(decide->txn);
     decide->txn = NULL;
-    decide->work = NULL; /* It is the writer's now. */
+    decide->work = NULL; /* The writer takes ownership. */
     work->request.explicit_txn = true;
     work->event.type = MSY_REPLICA_COMMIT;
     work->event.space = decide->space->number;
@@ -293,20 +304,20 @@ static meshsync_status decide_commit(struct decide *decide)
     return status;
 }
 
-/* ---- Calls ---- */
+/* ---- Entry points ---- */
 
 static meshsync_status decide_try_grant(meshsync_space *space, const uint8_t device[32],
                                         uint32_t actions, uint32_t level, meshsync_error *error)
 {
-    const struct decide_wish wish = {.actions = actions,
+    const struct decide_spec spec = {.actions = actions,
                                      .level = level == 0 ? MSY_FOLD_LEVEL_OTHERS : level};
     struct decide decide;
     meshsync_status status = decide_init(&decide, space, NULL, error);
     if (status == MESHSYNC_OK) {
-        status = decide_about(&decide, device, &wish);
+        status = decide_check_and_put(&decide, device, &spec);
     }
     if (status == MESHSYNC_OK) {
-        status = decide_keep(&decide);
+        status = decide_keep_guests(&decide);
     }
     if (status == MESHSYNC_OK) {
         status = decide_commit(&decide);
@@ -318,12 +329,12 @@ static meshsync_status decide_try_grant(meshsync_space *space, const uint8_t dev
 static meshsync_status decide_revoke(struct decide *decide, const uint8_t device[32],
                                      bool with_invited)
 {
-    const struct decide_wish out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
-    char name[DECIDE_WORDS_BYTES];
+    const struct decide_spec out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
+    char name[DECIDE_LABEL_BYTES];
     struct decide_device *found = decide_find(decide, device);
     meshsync_status status = MESHSYNC_OK;
     if (found == NULL || (!found->access.member && !with_invited)) {
-        return msy_fail(decide->error, MESHSYNC_E_NOT_FOUND, "%s is no member of \"%s\"",
+        return msy_fail(decide->error, MESHSYNC_E_NOT_FOUND, "there is no member %s in \"%s\"",
                         decide_name(decide, device, name), decide->space->name);
     }
     if (with_invited) {
@@ -337,10 +348,10 @@ static meshsync_status decide_revoke(struct decide *decide, const uint8_t device
     found->goes = true;
     for (uint32_t i = 0; i < decide->devices_count && status == MESHSYNC_OK; i++) {
         if (decide->devices[i].goes) {
-            status = decide_about(decide, decide->devices[i].id, &out);
+            status = decide_check_and_put(decide, decide->devices[i].id, &out);
         }
     }
-    return status == MESHSYNC_OK ? decide_keep(decide) : status;
+    return status == MESHSYNC_OK ? decide_keep_guests(decide) : status;
 }
 
 static meshsync_status decide_try_revoke(meshsync_space *space, const uint8_t device[32],
@@ -361,27 +372,28 @@ static meshsync_status decide_try_revoke(meshsync_space *space, const uint8_t de
 static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t from[32],
                                           const uint8_t to[32], meshsync_error *error)
 {
-    const struct decide_wish out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
+    const struct decide_spec out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
     struct decide decide;
-    char name[DECIDE_WORDS_BYTES];
+    char name[DECIDE_LABEL_BYTES];
     meshsync_status status = decide_init(&decide, space, NULL, error);
     if (status == MESHSYNC_OK) {
         const struct msy_fold_answer now = msy_judge_now(decide.judge, from);
-        const struct decide_wish wish = {.actions = now.actions, .level = now.level};
+        const struct decide_spec spec = {.actions = now.actions, .level = now.level};
         if (!now.member || memcmp(from, to, 32) == 0) {
             status = msy_fail(error, now.member ? MESHSYNC_E_INVALID : MESHSYNC_E_NOT_FOUND,
-                              now.member ? "%s cannot replace itself" : "%s is no member of \"%s\"",
+                              now.member ? "%s cannot replace itself"
+                                         : "there is no member %s in \"%s\"",
                               decide_name(&decide, from, name), space->name);
         }
         if (status == MESHSYNC_OK) {
-            status = decide_about(&decide, to, &wish);
+            status = decide_check_and_put(&decide, to, &spec);
         }
     }
     if (status == MESHSYNC_OK) {
-        status = decide_about(&decide, from, &out);
+        status = decide_check_and_put(&decide, from, &out);
     }
     if (status == MESHSYNC_OK) {
-        status = decide_keep(&decide);
+        status = decide_keep_guests(&decide);
     }
     if (status == MESHSYNC_OK) {
         status = decide_commit(&decide);
@@ -390,8 +402,9 @@ static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t f
     return status;
 }
 
-/* A decision leaves all that this device has signed for. If the writer answers a checkpoint while
- * one is being made, it refuses that, and it is made again. */
+/* Returns true if the decision should be (re)built. A decision must not exclude changes that this
+ * device has acknowledged in a checkpoint. If the writer acknowledges a checkpoint while the
+ * decision is being built, it rejects the decision with E_CONFLICT. */
 static bool decide_again(meshsync_status status, uint32_t *tries)
 {
     *tries += 1;
@@ -428,24 +441,24 @@ meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32]
     return status;
 }
 
-/* The key decides as a device of its own, whose changes this node takes in like those of a
+/* The recovery key acts as a separate device. This node applies its change as if it came from a
  * peer. */
 static meshsync_status decide_recover(struct decide *decide, const uint8_t seed[32],
                                       const uint8_t *instead)
 {
-    const struct decide_wish own = {.actions = MSY_ACTIONS_ALL, .level = DECIDE_LEVEL_FOUNDER};
-    const struct decide_wish out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
+    const struct decide_spec own = {.actions = MSY_ACTIONS_ALL, .level = DECIDE_LEVEL_FOUNDER};
+    const struct decide_spec out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
     meshsync_status status = MESHSYNC_OK;
     if (decide->level != 0) {
         return msy_fail(decide->error, MESHSYNC_E_REFUSED, "this is not the recovery key of \"%s\"",
                         decide->space->name);
     }
-    status = decide_about(decide, decide->space->node->id, &own);
+    status = decide_check_and_put(decide, decide->space->node->id, &own);
     if (status == MESHSYNC_OK && instead != NULL) {
-        status = decide_about(decide, instead, &out);
+        status = decide_check_and_put(decide, instead, &out);
     }
     if (status == MESHSYNC_OK) {
-        status = decide_keep(decide);
+        status = decide_keep_guests(decide);
     }
     if (status != MESHSYNC_OK) {
         return status;

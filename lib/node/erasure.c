@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Erases values permanently: commits the CLEAR ops, then drives the writer until the values are
+ * redacted. */
 #include "node/erasure.h"
 
 #include "node/compact.h"
 #include "node/steps.h"
 
-/* Each CLEAR op names all devices that have written, so a change has few of them. */
+/* Keys per change. The number is small because each CLEAR op lists all devices that have
+ * written. */
 enum { ERASURE_CHANGE_KEYS = 32 };
 
 meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, int32_t *type,
@@ -21,20 +24,20 @@ meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, 
         status = msy_schema_find(txn, space->number, msy_key_name(collection), &schema);
         if (status != MESHSYNC_OK) {
             (void)msy_fail(error, status, "collection \"%s\": %s", collection,
-                           status == MESHSYNC_E_NOT_FOUND ? "there is none" : "it cannot be read");
+                           status == MESHSYNC_E_NOT_FOUND ? "not found" : "read failed");
         }
     }
     msy_node_end_read(txn);
     *type = schema.type;
     return status != MESHSYNC_OK || *type == MESHSYNC_REGISTER || *type == MESHSYNC_MAP
                ? status
-               : msy_fail(error, MESHSYNC_E_TYPE,
-                          "only values of registers and maps can be erased, and \"%s\" has none: "
-                          "delete its keys",
-                          collection);
+               : msy_fail(
+                     error, MESHSYNC_E_TYPE,
+                     "only registers and maps can be erased: delete the keys of \"%s\" instead",
+                     collection);
 }
 
-/* Fills a request with the next keys. */
+/* Fills a request with the next ERASURE_CHANGE_KEYS keys at most. */
 static meshsync_status erasure_fill(struct msy_work *work, const meshsync_erasure *erasure,
                                     struct msy_cursor *keys, meshsync_error *error)
 {
@@ -78,7 +81,7 @@ static meshsync_status erasure_commit(meshsync_space *space, const meshsync_eras
     return msy_token_make(&answer.tip, 1, version);
 }
 
-/* Lets the writer do all that it can do now. */
+/* Runs erasure steps on the writer until no further progress is possible now. */
 static meshsync_status erasure_steps(meshsync_space *space, struct msy_answer *answer,
                                      meshsync_error *error)
 {
@@ -95,9 +98,10 @@ static meshsync_status erasure_steps(meshsync_space *space, struct msy_answer *a
     return status;
 }
 
-/* The administrator who has confirmed the least. */
-static meshsync_status erasure_holder(meshsync_space *space, meshsync_erase_report *report,
-                                      meshsync_error *error)
+/* Reports the administrator who blocks the erasure: the one whose acknowledgements are furthest
+ * behind. */
+static meshsync_status erasure_report_blocker(meshsync_space *space, meshsync_erase_report *report,
+                                              meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_judge *judge = NULL;
@@ -129,7 +133,7 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
     struct msy_cursor cursor;
     uint32_t waited_ms = 0;
     msy_cursor_init(&cursor, keys);
-    /* An earlier erasure that is stuck must not keep these keys from being deleted. */
+    /* Ignore errors: an earlier erasure that is stuck must not prevent deleting these keys. */
     (void)erasure_steps(space, &answer, NULL);
     const uint32_t before = answer.received.accepted;
     meshsync_status status = MESHSYNC_OK;
@@ -143,6 +147,6 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
     }
     report->values = answer.received.accepted - before;
     return status == MESHSYNC_OK && answer.received.pending != 0
-               ? erasure_holder(space, report, error)
+               ? erasure_report_blocker(space, report, error)
                : status;
 }

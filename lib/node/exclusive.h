@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Only one thread at a time may use a transaction, snapshot, feed or queue. Each call takes the
- * object and gives it back at its end. A call from another thread meanwhile is refused, so that it
- * cannot damage the object.
- */
+/* Detects concurrent use of a transaction, snapshot, feed or queue, which only one thread at a time
+ * may use. Each call acquires the object and releases it before returning. A concurrent call fails
+ * instead of corrupting the object. */
 #ifndef MSY_NODE_EXCLUSIVE_H
 #define MSY_NODE_EXCLUSIVE_H
 
@@ -13,10 +11,10 @@
 #include "base/error.h"
 
 struct msy_exclusive {
-    atomic_bool taken; /* False in zeroed memory. */
+    atomic_bool taken; /* Zeroed memory is a valid initial state. */
 };
 
-/* E_STATE when another call is using the object. */
+/* Acquires the object. Returns E_STATE if another call is using it. */
 static inline meshsync_status msy_exclusive_take(struct msy_exclusive *exclusive, const char *what,
                                                  meshsync_error *error)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and extends the list of columns in a collection's schema record. */
 #include "node/fields.h"
 
 #include <string.h>
@@ -6,10 +7,11 @@
 #include "node/admin.h"
 #include "wire/msgpack_check.h"
 
-/* An array, and for each column two texts with their heads. */
+/* Maximum encoded size of one column: its name and type, each with a msgpack header. */
 enum { FIELD_BYTES_MAX = 2 + MESHSYNC_NAME_BYTES_MAX + 2 + MESHSYNC_FIELD_TYPE_BYTES_MAX };
 
-/* Reads the schema of a collection, with the part of the store that it points to. */
+/* Reads a collection's schema. On success the caller must end *txn, into which the schema
+ * points. */
 static meshsync_status fields_schema(meshsync_space *space, const char *name,
                                      struct msy_store_txn **txn, struct msy_schema *schema,
                                      meshsync_error *error)
@@ -22,15 +24,16 @@ static meshsync_status fields_schema(meshsync_space *space, const char *name,
     if (status != MESHSYNC_OK) {
         msy_node_end_read(*txn);
         return msy_fail(error, status, "collection \"%s\": %s", name,
-                        status == MESHSYNC_E_NOT_FOUND ? "there is none" : "it cannot be read");
+                        status == MESHSYNC_E_NOT_FOUND ? "not found" : "read failed");
     }
     return MESHSYNC_OK;
 }
 
-/* Checks that the columns begin with those that the schema has: rows name columns by place. */
-static meshsync_status fields_follow(const struct msy_schema *schema, const char *name,
-                                     const meshsync_field *fields, size_t count,
-                                     meshsync_error *error)
+/* Checks that the new columns begin with the existing ones, because rows identify columns by
+ * position. */
+static meshsync_status fields_check_prefix(const struct msy_schema *schema, const char *name,
+                                           const meshsync_field *fields, size_t count,
+                                           meshsync_error *error)
 {
     meshsync_bytes left = schema->fields;
     meshsync_bytes old;
@@ -39,8 +42,8 @@ static meshsync_status fields_follow(const struct msy_schema *schema, const char
         if (i == count || !msy_bytes_equal(old, msy_key_name(fields[i].name)) ||
             !msy_bytes_equal(type, msy_key_name(fields[i].type))) {
             return msy_fail(error, MESHSYNC_E_INVALID,
-                            "column %zu of \"%s\" is \"%.*s\" of type \"%.*s\" and stays so: new "
-                            "columns come after the old ones",
+                            "column %zu of \"%s\" is \"%.*s\" of type \"%.*s\" and cannot change: "
+                            "add new columns at the end",
                             i, name, (int)old.len, (const char *)old.data, (int)type.len,
                             (const char *)type.data);
         }
@@ -69,7 +72,7 @@ meshsync_status msy_fields_set(meshsync_space *space, const char *name,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = fields_follow(&schema, name, fields, count, error);
+    status = fields_check_prefix(&schema, name, fields, count, error);
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         return status;

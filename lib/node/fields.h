@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The columns of a collection, in its schema record. */
+/* The columns of a collection, which are stored in its schema record. */
 #ifndef MSY_NODE_FIELDS_H
 #define MSY_NODE_FIELDS_H
 
 #include "node/common.h"
 
-/* Sets the columns of an existing collection. They are checked. Blocks. E_NOT_FOUND; E_INVALID: the
- * collection has a column that is not at the same place there. */
+/* Sets the columns of an existing collection, and blocks. The caller must have validated fields.
+ * Returns E_NOT_FOUND if the collection does not exist, and E_INVALID if an existing column would
+ * be changed, moved or dropped. */
 meshsync_status msy_fields_set(meshsync_space *space, const char *name,
                                const meshsync_field *fields, size_t count, meshsync_error *error);
-/* Gets a column; size is not set. E_END, E_NOT_FOUND. */
+/* Gets the column at index, without setting field->size. Returns E_END after the last column, and
+ * E_NOT_FOUND if the collection does not exist. */
 meshsync_status msy_fields_at(meshsync_space *space, const char *name, uint32_t index,
                               meshsync_field *field, meshsync_error *error);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes the hash-sealed files that backups and bundles use, including through pipes. */
 #include "node/file.h"
 
 #include <errno.h>
@@ -28,9 +29,9 @@ meshsync_status msy_file_fail(const struct msy_file *file, int errno_value, cons
     return msy_fail_errno(error, status, errno_value, "%s: %s", file->what, doing);
 }
 
-static meshsync_status file_cut_short(const struct msy_file *file, meshsync_error *error)
+static meshsync_status file_truncated(const struct msy_file *file, meshsync_error *error)
 {
-    return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s: it is cut short", file->what);
+    return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is truncated", file->what);
 }
 
 meshsync_status msy_file_write(const struct msy_file *file, const void *bytes, size_t len,
@@ -43,7 +44,7 @@ meshsync_status msy_file_write(const struct msy_file *file, const void *bytes, s
             continue;
         }
         if (wrote < 0) {
-            return msy_file_fail(file, errno, "writing the file", error);
+            return msy_file_fail(file, errno, "write failed", error);
         }
         from += wrote;
         len -= (size_t)wrote;
@@ -62,10 +63,10 @@ meshsync_status msy_file_read(const struct msy_file *file, void *bytes, size_t l
             continue;
         }
         if (got < 0) {
-            return msy_file_fail(file, errno, "reading the file", error);
+            return msy_file_fail(file, errno, "read failed", error);
         }
         if (got == 0) {
-            return file_cut_short(file, error);
+            return file_truncated(file, error);
         }
         to += got;
         len -= (size_t)got;
@@ -76,22 +77,22 @@ meshsync_status msy_file_read(const struct msy_file *file, void *bytes, size_t l
 
 meshsync_status msy_file_size(const struct msy_file *file, uint64_t *size, meshsync_error *error)
 {
-    struct stat about;
+    struct stat info;
     *size = 0;
-    if (fstat(file->fd, &about) != 0) {
-        return msy_file_fail(file, errno, "looking at the file", error);
+    if (fstat(file->fd, &info) != 0) {
+        return msy_file_fail(file, errno, "stat failed", error);
     }
-    *size = (uint64_t)about.st_size;
+    *size = (uint64_t)info.st_size;
     return MESHSYNC_OK;
 }
 
 void msy_file_close(struct msy_file *file)
 {
     if (file->fd >= 0) {
-        (void)close(file->fd); /* It was only read, or is a spool. */
+        (void)close(file->fd); /* The file was only read, or is a spool. */
     }
     if (file->is_stream) {
-        (void)close(file->stream_fd); /* msy_file_seal() has synced what it wrote. */
+        (void)close(file->stream_fd); /* msy_file_seal() has synced any output. */
     }
     file->fd = -1;
     file->is_stream = false;
@@ -99,7 +100,7 @@ void msy_file_close(struct msy_file *file)
 
 /* ---- Streams ---- */
 
-/* The descriptor that a path such as /dev/stdout or /dev/fd/63 names, or -1. */
+/* Returns the descriptor that a path such as /dev/stdout or /dev/fd/63 refers to, or -1. */
 static int file_descriptor(const char *path)
 {
     static const char *const standard[] = {"/dev/stdin", "/dev/stdout", "/dev/stderr"};
@@ -116,7 +117,7 @@ static int file_descriptor(const char *path)
     return skip > 0 && end != path + skip && *end == '\0' && fd <= INT_MAX ? (int)fd : -1;
 }
 
-/* Makes the open fd the stream. */
+/* Turns the open fd into the stream. Refuses a terminal. */
 static meshsync_status file_begin_stream(struct msy_file *file, meshsync_error *error)
 {
     file->is_stream = true;
@@ -124,11 +125,12 @@ static meshsync_status file_begin_stream(struct msy_file *file, meshsync_error *
     file->fd = -1;
     return isatty(file->stream_fd) == 1
                ? msy_fail(error, MESHSYNC_E_INVALID,
-                          "%s is binary data, not for a terminal: use a file or a pipe", file->what)
+                          "%s is binary data: use a file or a pipe, not a terminal", file->what)
                : MESHSYNC_OK;
 }
 
-/* Creates the spool in folder; beside it if it does not exist yet; otherwise in /tmp. */
+/* Creates the spool file. Tries inside folder, then next to folder (which may not exist yet), then
+ * /tmp. */
 static meshsync_status file_spool(struct msy_file *file, const char *folder, meshsync_error *error)
 {
     char name[FILE_FOLDER_BYTES_MAX];
@@ -139,10 +141,11 @@ static meshsync_status file_spool(struct msy_file *file, const char *folder, mes
     }
     return file->fd >= 0 && unlink(name) == 0
                ? MESHSYNC_OK
-               : msy_file_fail(file, errno, "creating a temporary file", error);
+               : msy_file_fail(file, errno, "cannot create a temporary file", error);
 }
 
-/* Reads or writes (events is POLLIN or POLLOUT) *len bytes. Sets *len to the number moved. */
+/* Reads (POLLIN) or writes (POLLOUT) *len bytes on the stream. Sets *len to the number of bytes
+ * transferred. */
 static meshsync_status file_transfer(const struct msy_file *file, short events, uint8_t *bytes,
                                      size_t *len, meshsync_error *error)
 {
@@ -157,7 +160,8 @@ static meshsync_status file_transfer(const struct msy_file *file, short events, 
         } else if (errno == EAGAIN) {
             (void)poll(&stream, 1, -1); /* The next attempt reports any error. */
         } else if (errno != EINTR) {
-            return msy_file_fail(file, errno, events == POLLIN ? "reading" : "writing", error);
+            return msy_file_fail(file, errno, events == POLLIN ? "read failed" : "write failed",
+                                 error);
         }
     }
     *len = done;
@@ -166,8 +170,8 @@ static meshsync_status file_transfer(const struct msy_file *file, short events, 
 
 /* ---- Hashing ---- */
 
-/* Hashes the first len bytes over blocks: h = H(h, block), beginning with 32 zero bytes. With send,
- * the blocks also go to the stream. */
+/* Hashes the first len bytes block by block: h = H(h, block), starting with 32 zero bytes. If send
+ * is set, also writes the blocks to the stream. */
 static meshsync_status file_hash(const struct msy_file *file, uint64_t len, bool send,
                                  uint8_t hash[MSY_HASH_BYTES], meshsync_error *error)
 {
@@ -175,7 +179,7 @@ static meshsync_status file_hash(const struct msy_file *file, uint64_t len, bool
     meshsync_status status = MESHSYNC_OK;
     memset(hash, 0, MSY_HASH_BYTES);
     if (block == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "%s: no memory", file->what);
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "%s: out of memory", file->what);
     }
     memcpy(block, file->header, file->header_len);
     for (uint64_t at = 0; at < len && status == MESHSYNC_OK; at += FILE_BLOCK_BYTES) {
@@ -203,37 +207,37 @@ static meshsync_status file_is_directory(const struct msy_file *file, const char
 
 meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_error *error)
 {
-    struct stat about;
+    struct stat info;
     size_t len = file->header_len;
     file->fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     if (file->fd < 0 && file_descriptor(path) >= 0) {
-        /* A socket, or the pipe of another user, cannot be opened again. */
+        /* A socket, or another user's pipe, cannot be reopened by path. */
         file->fd = fcntl(file_descriptor(path), F_DUPFD_CLOEXEC, 3);
     }
-    if (file->fd < 0 || fstat(file->fd, &about) != 0) {
-        return msy_file_fail(file, errno, "opening the file", error);
+    if (file->fd < 0 || fstat(file->fd, &info) != 0) {
+        return msy_file_fail(file, errno, "cannot open the file", error);
     }
-    if (S_ISDIR(about.st_mode)) {
+    if (S_ISDIR(info.st_mode)) {
         return file_is_directory(file, path, MESHSYNC_E_IO, error);
     }
-    if (S_ISREG(about.st_mode)) {
+    if (S_ISREG(info.st_mode)) {
         return msy_file_read(file, file->header, len, 0, error);
     }
     meshsync_status status = file_begin_stream(file, error);
     if (status == MESHSYNC_OK) {
         status = file_transfer(file, POLLIN, file->header, &len, error);
     }
-    return status == MESHSYNC_OK && len < file->header_len ? file_cut_short(file, error) : status;
+    return status == MESHSYNC_OK && len < file->header_len ? file_truncated(file, error) : status;
 }
 
-/* Spools the rest of the stream. Stops when that is more than len bytes. */
+/* Copies the rest of the stream to the spool. Stops early once it has more than len bytes. */
 static meshsync_status file_receive(struct msy_file *file, uint64_t len, const char *folder,
                                     meshsync_error *error)
 {
     uint8_t *block = (uint8_t *)msy_new(file->alloc, FILE_BLOCK_BYTES);
     size_t n = FILE_BLOCK_BYTES;
     if (block == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "%s: no memory", file->what);
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "%s: out of memory", file->what);
     }
     meshsync_status status = file_spool(file, folder, error);
     for (uint64_t at = 0; at <= len && n == FILE_BLOCK_BYTES && status == MESHSYNC_OK; at += n) {
@@ -253,7 +257,7 @@ meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const 
     uint8_t stored[MSY_HASH_BYTES];
     uint64_t size = 0;
     const uint64_t len = file->header_len + body_len;
-    meshsync_status status = body_len > INT64_MAX ? file_cut_short(file, error) : MESHSYNC_OK;
+    meshsync_status status = body_len > INT64_MAX ? file_truncated(file, error) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && file->is_stream) {
         status = file_receive(file, body_len + MSY_HASH_BYTES, folder, error);
     }
@@ -261,10 +265,9 @@ meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const 
         status = msy_file_size(file, &size, error);
     }
     if (status == MESHSYNC_OK && size != len + MSY_HASH_BYTES) {
-        return size < len + MSY_HASH_BYTES
-                   ? file_cut_short(file, error)
-                   : msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s: it has extra bytes at its end",
-                              file->what);
+        return size < len + MSY_HASH_BYTES ? file_truncated(file, error)
+                                           : msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
+                                                      "%s has extra bytes at its end", file->what);
     }
     if (status == MESHSYNC_OK) {
         status = file_hash(file, len, false, hash, error);
@@ -273,38 +276,39 @@ meshsync_status msy_file_verify(struct msy_file *file, uint64_t body_len, const 
         status = msy_file_read(file, stored, sizeof stored, len, error);
     }
     if (status == MESHSYNC_OK && memcmp(hash, stored, sizeof hash) != 0) {
-        status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s: it is damaged", file->what);
+        status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is damaged", file->what);
     }
     return status;
 }
 
 /* ---- Writing ---- */
 
-/* Another user could have put a FIFO at the path, in order to read the secret key. */
-static bool file_may_stream(const struct stat *about)
+/* Accepts only FIFOs and character devices owned by this user or root. Another user could have put
+ * a FIFO at the path to read the secret key. */
+static bool file_may_stream(const struct stat *info)
 {
-    return (S_ISFIFO(about->st_mode) || S_ISCHR(about->st_mode)) &&
-           (about->st_uid == geteuid() || about->st_uid == 0);
+    return (S_ISFIFO(info->st_mode) || S_ISCHR(info->st_mode)) &&
+           (info->st_uid == geteuid() || info->st_uid == 0);
 }
 
-/* Opens the FIFO or device at a path where no new file can be created. */
+/* Handles a path where creating a file failed: opens it if it is an acceptable FIFO or device. */
 static meshsync_status file_open_existing(struct msy_file *file, const char *path,
                                           meshsync_error *error)
 {
-    struct stat about;
+    struct stat info;
     const int errno_value = errno;
-    if (stat(path, &about) == 0 && S_ISDIR(about.st_mode)) {
+    if (stat(path, &info) == 0 && S_ISDIR(info.st_mode)) {
         return file_is_directory(file, path, MESHSYNC_E_EXISTS, error);
     }
-    if (errno_value != EEXIST || lstat(path, &about) != 0 || !file_may_stream(&about)) {
-        return msy_file_fail(file, errno_value, "making the file", error);
+    if (errno_value != EEXIST || lstat(path, &info) != 0 || !file_may_stream(&info)) {
+        return msy_file_fail(file, errno_value, "cannot create the file", error);
     }
     file->fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY);
-    if (file->fd < 0 || fstat(file->fd, &about) != 0) {
-        return msy_file_fail(file, errno, "opening the file", error);
+    if (file->fd < 0 || fstat(file->fd, &info) != 0) {
+        return msy_file_fail(file, errno, "cannot open the file", error);
     }
-    return file_may_stream(&about) ? MESHSYNC_OK
-                                   : msy_file_fail(file, EEXIST, "making the file", error);
+    return file_may_stream(&info) ? MESHSYNC_OK
+                                  : msy_file_fail(file, EEXIST, "cannot create the file", error);
 }
 
 meshsync_status msy_file_create(struct msy_file *file, const char *path, const char *folder,
@@ -314,7 +318,7 @@ meshsync_status msy_file_create(struct msy_file *file, const char *path, const c
     meshsync_status status = MESHSYNC_OK;
     if (descriptor >= 0) {
         file->fd = fcntl(descriptor, F_DUPFD_CLOEXEC, 3);
-        status = file->fd >= 0 ? status : msy_file_fail(file, errno, "opening the file", error);
+        status = file->fd >= 0 ? status : msy_file_fail(file, errno, "cannot open the file", error);
     } else {
         file->fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
         if (file->fd >= 0) {
@@ -348,10 +352,10 @@ meshsync_status msy_file_seal(const struct msy_file *file, uint64_t len, meshsyn
         status = stream ? file_transfer(file, POLLOUT, hash, &hash_len, error)
                         : msy_file_write(file, hash, hash_len, len, error);
     }
-    /* A stream may lead to a file. Pipes and sockets cannot be synced. */
+    /* A stream may be redirected to a file. Pipes and sockets cannot be synced. */
     if (status == MESHSYNC_OK && fsync(stream ? file->stream_fd : file->fd) != 0 &&
         !(stream && (errno == EINVAL || errno == EROFS))) {
-        status = msy_file_fail(file, errno, "syncing the file", error);
+        status = msy_file_fail(file, errno, "sync failed", error);
     }
     return status;
 }
@@ -361,17 +365,17 @@ meshsync_status msy_file_sync_folder(const struct msy_file *file, const char *fo
 {
     int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
-        return msy_file_fail(file, errno, "opening a folder to sync it", error);
+        return msy_file_fail(file, errno, "cannot open the folder", error);
     }
     int result = fsync(fd);
     int errno_value = errno;
     (void)close(fd); /* No data was written through this descriptor. */
     return result == 0 || errno_value == EINVAL
                ? MESHSYNC_OK
-               : msy_file_fail(file, errno_value, "syncing a folder", error);
+               : msy_file_fail(file, errno_value, "cannot sync the folder", error);
 }
 
-/* Syncs the folder of a file, so that the file's name survives a power cut. */
+/* Syncs a file's folder, so that the directory entry survives a power failure. */
 static meshsync_status file_sync_parent(const struct msy_file *file, const char *path,
                                         meshsync_error *error)
 {
@@ -379,7 +383,7 @@ static meshsync_status file_sync_parent(const struct msy_file *file, const char 
     const char *slash = strrchr(path, '/');
     size_t len = slash == NULL ? 0 : (size_t)(slash - path);
     if (len >= sizeof folder) {
-        /* A path this long is not an error, because the data itself is synced. */
+        /* Skip the sync for a path this long. The data itself is already synced. */
         return MESHSYNC_OK;
     }
     memcpy(folder, path, len);
@@ -398,7 +402,7 @@ meshsync_status msy_file_finish(struct msy_file *file, const char *path, meshsyn
         return status;
     }
     if (close(file->fd) != 0 && status == MESHSYNC_OK) {
-        status = msy_file_fail(file, errno, "closing the file", error);
+        status = msy_file_fail(file, errno, "close failed", error);
     }
     file->fd = -1;
     if (status == MESHSYNC_OK) {

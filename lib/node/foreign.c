@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds a change signed by the recovery key, and submits it to the writer as if a peer had sent
+ * it. */
 #include "node/foreign.h"
 
 #include "base/path.h"
 #include "clock/hlc.h"
 #include "secure/crypto.h"
 
-enum { FOREIGN_CHANGE_BYTES_MAX = 1 << 24 };
+enum { RECOVERY_CHANGE_BYTES_MAX = 1 << 24 };
 
-/* The change while it is built; too large for a stack. */
-struct foreign_change {
+/* The change under construction. It is too large for the stack. */
+struct recovery_draft {
     struct msy_change_builder builder;
     struct msy_change_header header;
     struct msy_change parsed;
@@ -16,17 +18,17 @@ struct foreign_change {
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
 };
 
-static void foreign_sign(void *user, meshsync_bytes message,
-                         uint8_t signature[MSY_CHANGE_SIGNATURE_BYTES])
+static void recovery_sign(void *user, meshsync_bytes message,
+                          uint8_t signature[MSY_CHANGE_SIGNATURE_BYTES])
 {
     msy_sign(signature, message, (const uint8_t *)user);
 }
 
 /* ---- Header ---- */
 
-/* A new epoch behind the last one of the key. */
-static meshsync_status foreign_epoch(const struct msy_foreign *foreign,
-                                     struct msy_change_header *header)
+/* Starts a new epoch whose predecessor is the key's last epoch, if any. */
+static meshsync_status recovery_epoch(const struct msy_foreign *foreign,
+                                      struct msy_change_header *header)
 {
     meshsync_node *node = foreign->space->node;
     struct msy_ruling ruling;
@@ -49,9 +51,9 @@ static meshsync_status foreign_epoch(const struct msy_foreign *foreign,
     return status;
 }
 
-/* Everything that this node holds came before. */
-static meshsync_status foreign_heads(const struct msy_foreign *foreign,
-                                     struct msy_change_header *header)
+/* Makes the change depend on all of this node's current heads. */
+static meshsync_status recovery_heads(const struct msy_foreign *foreign,
+                                      struct msy_change_header *header)
 {
     const uint32_t space = foreign->space->number;
     struct msy_vector heads;
@@ -79,8 +81,8 @@ static meshsync_status foreign_heads(const struct msy_foreign *foreign,
     return status;
 }
 
-/* Later than all that this node has seen. */
-static meshsync_status foreign_stamp(const struct msy_foreign *foreign, uint64_t *hlc)
+/* Picks a timestamp later than any that this node has seen. */
+static meshsync_status recovery_timestamp(const struct msy_foreign *foreign, uint64_t *hlc)
 {
     const meshsync_node *node = foreign->space->node;
     struct msy_hlc last = {0};
@@ -94,28 +96,28 @@ static meshsync_status foreign_stamp(const struct msy_foreign *foreign, uint64_t
     return status;
 }
 
-static meshsync_status foreign_header(const struct msy_foreign *foreign,
-                                      struct msy_change_header *header)
+static meshsync_status recovery_header(const struct msy_foreign *foreign,
+                                       struct msy_change_header *header)
 {
     struct msy_space_row_descriptor row;
     meshsync_status status = msy_access_row(foreign->txn, foreign->space->number, &row);
     memcpy(header->space, row.id, sizeof header->space);
     msy_wipe(&row, sizeof row);
-    header->version = 2; /* It has decisions. */
+    header->version = 2; /* Access decisions need change format 2. */
     header->flags = MSY_CHANGE_EXPLICIT;
     if (status == MESHSYNC_OK) {
-        status = foreign_epoch(foreign, header);
+        status = recovery_epoch(foreign, header);
     }
     if (status == MESHSYNC_OK) {
-        status = foreign_heads(foreign, header);
+        status = recovery_heads(foreign, header);
     }
-    return status == MESHSYNC_OK ? foreign_stamp(foreign, &header->hlc) : status;
+    return status == MESHSYNC_OK ? recovery_timestamp(foreign, &header->hlc) : status;
 }
 
 /* ---- Ops ---- */
 
-static meshsync_status foreign_ops(const struct msy_foreign *foreign,
-                                   struct msy_change_builder *builder)
+static meshsync_status recovery_ops(const struct msy_foreign *foreign,
+                                    struct msy_change_builder *builder)
 {
     struct msy_intent intent;
     size_t position = 0;
@@ -125,10 +127,11 @@ static meshsync_status foreign_ops(const struct msy_foreign *foreign,
         meshsync_bytes rest = intent.path;
         meshsync_bytes device = {NULL, 0};
         uint32_t index = 0;
-        bool good = msy_path_next(&rest, scratch, &device); /* "access", and then the device. */
+        bool good = msy_path_next(&rest, scratch, &device); /* The path is "access", then the
+                                                               device. */
         good = good && msy_path_next(&rest, scratch, &device);
         if (!good || device.len != MESHSYNC_NODE_ID_BYTES) {
-            return MESHSYNC_E_INTERNAL; /* The request was built by us. */
+            return MESHSYNC_E_INTERNAL; /* The library built this request itself. */
         }
         status = msy_ruling_replace(foreign->txn, foreign->space->number, device.data, builder);
         if (status == MESHSYNC_OK) {
@@ -139,23 +142,22 @@ static meshsync_status foreign_ops(const struct msy_foreign *foreign,
     return status;
 }
 
-static meshsync_status foreign_build(const struct msy_foreign *foreign,
-                                     struct foreign_change *change, meshsync_error *error)
+static meshsync_status recovery_build(const struct msy_foreign *foreign,
+                                      struct recovery_draft *change, meshsync_error *error)
 {
     meshsync_node *node = foreign->space->node;
     uint8_t secret[MSY_CHANGE_SECRET_BYTES];
     uint8_t seed[MSY_SIGN_SEED_BYTES];
     const struct msy_change_seal seal = {
-        .secret = secret, .hasher = &msy_hasher_default, .sign = foreign_sign, .user = seed};
+        .secret = secret, .hasher = &msy_hasher_default, .sign = recovery_sign, .user = seed};
     const struct msy_built built = {
         .change = &change->parsed, .hashes = &change->hashes, .hash = change->hash};
-    meshsync_status status = foreign_header(foreign, &change->header);
+    meshsync_status status = recovery_header(foreign, &change->header);
     if (status == MESHSYNC_OK) {
-        status = foreign_ops(foreign, &change->builder);
+        status = recovery_ops(foreign, &change->builder);
     }
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the change of the recovery key: %s",
-                        meshsync_strerror(status));
+        return msy_fail(error, status, "recovery failed: %s", meshsync_strerror(status));
     }
     node->entropy.fill(node->entropy.user, secret, sizeof secret);
     memcpy(seed, foreign->seed, sizeof seed);
@@ -164,16 +166,16 @@ static meshsync_status foreign_build(const struct msy_foreign *foreign,
     return status;
 }
 
-/* ---- Taking it in ---- */
+/* ---- Submitting ---- */
 
-static meshsync_status foreign_submit(const struct msy_foreign *foreign, meshsync_bytes bytes,
-                                      meshsync_error *error)
+static meshsync_status recovery_submit(const struct msy_foreign *foreign, meshsync_bytes bytes,
+                                       meshsync_error *error)
 {
     meshsync_node *node = foreign->space->node;
     struct msy_answer answer;
     struct msy_work *work = msy_work_new(node);
     if (work == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the writer's work");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     meshsync_status status = msy_buf_append_be32(&work->bytes, (uint32_t)bytes.len);
     if (status == MESHSYNC_OK) {
@@ -181,7 +183,7 @@ static meshsync_status foreign_submit(const struct msy_foreign *foreign, meshsyn
     }
     if (status != MESHSYNC_OK) {
         work->release(work);
-        return msy_fail(error, status, "no memory for the change");
+        return msy_fail(error, status, "out of memory");
     }
     work->event.type = MSY_REPLICA_CHANGES;
     work->event.space = foreign->space->number;
@@ -192,23 +194,23 @@ static meshsync_status foreign_submit(const struct msy_foreign *foreign, meshsyn
     }
     return answer.received.accepted == 1
                ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_STATE, "the change of the recovery key was not taken");
+               : msy_fail(error, MESHSYNC_E_STATE, "the recovery key's change was not accepted");
 }
 
 meshsync_status msy_foreign_commit(const struct msy_foreign *foreign, meshsync_error *error)
 {
     struct msy_alloc *alloc = &foreign->space->node->alloc;
-    struct foreign_change *change = (struct foreign_change *)msy_new(alloc, sizeof *change);
+    struct recovery_draft *change = (struct recovery_draft *)msy_new(alloc, sizeof *change);
     if (change == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the change");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     msy_builder_init(&change->builder, alloc);
     msy_builder_reset(&change->builder);
     msy_change_init(&change->parsed, alloc);
-    msy_buf_init(&change->hashes, alloc, FOREIGN_CHANGE_BYTES_MAX);
-    meshsync_status status = foreign_build(foreign, change, error);
+    msy_buf_init(&change->hashes, alloc, RECOVERY_CHANGE_BYTES_MAX);
+    meshsync_status status = recovery_build(foreign, change, error);
     if (status == MESHSYNC_OK) {
-        status = foreign_submit(foreign, change->parsed.bytes, error);
+        status = recovery_submit(foreign, change->parsed.bytes, error);
     }
     msy_buf_fini(&change->hashes);
     msy_change_fini(&change->parsed);

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Changes that another key than that of this node signs: the recovery key has no node of its own.
- * Each is the first of a new epoch of that key, and comes in like a change of a peer.
- */
+/* Commits changes that are signed by the recovery key, which has no node of its own. Each such
+ * change starts a new epoch of that key and is applied like a change from a peer. */
 #ifndef MSY_NODE_FOREIGN_H
 #define MSY_NODE_FOREIGN_H
 
@@ -10,12 +8,12 @@
 
 struct msy_foreign {
     meshsync_space *space;
-    struct msy_store_txn *txn;         /* What the change builds on; lent. */
-    const uint8_t *seed;               /* Of the key; secret. */
-    const struct msy_request *request; /* Decisions about devices: PUTs below "access". */
+    struct msy_store_txn *txn;         /* The state that the change builds on. Borrowed. */
+    const uint8_t *seed;               /* The secret seed of the recovery key. */
+    const struct msy_request *request; /* The access decisions: PUTs under "access". */
 };
 
-/* Makes the change and waits until it is taken in. */
+/* Builds the change and waits until the writer has applied it. */
 meshsync_status msy_foreign_commit(const struct msy_foreign *foreign, meshsync_error *error);
 
 #endif

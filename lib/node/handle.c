@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The table of handles. It only grows. A handle consists of the number of its place, a count of the
- * place's earlier uses, and a last bit that is never set in an object's address. There is no lock,
+ * The process-wide handle table, which only grows. A handle consists of a slot number, the slot's
+ * generation count, and a low bit that is never set in an object's address. The table is lock-free
  * because a process may fork while another thread runs this code, and the child may then open a
  * node.
  */
@@ -14,25 +14,27 @@
 #include "base/limits.h"
 
 enum {
-    HANDLE_PLACE_BITS = 20, /* The other bits count the uses of a place, at least 2^11. */
-    HANDLE_CHUNK_PLACES = 1024,
-    HANDLE_CHUNKS_MAX = MSY_HANDLES_MAX / HANDLE_CHUNK_PLACES
+    HANDLE_SLOT_BITS = 20, /* The remaining bits count a slot's uses, up to at least 2^11. */
+    HANDLE_CHUNK_SLOTS = 1024,
+    HANDLE_CHUNKS_MAX = MSY_HANDLES_MAX / HANDLE_CHUNK_SLOTS
 };
-_Static_assert(MSY_HANDLES_MAX == 1u << HANDLE_PLACE_BITS, "every place has a number");
+_Static_assert(MSY_HANDLES_MAX == 1u << HANDLE_SLOT_BITS, "every slot has a number");
 
-struct handle_place {
+struct handle_slot {
     _Atomic bool taken;
-    _Atomic bool with_node; /* Why the last handle ended. */
-    _Atomic uintptr_t live; /* The handle, while it is valid. */
-    _Atomic uintptr_t last; /* The place's last handle. */
-    _Atomic(void *) object; /* Lent. */
+    _Atomic bool with_node; /* The last handle ended because its node was closed. */
+    _Atomic uintptr_t live; /* The handle while it is valid, otherwise 0. */
+    _Atomic uintptr_t last; /* The slot's most recent handle. */
+    _Atomic(void *) object; /* Borrowed. */
     _Atomic int kind;       /* Kind of the last handle. */
 };
 
-static _Atomic(struct handle_place *) handle_chunks[HANDLE_CHUNKS_MAX]; /* Never freed. */
-static _Atomic uint32_t handle_places;                                  /* Places in all chunks. */
-static _Atomic uint32_t handle_count;                                   /* Places in use. */
-static _Atomic uint32_t handle_next; /* Where to search first, to reuse places late. */
+static _Atomic(struct handle_slot *) handle_chunks[HANDLE_CHUNKS_MAX]; /* Never freed. */
+static _Atomic uint32_t handle_slots;                                  /* Number of slots in all
+                                                                           chunks. */
+static _Atomic uint32_t handle_count;                                  /* Number of slots in
+                                                                           use. */
+static _Atomic uint32_t handle_next; /* Search start. It rotates, to delay reusing slots. */
 
 static const char *handle_name(int kind)
 {
@@ -42,102 +44,103 @@ static const char *handle_name(int kind)
     return names[kind];
 }
 
-/* Adds a chunk, if no other thread does it first. False: no memory, or the table is full. */
-static bool handle_grow(uint32_t places)
+/* Adds a chunk, unless another thread does so first. Returns false if memory ran out or the table
+ * is full. */
+static bool handle_grow(uint32_t slots)
 {
-    struct msy_alloc alloc; /* Not the allocator of a node, because handles outlive their node. */
-    uint32_t chunk = places / HANDLE_CHUNK_PLACES;
-    struct handle_place *none = NULL;
+    struct msy_alloc alloc; /* Not a node's allocator, because the table outlives all nodes. */
+    uint32_t chunk = slots / HANDLE_CHUNK_SLOTS;
+    struct handle_slot *none = NULL;
     if (chunk >= HANDLE_CHUNKS_MAX) {
         return false;
     }
     msy_alloc_init(&alloc, NULL, NULL, 0);
-    struct handle_place *made = msy_new_array(&alloc, HANDLE_CHUNK_PLACES, sizeof *made);
+    struct handle_slot *made = msy_new_array(&alloc, HANDLE_CHUNK_SLOTS, sizeof *made);
     if (made != NULL && !atomic_compare_exchange_strong(&handle_chunks[chunk], &none, made)) {
-        msy_free(&alloc, made, HANDLE_CHUNK_PLACES * sizeof *made);
+        msy_free(&alloc, made, HANDLE_CHUNK_SLOTS * sizeof *made);
     }
     bool there = atomic_load(&handle_chunks[chunk]) != NULL;
     if (there) {
-        (void)atomic_compare_exchange_strong(&handle_places, &places, places + HANDLE_CHUNK_PLACES);
+        (void)atomic_compare_exchange_strong(&handle_slots, &slots, slots + HANDLE_CHUNK_SLOTS);
     }
     return there;
 }
 
-static inline struct handle_place *handle_place(uint32_t at)
+static inline struct handle_slot *handle_slot(uint32_t at)
 {
-    return &atomic_load(&handle_chunks[at / HANDLE_CHUNK_PLACES])[at % HANDLE_CHUNK_PLACES];
+    return &atomic_load(&handle_chunks[at / HANDLE_CHUNK_SLOTS])[at % HANDLE_CHUNK_SLOTS];
 }
 
 void *msy_handle_new(enum msy_handle_kind kind, void *object)
 {
-    /* Keep half of the places free, so that the search is short. Only a table of full size may fill
-     * up. */
+    /* Keep half of the slots free, so that the search is short. Only a table at its maximum size
+     * may fill up. */
     uint32_t count = atomic_fetch_add(&handle_count, 1) + 1;
-    uint32_t places = atomic_load(&handle_places);
-    while (count > places / 2 && handle_grow(places)) {
-        places = atomic_load(&handle_places);
+    uint32_t slots = atomic_load(&handle_slots);
+    while (count > slots / 2 && handle_grow(slots)) {
+        slots = atomic_load(&handle_slots);
     }
-    if (count > places) {
+    if (count > slots) {
         (void)atomic_fetch_sub(&handle_count, 1);
         return NULL;
     }
-    for (;;) { /* Ends, because handle_count never exceeds the number of places. */
-        uint32_t at = atomic_fetch_add(&handle_next, 1) % places;
-        struct handle_place *place = handle_place(at);
-        if (atomic_load(&place->taken) || atomic_exchange(&place->taken, true)) {
+    for (;;) { /* Terminates because handle_count never exceeds the number of slots. */
+        uint32_t at = atomic_fetch_add(&handle_next, 1) % slots;
+        struct handle_slot *slot = handle_slot(at);
+        if (atomic_load(&slot->taken) || atomic_exchange(&slot->taken, true)) {
             continue;
         }
-        uintptr_t uses = (atomic_load(&place->last) >> (HANDLE_PLACE_BITS + 1)) + 1;
-        uintptr_t value = uses << (HANDLE_PLACE_BITS + 1) | (uintptr_t)at << 1 | 1;
-        atomic_store(&place->kind, (int)kind);
-        atomic_store(&place->object, object);
-        atomic_store(&place->last, value);
-        atomic_store(&place->live, value);
+        uintptr_t uses = (atomic_load(&slot->last) >> (HANDLE_SLOT_BITS + 1)) + 1;
+        uintptr_t value = uses << (HANDLE_SLOT_BITS + 1) | (uintptr_t)at << 1 | 1;
+        atomic_store(&slot->kind, (int)kind);
+        atomic_store(&slot->object, object);
+        atomic_store(&slot->last, value);
+        atomic_store(&slot->live, value);
         return (void *)value;
     }
 }
 
-/* Finds the place of a handle, or NULL. */
-static inline struct handle_place *handle_find(uintptr_t value)
+/* Returns the slot of a handle, or NULL if the value cannot be a handle. */
+static inline struct handle_slot *handle_find(uintptr_t value)
 {
-    uint32_t at = (uint32_t)(value >> 1) & ((1u << HANDLE_PLACE_BITS) - 1);
-    return (value & 1) != 0 && at < atomic_load_explicit(&handle_places, memory_order_relaxed)
-               ? handle_place(at)
+    uint32_t at = (uint32_t)(value >> 1) & ((1u << HANDLE_SLOT_BITS) - 1);
+    return (value & 1) != 0 && at < atomic_load_explicit(&handle_slots, memory_order_relaxed)
+               ? handle_slot(at)
                : NULL;
 }
 
 void msy_handle_end(void *handle, bool with_node)
 {
     uintptr_t value = (uintptr_t)handle;
-    struct handle_place *place = handle_find(value);
-    if (place != NULL && atomic_compare_exchange_strong(&place->live, &value, 0)) {
-        atomic_store(&place->with_node, with_node);
-        atomic_store(&place->taken, false);
+    struct handle_slot *slot = handle_find(value);
+    if (slot != NULL && atomic_compare_exchange_strong(&slot->live, &value, 0)) {
+        atomic_store(&slot->with_node, with_node);
+        atomic_store(&slot->taken, false);
         (void)atomic_fetch_sub(&handle_count, 1);
     }
 }
 
-static meshsync_status handle_refuse(uintptr_t value, const struct handle_place *place,
+static meshsync_status handle_refuse(uintptr_t value, const struct handle_slot *slot,
                                      enum msy_handle_kind kind, meshsync_error *error)
 {
     const char *name = handle_name((int)kind);
-    uintptr_t last = place == NULL ? 0 : atomic_load(&place->last);
+    uintptr_t last = slot == NULL ? 0 : atomic_load(&slot->last);
     if (value == 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "%s is NULL", name);
     }
-    if (last >> (HANDLE_PLACE_BITS + 1) < value >> (HANDLE_PLACE_BITS + 1) || last == 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "this is no %s, and never was one", name);
+    if (last >> (HANDLE_SLOT_BITS + 1) < value >> (HANDLE_SLOT_BITS + 1) || last == 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "invalid %s handle", name);
     }
-    if (last == value && atomic_load(&place->kind) != (int)kind) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "this is no %s but a %s", name,
-                        handle_name(atomic_load(&place->kind)));
+    if (last == value && atomic_load(&slot->kind) != (int)kind) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "expected a %s handle, got a %s", name,
+                        handle_name(atomic_load(&slot->kind)));
     }
     if (kind == MSY_HANDLE_NODE) {
         return msy_fail(error, MESHSYNC_E_CANCELLED, "this node was closed");
     }
-    /* The table knows only why the last handle of a place ended. Spaces always end with their
+    /* A slot records the reason only for its most recent handle. Spaces always end with their
      * node. */
-    bool with_node = kind == MSY_HANDLE_SPACE || (last == value && atomic_load(&place->with_node));
+    bool with_node = kind == MSY_HANDLE_SPACE || (last == value && atomic_load(&slot->with_node));
     if (with_node) {
         return msy_fail(error, MESHSYNC_E_CANCELLED, "the node of this %s was closed", name);
     }
@@ -150,12 +153,12 @@ void *msy_handle_get(const void *handle, enum msy_handle_kind kind, meshsync_sta
                      meshsync_error *error)
 {
     uintptr_t value = (uintptr_t)handle;
-    const struct handle_place *place = handle_find(value);
-    if (place != NULL && atomic_load_explicit(&place->live, memory_order_acquire) == value &&
-        atomic_load_explicit(&place->kind, memory_order_relaxed) == (int)kind) {
+    const struct handle_slot *slot = handle_find(value);
+    if (slot != NULL && atomic_load_explicit(&slot->live, memory_order_acquire) == value &&
+        atomic_load_explicit(&slot->kind, memory_order_relaxed) == (int)kind) {
         *status = MESHSYNC_OK;
-        return atomic_load_explicit(&place->object, memory_order_relaxed);
+        return atomic_load_explicit(&slot->object, memory_order_relaxed);
     }
-    *status = handle_refuse(value, place, kind, error);
+    *status = handle_refuse(value, slot, kind, error);
     return NULL;
 }

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Handles of the application. A handle looks like a pointer but is a number, which each call looks
- * up. No number is used twice. A call with a closed handle, or one of another kind, therefore gets
- * a clear error, even if the object's memory was freed.
- */
+/* Handles for the application's objects. A handle looks like a pointer but is a number that each
+ * call looks up, and numbers are not reused. A call with a closed handle or a handle of the wrong
+ * kind therefore gets a clear error, even after the object's memory was freed. */
 #ifndef MSY_NODE_HANDLE_H
 #define MSY_NODE_HANDLE_H
 
@@ -24,16 +22,17 @@ enum msy_handle_kind {
     MSY_HANDLE_DIFF = 10
 };
 
-/* Makes a handle for object. NULL: no memory, or too many handles. */
+/* Creates a handle for object. Returns NULL if memory ran out or there are too many handles. */
 void *msy_handle_new(enum msy_handle_kind kind, void *object);
-/* Makes a handle invalid. with_node: because its node was closed. NULL is allowed. */
+/* Invalidates a handle, which may be NULL. with_node says that the reason is the closing of its
+ * node. */
 void msy_handle_end(void *handle, bool with_node);
-/* The object of a handle. NULL with E_INVALID (NULL, not a handle, or another kind), E_CANCELLED
- * (closed) or E_STATE (an ended transaction). */
+/* Returns the object of a handle. On failure returns NULL and sets *status to E_INVALID (NULL, not
+ * a handle, or the wrong kind), E_CANCELLED (closed) or E_STATE (a finished transaction). */
 void *msy_handle_get(const void *handle, enum msy_handle_kind kind, meshsync_status *status,
                      meshsync_error *error);
 
-/* The object of a handle that is known to be valid. */
+/* Returns the object of a handle that is known to be valid. */
 static inline void *msy_handle_own(const void *handle, enum msy_handle_kind kind)
 {
     meshsync_status status = MESHSYNC_OK;

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the thread that shares the hashing of large changes with the writer. Both threads take
+ * chunks of a job from one atomic counter. */
 #include "node/helper.h"
 
 #include <string.h>
@@ -43,8 +45,7 @@ static void *helper_main(void *of)
     return NULL;
 }
 
-/* Starts the helper thread, but not on a machine with one processor, where it would save no
- * time. */
+/* Starts the helper thread, except on a single-processor machine, where it would save no time. */
 static void helper_begin(struct msy_helper_thread *helper)
 {
     if (helper->running || helper->refused) {
@@ -72,8 +73,8 @@ static void helper_start(void *self, msy_helper_fn run, void *user, uint32_t chu
     (void)pthread_mutex_unlock(&helper->lock);
 }
 
-/* Ends a job. If the helper has not begun yet, this does not wait: the helper then finds the job
- * closed. */
+/* Processes the remaining chunks on the calling thread and ends the job. Waits for the helper only
+ * if it has already joined the job. */
 static void helper_finish(void *self)
 {
     struct msy_helper_thread *helper = (struct msy_helper_thread *)self;
@@ -94,7 +95,7 @@ meshsync_status msy_helper_init(struct msy_helper_thread *helper, meshsync_error
 {
     memset(helper, 0, sizeof *helper);
     if (pthread_mutex_init(&helper->lock, NULL) != 0) {
-        return msy_fail(error, MESHSYNC_E_RESOURCE, "helper: no mutex");
+        return msy_fail(error, MESHSYNC_E_RESOURCE, "cannot create a lock");
     }
     meshsync_status status = msy_cond_init(&helper->wake);
     if (status == MESHSYNC_OK) {
@@ -105,7 +106,7 @@ meshsync_status msy_helper_init(struct msy_helper_thread *helper, meshsync_error
     }
     if (status != MESHSYNC_OK) {
         (void)pthread_mutex_destroy(&helper->lock);
-        return msy_fail(error, status, "helper: no condition");
+        return msy_fail(error, status, "cannot create a lock");
     }
     helper->port =
         (struct msy_helper){.start = helper_start, .finish = helper_finish, .self = helper};

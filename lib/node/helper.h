@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The writer's helper: a second thread for hashing. It starts with the first job that is large
- * enough, and sleeps between jobs. */
+/* A second thread that helps the writer hash large changes. It starts with the first job and sleeps
+ * between jobs. */
 #ifndef MSY_NODE_HELPER_H
 #define MSY_NODE_HELPER_H
 
@@ -12,16 +12,16 @@
 #include "base/helper.h"
 
 struct msy_helper_thread {
-    struct msy_helper port; /* The interface that the replica machine uses. */
+    struct msy_helper port; /* The interface that the replica state machine uses. */
     pthread_t thread;
     bool running;  /* The thread exists and must be joined. */
-    bool refused;  /* The machine has one processor, or the thread could not start. The writer does
-                      not try again. */
-    bool working;  /* Between start and finish. */
+    bool refused;  /* The machine has one processor, or the thread failed to start. There is no
+                      retry. */
+    bool working;  /* A job was started and is not yet finished. */
     uint32_t next; /* Next chunk that no thread has taken. Atomic. */
 
-    pthread_mutex_t lock; /* Guards the rest. */
-    pthread_cond_t wake;  /* Signals a new job, or the end of the thread. */
+    pthread_mutex_t lock; /* Guards the members below. */
+    pthread_cond_t wake;  /* Signals a new job, or a request to stop. */
     pthread_cond_t idle;  /* Signals that the helper has left the job. */
     msy_helper_fn run;
     void *user;
@@ -32,7 +32,7 @@ struct msy_helper_thread {
 };
 
 meshsync_status msy_helper_init(struct msy_helper_thread *helper, meshsync_error *error);
-/* Ends the thread. No job may be running. Zeroed memory is allowed, also after a failed or missing
+/* Stops the thread. No job may be running. Safe to call on zeroed memory and after a failed
  * init. */
 void msy_helper_fini(struct msy_helper_thread *helper);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates tickets and their invite records, lists invitations, and withdraws them. */
 #include "node/invites.h"
 
 #include "base/path.h"
@@ -8,13 +9,14 @@
 
 enum {
     INVITES_RECORD_BYTES_MAX = 512,
-    INVITES_OWN_MS = 10 * 60 * 1000 /* A ticket for a device of one's own is used at once. */
+    INVITES_OWN_MS = 10 * 60 * 1000 /* Default lifetime of a ticket for the user's own device. */
 };
 
-/* What is read before an invitation is made or ended. */
+/* The state that is read before an invitation is created or withdrawn. */
 struct invites_facts {
-    struct msy_space_row_descriptor row; /* It may hold a secret. */
-    struct msy_fold_answer now;          /* What this device may do; only in version 2. */
+    struct msy_space_row_descriptor row; /* May hold a secret. */
+    struct msy_fold_answer now;          /* This device's permissions. Set only for space version
+                                            2. */
 };
 
 static uint64_t invites_now_ms(const meshsync_node *node)
@@ -22,8 +24,8 @@ static uint64_t invites_now_ms(const meshsync_node *node)
     return msy_clock_unix_of(node->simulation != NULL ? &node->simulation->clock : NULL);
 }
 
-static meshsync_status invites_look(meshsync_space *space, struct msy_store_txn *txn,
-                                    struct invites_facts *facts)
+static meshsync_status invites_read_facts(meshsync_space *space, struct msy_store_txn *txn,
+                                          struct invites_facts *facts)
 {
     struct msy_access access;
     memset(facts, 0, sizeof *facts);
@@ -44,32 +46,33 @@ static meshsync_status invites_read(meshsync_space *space, struct invites_facts 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = invites_look(space, txn, facts);
+    status = invites_read_facts(space, txn, facts);
     msy_node_end_read(txn);
     if (status == MESHSYNC_OK && facts->row.left) {
-        return msy_fail(error, MESHSYNC_E_STATE, "space \"%s\" was left", space->name);
+        return msy_fail(error, MESHSYNC_E_STATE, "this node has left space \"%s\"", space->name);
     }
     return status == MESHSYNC_OK ? status
                                  : msy_fail(error, status, "space \"%s\": %s", space->name,
                                             meshsync_strerror(status));
 }
 
-/* ---- Making a ticket ---- */
+/* ---- Creating a ticket ---- */
 
 static meshsync_status invites_check(const meshsync_space *space, const struct invites_facts *facts,
-                                     const struct msy_invite_wish *wish, meshsync_error *error)
+                                     const struct msy_invite_wish *spec, meshsync_error *error)
 {
     if (facts->row.version != 2) {
-        return wish->uses == 0 && wish->actions == MSY_ACTIONS_ALL && !wish->own
+        return spec->uses == 0 && spec->actions == MSY_ACTIONS_ALL && !spec->own
                    ? MESHSYNC_OK
                    : msy_fail(error, MESHSYNC_E_REFUSED,
-                              "\"%s\" is a space of version 1: a ticket lets in any number of "
-                              "devices there, with all rights; see 'space upgrade'",
+                              "\"%s\" has space version 1, where tickets cannot limit uses or "
+                              "rights: see 'space upgrade'",
                               space->name);
     }
-    /* A joining device does not know its rights yet. If it lacks them, its ticket admits nobody. */
+    /* A device that is still joining does not know its rights yet. If it turns out to lack the
+     * invite right, its ticket admits nobody. */
     if (!facts->row.joining &&
-        (!facts->now.member || (!wish->own && (facts->now.actions & MSY_ACTION_INVITE) == 0))) {
+        (!facts->now.member || (!spec->own && (facts->now.actions & MSY_ACTION_INVITE) == 0))) {
         meshsync_refusal refusal = {.size = sizeof refusal};
         const bool out = !facts->now.member &&
                          msy_wait_refusal(space->node, space->number, &refusal) == MESHSYNC_OK;
@@ -80,14 +83,14 @@ static meshsync_status invites_check(const meshsync_space *space, const struct i
     return MESHSYNC_OK;
 }
 
-static meshsync_status invites_array(uint32_t version, const struct msy_invite_wish *wish,
+static meshsync_status invites_array(uint32_t version, const struct msy_invite_wish *spec,
                                      struct msy_buf *array)
 {
-    const struct msy_decision_invite invite = {.expires_ms = wish->expires_ms,
-                                               .uses = wish->uses,
-                                               .actions = wish->actions,
-                                               .own = wish->own};
-    const uint64_t fields[] = {1, 0, wish->expires_ms, 0}; /* Version, role, expiry, uses. */
+    const struct msy_decision_invite invite = {.expires_ms = spec->expires_ms,
+                                               .uses = spec->uses,
+                                               .actions = spec->actions,
+                                               .own = spec->own};
+    const uint64_t fields[] = {1, 0, spec->expires_ms, 0}; /* Version, role, expiry, uses. */
     if (version == 2) {
         return msy_decision_write_invite(&invite, array);
     }
@@ -99,15 +102,15 @@ static meshsync_status invites_array(uint32_t version, const struct msy_invite_w
 }
 
 static meshsync_status invites_record(meshsync_space *space, const uint8_t id[32], uint32_t version,
-                                      const struct msy_invite_wish *wish, meshsync_error *error)
+                                      const struct msy_invite_wish *spec, meshsync_error *error)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
     struct msy_buf array;
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name("invite")); /* Both have room. */
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("invite")); /* Both parts fit. */
     (void)msy_path_append(path, &len, sizeof path, msy_bytes(id, 32));
     msy_buf_init(&array, &space->node->alloc, INVITES_RECORD_BYTES_MAX);
-    meshsync_status status = invites_array(version, wish, &array);
+    meshsync_status status = invites_array(version, spec, &array);
     const struct msy_intent intent = {.type = MSY_INTENT_PUT,
                                       .condition = MESHSYNC_IF_ANY,
                                       .path = {path, len},
@@ -146,27 +149,27 @@ static void invites_ticket(meshsync_node *node, const struct msy_space_row_descr
     invites_addresses(node, ticket);
 }
 
-meshsync_status msy_invites_make(meshsync_space *space, const struct msy_invite_wish *wished,
+meshsync_status msy_invites_make(meshsync_space *space, const struct msy_invite_wish *requested,
                                  char *text, meshsync_error *error)
 {
     meshsync_node *node = space->node;
-    struct msy_invite_wish wish = *wished;
+    struct msy_invite_wish spec = *requested;
     struct invites_facts facts;
     struct msy_ticket ticket;
     uint8_t id[MSY_SIGN_PUBLIC_BYTES];
-    if (wish.own) {
-        wish.uses = wish.uses == 0 ? 1 : wish.uses;
-        wish.expires_ms =
-            wish.expires_ms == 0 ? invites_now_ms(node) + INVITES_OWN_MS : wish.expires_ms;
+    if (spec.own) {
+        spec.uses = spec.uses == 0 ? 1 : spec.uses;
+        spec.expires_ms =
+            spec.expires_ms == 0 ? invites_now_ms(node) + INVITES_OWN_MS : spec.expires_ms;
     }
     meshsync_status status = invites_read(space, &facts, error);
     if (status == MESHSYNC_OK) {
-        status = invites_check(space, &facts, &wish, error);
+        status = invites_check(space, &facts, &spec, error);
     }
     if (status == MESHSYNC_OK) {
-        invites_ticket(node, &facts.row, wish.expires_ms, &ticket);
+        invites_ticket(node, &facts.row, spec.expires_ms, &ticket);
         msy_sign_public(id, ticket.invite_seed);
-        status = invites_record(space, id, facts.row.version, &wish, error);
+        status = invites_record(space, id, facts.row.version, &spec, error);
         if (status == MESHSYNC_OK) {
             status = msy_ticket_encode(&ticket, text, error);
         }
@@ -176,11 +179,14 @@ meshsync_status msy_invites_make(meshsync_space *space, const struct msy_invite_
     return status;
 }
 
-/* ---- Looking at them ---- */
+/* ---- Listing invitations ---- */
 
-/* Counts the devices that an invitation admitted. *last_ms: the latest timestamp of their member
- * records; 0 for a limited ticket, whose guests do not depend on its end. invite->open becomes 0 if
- * its maker lacks the invite right or lacked it then, and otherwise 1. */
+/*
+ * Sets invite->used to the number of devices that the invitation admitted. Sets invite->open to 0
+ * if the inviter lacks the invite right or lacked it when inviting, and to 1 otherwise. *last_ms
+ * receives the latest timestamp of the guests' member records. It is 0 for a limited-use ticket,
+ * whose guests do not depend on its expiry time.
+ */
 static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn *txn,
                                     meshsync_invite *invite, uint64_t *last_ms)
 {
@@ -189,7 +195,7 @@ static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn 
     struct msy_judge *made = NULL;
     meshsync_status status = msy_spaces_borrow_judge(node, txn, space->number, &judge);
     invite->open = judge == NULL || msy_guests_authorized(judge, invite->id);
-    if (status == MESHSYNC_OK && judge == NULL) { /* Version 1 has no cached judge. */
+    if (status == MESHSYNC_OK && judge == NULL) { /* Version 1 has no cached permissions. */
         status = msy_judge_new(&node->alloc, txn, space->number, NULL, NULL, &made);
         judge = made;
     }
@@ -203,21 +209,22 @@ static meshsync_status invites_used(meshsync_space *space, struct msy_store_txn 
     return status;
 }
 
-/* Fills in an invitation by its id. *last_ms: as for invites_used(). E_NOT_FOUND. */
-static meshsync_status invites_show(meshsync_space *space, struct msy_store_txn *txn,
-                                    meshsync_invite *invite, uint64_t *last_ms)
+/* Fills in the invitation whose id is invite->id. *last_ms is set as by invites_used(). Returns
+ * E_NOT_FOUND if there is no such invitation. */
+static meshsync_status invites_describe(meshsync_space *space, struct msy_store_txn *txn,
+                                        meshsync_invite *invite, uint64_t *last_ms)
 {
     meshsync_node *node = space->node;
     struct msy_space_row_descriptor row;
     struct msy_ruling_invite found;
-    struct msy_access maker;
+    struct msy_access inviter;
     meshsync_status status = msy_ruling_invite(txn, space->number, invite->id, &found);
     invite->uses = found.uses;
     if (status == MESHSYNC_OK) {
         status = invites_used(space, txn, invite, last_ms);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_spaces_may(node, txn, space->number, found.author, &maker);
+        status = msy_spaces_may(node, txn, space->number, found.author, &inviter);
     }
     if (status == MESHSYNC_OK) {
         status = msy_access_row(txn, space->number, &row);
@@ -225,19 +232,20 @@ static meshsync_status invites_show(meshsync_space *space, struct msy_store_txn 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (row.joining && maker.why != MSY_ACCESS_REMOVED &&
+    if (row.joining && inviter.why != MSY_ACCESS_REMOVED &&
         memcmp(found.author, node->id, sizeof found.author) == 0) {
-        maker.actions = MSY_ACTIONS_ALL; /* Not known yet, so the ticket may well admit. */
+        inviter.actions =
+            MSY_ACTIONS_ALL; /* Rights are not known yet, so assume the ticket works. */
         invite->open = 1;
     }
     msy_wipe(&row, sizeof row);
     invite->made_ms = found.made_ms;
     invite->expires_ms = found.expires_ms;
-    invite->rights = found.actions & maker.actions;
+    invite->rights = found.actions & inviter.actions;
     invite->own = found.own ? 1 : 0;
     invite->open = invite->open != 0 && !found.withdrawn &&
                    (found.expires_ms == 0 || invites_now_ms(node) <= found.expires_ms) &&
-                   (found.uses == 0 || invite->used < found.uses) && maker.actions != 0;
+                   (found.uses == 0 || invite->used < found.uses) && inviter.actions != 0;
     memcpy(invite->inviter, found.author, sizeof invite->inviter);
     return MESHSYNC_OK;
 }
@@ -251,18 +259,17 @@ meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    do { /* What others wrote there may be no invitation. */
+    do { /* Skip records that are not valid invitations. */
         status = msy_ruling_next(txn, space->number, "invite", invite->id);
         if (status == MESHSYNC_OK) {
-            status = invites_show(space, txn, invite, &last_ms);
+            status = invites_describe(space, txn, invite, &last_ms);
         }
     } while (status == MESHSYNC_E_NOT_FOUND);
     msy_node_end_read(txn);
     return status == MESHSYNC_OK
                ? status
-               : msy_fail(error, status, "the invitations of \"%s\": %s", space->name,
-                          status == MESHSYNC_E_END ? "there are no more"
-                                                   : meshsync_strerror(status));
+               : msy_fail(error, status, "listing the invitations of \"%s\": %s", space->name,
+                          status == MESHSYNC_E_END ? "end of list" : meshsync_strerror(status));
 }
 
 const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_space *space,
@@ -287,7 +294,7 @@ const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_spa
     return msy_refusal_text(reason);
 }
 
-/* ---- Ending one ---- */
+/* ---- Withdrawing an invitation ---- */
 
 meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32],
                                      meshsync_error *error)
@@ -308,7 +315,7 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
     if (facts.row.version != 2) {
         msy_node_end_read(txn);
         return msy_fail(error, MESHSYNC_E_REFUSED,
-                        "\"%s\" is a space of version 1: tickets cannot be withdrawn there",
+                        "\"%s\" has space version 1, where tickets cannot be withdrawn",
                         space->name);
     }
     meshsync_invite invite = {.uses = 0};
@@ -329,15 +336,16 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "%s made this ticket, and only that device can withdraw it", text);
     }
-    /* It is valid to the end of the millisecond that it names. A guest's clock may be ahead. */
+    /* A ticket is still valid during the millisecond of its expiry time. end_ms also covers guests
+     * that have joined with a clock that is ahead. */
     const uint64_t ago_ms = invites_now_ms(node) - 1;
-    /* A withdrawal is an invitation too. It must not admit the holders of one that was made without
-     * the invite right. */
+    /* A withdrawal is itself an invite record. If the original was written without the invite
+     * right, the new record must not admit the ticket's holders. */
     const bool unauthorized = invite.open == 0 && (facts.now.actions & MSY_ACTION_INVITE) != 0;
     const uint64_t end_ms = last_ms > ago_ms ? last_ms : ago_ms;
-    const struct msy_invite_wish wish = {.expires_ms = unauthorized ? found.made_ms - 1 : end_ms,
+    const struct msy_invite_wish spec = {.expires_ms = unauthorized ? found.made_ms - 1 : end_ms,
                                          .uses = found.uses,
                                          .actions = found.actions,
                                          .own = found.own};
-    return invites_record(space, id, 2, &wish, error);
+    return invites_record(space, id, 2, &spec, error);
 }

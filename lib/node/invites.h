@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Invitations: making tickets, looking at what is on record of them, and ending them. All functions
+/* Invitations: creating tickets, listing their invite records, and withdrawing them. All functions
  * block. */
 #ifndef MSY_NODE_INVITES_H
 #define MSY_NODE_INVITES_H
@@ -8,25 +8,29 @@
 
 #include "node/common.h"
 
-/* What a ticket shall give. In a space of version 1 only its end can be chosen. */
+/* The properties of a new ticket. In a version 1 space only the expiry time can be chosen. */
 struct msy_invite_wish {
-    uint64_t expires_ms; /* Unix ms; 0: never. */
-    uint64_t uses;       /* Devices that it lets in; 0: any number. */
-    uint32_t actions;    /* Sum of enum msy_action. */
-    bool own;            /* For devices of the maker's own. */
+    uint64_t expires_ms; /* Unix time in ms, or 0 for no expiry. */
+    uint64_t uses;       /* Number of devices to admit, or 0 for any number. */
+    uint32_t actions;    /* Bit mask of enum msy_action. */
+    bool own;            /* The ticket is for the inviter's own devices. */
 };
 
-/* Makes a ticket. text has MESHSYNC_TICKET_TEXT_BYTES_MAX bytes. E_REFUSED: this device may not
- * invite, or not give that much; or the space is of version 1. */
-meshsync_status msy_invites_make(meshsync_space *space, const struct msy_invite_wish *wish,
+/* Creates a ticket in text, which must hold MESHSYNC_TICKET_TEXT_BYTES_MAX bytes. Returns E_REFUSED
+ * if this device may not invite, or if a version 1 space does not support the requested
+ * properties. */
+meshsync_status msy_invites_make(meshsync_space *space, const struct msy_invite_wish *spec,
                                  char *text, meshsync_error *error);
-/* Replaces an invitation by the one with the next id; begin with an id of zeros. E_END. */
+/* Iterates over the invitations in order of id. Start with an id of zeros; each call replaces
+ * *invite with the next one. Returns E_END after the last one. */
 meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
                                  meshsync_error *error);
-/* Ends an invitation now. E_NOT_FOUND. E_REFUSED: another device made it. */
+/* Makes an invitation expire now. Returns E_NOT_FOUND for an unknown id, and E_REFUSED if another
+ * device created the invitation or the space has version 1. */
 meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32],
                                      meshsync_error *error);
-/* Why a ticket has not admitted its holder (MSY_ACCESS_CLOSED), as a static text. */
+/* Returns a static string that explains why a ticket has not admitted its holder
+ * (MSY_ACCESS_CLOSED). */
 const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_space *space,
                                    const uint8_t ticket[32]);
 

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the progress monitor: a version counter with a condition variable, and a count of the
+ * blocking calls in progress. */
 #include "node/news.h"
 
 #include <errno.h>
@@ -29,14 +31,14 @@ void msy_news_fini(struct msy_news *news)
     (void)pthread_mutex_destroy(&news->lock);
 }
 
-void msy_news_raise(struct msy_news *news, enum msy_news_kind what)
+void msy_news_raise(struct msy_news *news, enum msy_news_kind kind)
 {
     (void)pthread_mutex_lock(&news->lock);
     news->version += 1;
     bool wake = news->waiting[MSY_NEWS_PEERS] > 0 ||
-                (what == MSY_NEWS_COMMITS && news->waiting[MSY_NEWS_COMMITS] > 0);
+                (kind == MSY_NEWS_COMMITS && news->waiting[MSY_NEWS_COMMITS] > 0);
     (void)pthread_mutex_unlock(&news->lock);
-    if (wake) { /* Wake the callers after unlocking, or they would have to wait for the lock. */
+    if (wake) { /* Broadcast after unlocking, so that woken callers do not block on the lock. */
         (void)pthread_cond_broadcast(&news->changed);
     }
 }
@@ -49,19 +51,19 @@ uint64_t msy_news_version(struct msy_news *news)
     return version;
 }
 
-meshsync_status msy_news_wait(struct msy_news *news, enum msy_news_kind what, uint64_t version,
+meshsync_status msy_news_wait(struct msy_news *news, enum msy_news_kind kind, uint64_t version,
                               uint64_t deadline_ms)
 {
     struct timespec at = msy_clock_timespec(deadline_ms);
     meshsync_status status = MESHSYNC_OK;
     (void)pthread_mutex_lock(&news->lock);
-    news->waiting[what] += 1;
+    news->waiting[kind] += 1;
     while (news->version == version && !news->closing && status == MESHSYNC_OK) {
         if (pthread_cond_timedwait(&news->changed, &news->lock, &at) == ETIMEDOUT) {
             status = MESHSYNC_E_TIMEOUT;
         }
     }
-    news->waiting[what] -= 1;
+    news->waiting[kind] -= 1;
     if (news->closing) {
         status = MESHSYNC_E_CANCELLED;
     } else if (news->version != version) {
@@ -79,9 +81,9 @@ bool msy_news_rest(struct msy_news *news, uint64_t ms)
     while (!news->closing && !timed_out) {
         timed_out = pthread_cond_timedwait(&news->changed, &news->lock, &at) == ETIMEDOUT;
     }
-    bool goes_on = !news->closing;
+    bool still_open = !news->closing;
     (void)pthread_mutex_unlock(&news->lock);
-    return goes_on;
+    return still_open;
 }
 
 meshsync_status msy_news_enter(struct msy_news *news)

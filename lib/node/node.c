@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens, starts and closes a node. */
+/* Opens, starts and closes a node. Also checks which threads may block, and collects the node's
+ * statistics. */
 #include "node/node.h"
 
 #include <errno.h>
@@ -21,7 +22,7 @@ static meshsync_status node_copy_path(meshsync_node *node, const char *path, mes
     node->path_size = strlen(path) + 1;
     char *copy = (char *)msy_new(&node->alloc, node->path_size);
     if (copy == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "node: no memory for the path");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     memcpy(copy, path, node->path_size);
     node->options.path = copy;
@@ -52,10 +53,10 @@ static meshsync_status node_check_folder(meshsync_node *node, meshsync_error *er
                : msy_fail_errno(error, MESHSYNC_E_IO, errno_value, "node: %.160s", path);
 }
 
-/* Small commits before the store creates a journal: more than a short command makes. */
+/* Number of small commits before the store creates a journal. A short-lived command makes fewer. */
 enum { NODE_DIRECT_COUNT = 4 };
 
-/* Opens the store. If another writer has it open, tries again until busy_wait_ms is over. */
+/* Opens the store. If another writer has it open, retries for up to busy_wait_ms. */
 static meshsync_status node_open_store(meshsync_node *node, meshsync_error *error)
 {
     const struct timespec pause = {.tv_nsec = 10 * 1000000};
@@ -86,9 +87,9 @@ static meshsync_status node_open_store(meshsync_node *node, meshsync_error *erro
     return status;
 }
 
-/* Reads the node's id from the store, and checks that this version can read the store. *known:
- * false for a new store, which has no id yet. */
-static meshsync_status node_look(meshsync_node *node, bool *known, meshsync_error *error)
+/* Reads the node's id from the store, and checks that this release supports the store's format.
+ * Sets *known to false for a new store, which has no id yet. */
+static meshsync_status node_read_id(meshsync_node *node, bool *known, meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
     meshsync_bytes value;
@@ -121,20 +122,19 @@ static meshsync_status node_look(meshsync_node *node, bool *known, meshsync_erro
 static meshsync_status node_open_identity(meshsync_node *node, bool known, meshsync_error *error)
 {
     if (node->read_only) {
-        return MESHSYNC_OK; /* A node for reading does not need the secret key. */
+        return MESHSYNC_OK; /* A read-only node does not need the secret key. */
     }
     meshsync_status status =
         msy_identity_load(node->options.path, !known, node->entropy, &node->identity, error);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                        "the store has data but its identity.key is gone: restore that file from a "
-                        "backup");
+        return msy_fail(
+            error, MESHSYNC_E_STORE_CORRUPT,
+            "the store has data but identity.key is missing: restore that file from a backup");
     }
     if (status == MESHSYNC_OK) {
         memcpy(node->id, msy_identity_public(node->identity), sizeof node->id);
         if (!msy_identity_locked(node->identity)) {
-            msy_log_write(&node->log, MSY_LOG_WARN, "node",
-                          "the system refused to lock the identity's memory");
+            msy_log_write(&node->log, MSY_LOG_WARN, "node", "cannot lock the secret key in memory");
         }
     }
     return status;
@@ -148,7 +148,7 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, me
         return status;
     }
     if (msy_crypto_init() != MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_RESOURCE, "node: no source of random numbers");
+        return msy_fail(error, MESHSYNC_E_RESOURCE, "no source of random numbers");
     }
     node->entropy = msy_crypto_entropy();
     status = node_check_folder(node, error);
@@ -159,7 +159,7 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, me
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = node_look(node, &known, error);
+    status = node_read_id(node, &known, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -170,7 +170,7 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, me
     if (!node->read_only) {
         node->remember = msy_remember_new(&node->alloc, node->options.path, &node->log);
         status = node->remember != NULL ? msy_writer_init(&node->writer, node, error)
-                                        : msy_fail(error, MESHSYNC_E_NO_MEMORY, "node: no memory");
+                                        : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
         if (status == MESHSYNC_OK && node->options.remember == 0) {
             msy_remember_no_peers(node->remember);
         }
@@ -181,12 +181,12 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, me
     return msy_node_open_network(node, error);
 }
 
-/* The last call of the network's loop. */
+/* The last callback from the network's event loop. */
 static void node_ended(void *user)
 {
     meshsync_node *node = (meshsync_node *)user;
     if (node->close_async) {
-        msy_node_finish(node); /* No thread waits for the end, so this one frees the node. */
+        msy_node_finish(node); /* No thread waits for the close, so free the node here. */
     }
 }
 
@@ -195,10 +195,11 @@ meshsync_status msy_node_open_network(meshsync_node *node, meshsync_error *error
     struct msy_net_port port = msy_turn_port(node);
     port.ended = node_ended;
     meshsync_status status = msy_network_new(&port, &node->network);
-    return status == MESHSYNC_OK ? MESHSYNC_OK : msy_fail(error, status, "node: no network");
+    return status == MESHSYNC_OK ? MESHSYNC_OK
+                                 : msy_fail(error, status, "cannot set up the network");
 }
 
-/* Destroys the first count locks that node_init_locks() made. */
+/* Destroys the first count locks that node_init_locks() created. */
 static void node_fini_locks(meshsync_node *node, int count)
 {
     if (count > 5) {
@@ -252,7 +253,7 @@ static meshsync_status node_init_locks(meshsync_node *node)
     return status;
 }
 
-/* Passes each log message to the application's function and to the event queues. */
+/* Passes each log message to the application's log function and to the event queues. */
 static void node_log(void *user, int32_t level, const char *component, const char *message)
 {
     meshsync_node *node = (meshsync_node *)user;
@@ -273,7 +274,7 @@ meshsync_status msy_node_new(const meshsync_options *options, meshsync_node **ou
     *out = NULL;
     meshsync_node *node = (meshsync_node *)msy_new(&alloc, sizeof *node);
     if (node == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "node: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     node->alloc = alloc;
     node->options = *options;
@@ -288,7 +289,7 @@ meshsync_status msy_node_new(const meshsync_options *options, meshsync_node **ou
     if (status != MESHSYNC_OK) {
         msy_handle_end(node->handle, true);
         msy_free(&alloc, node, sizeof *node);
-        return msy_fail(error, status, "node: no locks");
+        return msy_fail(error, status, "cannot create a lock");
     }
     msy_process_mark_init(&node->mark);
     *out = node;
@@ -340,7 +341,7 @@ meshsync_status msy_node_start(meshsync_node *node, enum msy_net_mode mode, stru
     if (node->closing) {
         status = msy_fail(error, MESHSYNC_E_STATE, "the node is closing");
     } else if (msy_network_started(node->network)) {
-        status = msy_fail(error, MESHSYNC_E_STATE, "the node was started already");
+        status = msy_fail(error, MESHSYNC_E_STATE, "the node is already started");
     } else {
         msy_waits_open(&node->waits);
         status = msy_network_start(node->network, mode, loop, error);
@@ -375,7 +376,7 @@ void msy_node_finish(meshsync_node *node)
     msy_compact_join(node);
     msy_news_drain(&node->news);
     msy_waits_end(node);
-    msy_watches_end(node); /* Also those of a node that was never started. */
+    msy_watches_end(node); /* Also ends the watches of a node that was never started. */
     node->finishing = true;
     node_free_owned(node);
     struct msy_merge_entry *merge = atomic_load(&node->merges);
@@ -402,7 +403,7 @@ void msy_node_finish(meshsync_node *node)
     }
 }
 
-/* Begins to close. A second call gets an error. */
+/* Marks the node as closing. Returns E_STATE if it already is. */
 static meshsync_status node_begin_close(meshsync_node *node, bool async, meshsync_close_fn callback,
                                         void *user)
 {
@@ -447,14 +448,15 @@ meshsync_status msy_node_close_async(meshsync_node *node, meshsync_close_fn call
 {
     pthread_t closer;
     if (node->simulation != NULL) {
-        return MESHSYNC_E_UNSUPPORTED; /* It has no threads: use meshsync_node_close(). */
+        return MESHSYNC_E_UNSUPPORTED; /* A simulated node has no threads. Use
+                                          meshsync_node_close(). */
     }
     meshsync_status status = node_begin_close(node, true, callback, user);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (msy_network_started(node->network)) {
-        msy_network_close_async(node->network); /* Its last call frees the node. */
+        msy_network_close_async(node->network); /* node_ended() frees the node. */
         return MESHSYNC_OK;
     }
     status = msy_thread_start(&closer, "meshsync-close", true, node_closer, node, NULL);
@@ -466,19 +468,18 @@ meshsync_status msy_node_close_async(meshsync_node *node, meshsync_close_fn call
     return status;
 }
 
-/* ---- Who may block ---- */
+/* ---- Which threads may block ---- */
 
 meshsync_status msy_node_may_block(const meshsync_node *node, bool peers, meshsync_error *error)
 {
     const struct msy_network *net = node->network;
     if (msy_writer_here(&node->writer)) {
         return msy_fail(error, MESHSYNC_E_IN_CALLBACK,
-                        "this call would wait for the writer on the writer's own thread");
+                        "this call would deadlock on the writer thread");
     }
     if (msy_network_here(net) &&
         (msy_network_mode(net) == MSY_NET_THREAD || node->in_callback || peers)) {
-        return msy_fail(error, MESHSYNC_E_IN_CALLBACK,
-                        "this call would block the thread that turns the network");
+        return msy_fail(error, MESHSYNC_E_IN_CALLBACK, "this call would block the network thread");
     }
     return MESHSYNC_OK;
 }
@@ -525,8 +526,8 @@ meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
         msy_writer_get_stats(&node->writer, &replica);
         msy_network_get_stats(node->network, &mesh);
     }
-    mesh.changes_in = 0; /* The replica counts them too, and those of bundles. */
-#define STATS_SUM(name, kind, words) stats->name += replica.name + mesh.name;
+    mesh.changes_in = 0; /* The replica's count includes these, and changes from bundles. */
+#define STATS_SUM(name, kind, help) stats->name += replica.name + mesh.name;
     MESHSYNC_STATS_MAP(STATS_SUM)
     stats->store_map_bytes = store.map_bytes;
     stats->store_used_bytes = store.used_bytes;

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The door of this room, the one header of it that other rooms include. It opens, starts and closes
- * a node; what a node can do stands in the headers that it includes.
- */
+/* The module header of lib/node, and the only one that other modules include. It declares the
+ * functions that open, start and close a node, and includes the headers for everything else that a
+ * node does. */
 #ifndef MSY_NODE_NODE_H
 #define MSY_NODE_NODE_H
 
@@ -26,11 +25,12 @@
 #include "node/wait.h"      /* Waiting for versions and peers. */
 #include "node/watch.h"     /* Events for callbacks. */
 
-/* options must be complete and checked. */
+/* Opens a node. options must be complete and validated. */
 meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **node,
                               meshsync_error *error);
-/* Two steps of opening: a node without store, identity and network; and its network.
- * msy_node_finish() frees the node after either. */
+/* Two separate steps of opening. msy_node_new() creates a node without store, identity or network,
+ * and msy_node_open_network() adds the network. msy_node_finish() can free the node after either
+ * step. */
 meshsync_status msy_node_new(const meshsync_options *options, meshsync_node **node,
                              meshsync_error *error);
 meshsync_status msy_node_open_network(meshsync_node *node, meshsync_error *error);
@@ -38,15 +38,16 @@ meshsync_status msy_node_start(meshsync_node *node, enum msy_net_mode mode, stru
                                meshsync_error *error);
 meshsync_status msy_node_close(meshsync_node *node);
 meshsync_status msy_node_close_async(meshsync_node *node, meshsync_close_fn callback, void *user);
-/* The last step of closing: frees everything. Both threads must have ended. */
+/* The last step of closing: stops the writer and frees everything. The network's event loop must
+ * have ended. */
 void msy_node_finish(meshsync_node *node);
 
-/* Checks whether this thread may block. E_IN_CALLBACK on the writer thread, on the node's network
- * thread, and in callbacks on the caller's loop. peers: the call would wait for the network, so the
- * thread that runs the loop may never make it. */
+/* Checks whether this thread may block. Returns E_IN_CALLBACK on the writer thread, on the node's
+ * own network thread, and in callbacks on the application's loop. Set peers if the call would wait
+ * for the network; such a call is never allowed on the thread that runs the loop. */
 meshsync_status msy_node_may_block(const meshsync_node *node, bool peers, meshsync_error *error);
-/* The same for a call that waits until something happens. Simulated nodes refuse it, because their
- * time stands still during a call. */
+/* Like msy_node_may_block(), for a call that waits for an event. Also refuses simulated nodes,
+ * because their time stands still during a call. */
 meshsync_status msy_node_may_wait(const meshsync_node *node, bool peers, meshsync_error *error);
 meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the mailboxes that hold node notifications and commit results for event queues. */
 #include "node/notice.h"
 
 #include <errno.h>
@@ -45,7 +46,7 @@ meshsync_status msy_mailbox_open(struct msy_notices *notices, struct msy_alloc *
 {
     struct msy_mailbox *mailbox = (struct msy_mailbox *)msy_new(alloc, sizeof *mailbox);
     if (mailbox == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "queue: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     mailbox->notices = notices;
     mailbox->alloc = alloc;
@@ -57,7 +58,7 @@ meshsync_status msy_mailbox_open(struct msy_notices *notices, struct msy_alloc *
     if (mailbox->fd < 0) {
         int code = errno;
         msy_free(alloc, mailbox, sizeof *mailbox);
-        return msy_fail_errno(error, MESHSYNC_E_RESOURCE, code, "queue: no descriptor");
+        return msy_fail_errno(error, MESHSYNC_E_RESOURCE, code, "cannot create the queue's fd");
     }
     (void)pthread_mutex_lock(&notices->lock);
     mailbox->next = notices->first;
@@ -78,8 +79,8 @@ static void mailbox_free_mail(const struct msy_mailbox *mailbox, struct msy_mail
     }
 }
 
-/* Frees a closed mailbox once no result is awaited. Call this under the lock. */
-static void mailbox_leave(struct msy_mailbox *mailbox)
+/* Frees a closed mailbox once no result is outstanding. The caller must hold the lock. */
+static void mailbox_free_if_unused(struct msy_mailbox *mailbox)
 {
     if (mailbox->closed && mailbox->awaited == 0) {
         msy_free(mailbox->alloc, mailbox, sizeof *mailbox);
@@ -102,7 +103,7 @@ void msy_mailbox_close(struct msy_mailbox *mailbox)
     mailbox_free_mail(mailbox, mailbox->taken);
     (void)close(mailbox->fd);
     mailbox->closed = true;
-    mailbox_leave(mailbox);
+    mailbox_free_if_unused(mailbox);
     (void)pthread_mutex_unlock(&notices->lock);
 }
 
@@ -113,7 +114,7 @@ void msy_mailbox_wake(const struct msy_mailbox *mailbox)
     const uint64_t one = 1;
     if (!mailbox->polling) {
         ssize_t written = write(mailbox->fd, &one, sizeof one);
-        (void)written; /* Fails only when the counter is full; the descriptor is readable then. */
+        (void)written; /* Fails only if the counter is full, and then the descriptor is readable. */
     }
 }
 
@@ -133,13 +134,13 @@ void msy_mailbox_interrupt(struct msy_mailbox *mailbox)
     (void)pthread_mutex_unlock(&notices->lock);
 }
 
-/* ---- Notices ---- */
+/* ---- Notifications ---- */
 
-/* Makes a mail with room for words_len bytes of words. */
+/* Allocates a mailbox entry with space for a message of message_len bytes. */
 static struct msy_mail *mail_new(struct msy_mailbox *mailbox, const struct msy_notice *notice,
-                                 size_t words_len)
+                                 size_t message_len)
 {
-    size_t size = sizeof(struct msy_mail) + words_len + 1;
+    size_t size = sizeof(struct msy_mail) + message_len + 1;
     struct msy_mail *mail = (struct msy_mail *)msy_new(mailbox->alloc, size);
     if (mail != NULL) {
         mail->to = mailbox;
@@ -153,10 +154,10 @@ static struct msy_mail *mail_new(struct msy_mailbox *mailbox, const struct msy_n
     return mail;
 }
 
-static void mail_say(struct msy_mail *mail, const char *words)
+static void mail_set_message(struct msy_mail *mail, const char *message)
 {
-    if (words != NULL) {
-        (void)snprintf(mail->words, mail->size - sizeof *mail, "%s", words);
+    if (message != NULL) {
+        (void)snprintf(mail->words, mail->size - sizeof *mail, "%s", message);
         mail->notice.words = mail->words;
     }
 }
@@ -177,7 +178,7 @@ static void mailbox_add(struct msy_mailbox *mailbox, struct msy_mail *mail)
 
 void msy_notices_tell(struct msy_notices *notices, const struct msy_notice *notice)
 {
-    size_t words_len = notice->words != NULL ? strlen(notice->words) : 0;
+    size_t message_len = notice->words != NULL ? strlen(notice->words) : 0;
     struct msy_notice now = *notice;
     now.unix_ms = msy_clock_unix_of(notices->clock);
     (void)pthread_mutex_lock(&notices->lock);
@@ -185,11 +186,11 @@ void msy_notices_tell(struct msy_notices *notices, const struct msy_notice *noti
         if (notice->type == MESHSYNC_EVENT_LOG && !at->logs) {
             continue;
         }
-        /* New notices are dropped until the queue has returned OVERFLOW. */
+        /* After an overflow, notifications are dropped until the queue has returned OVERFLOW. */
         struct msy_mail *mail =
-            at->overflow || mailbox_full(at) ? NULL : mail_new(at, &now, words_len);
+            at->overflow || mailbox_full(at) ? NULL : mail_new(at, &now, message_len);
         if (mail != NULL) {
-            mail_say(mail, notice->words);
+            mail_set_message(mail, notice->words);
             mailbox_add(at, mail);
         } else {
             at->overflow = true;
@@ -210,9 +211,9 @@ void msy_notices_committed(struct msy_notices *notices)
     (void)pthread_mutex_unlock(&notices->lock);
 }
 
-/* A notice about the mailbox itself. */
-static void mailbox_own(const struct msy_mailbox *mailbox, struct msy_notice *notice,
-                        meshsync_event_type type)
+/* Fills in a notification about the mailbox itself (WOKEN or OVERFLOW). */
+static void mailbox_self_notice(const struct msy_mailbox *mailbox, struct msy_notice *notice,
+                                meshsync_event_type type)
 {
     memset(notice, 0, sizeof *notice);
     notice->type = (int32_t)type;
@@ -228,7 +229,7 @@ bool msy_mailbox_take(struct msy_mailbox *mailbox, struct msy_notice *notice)
     mailbox->taken = NULL;
     struct msy_mail *mail = mailbox->first;
     if (mailbox->woken) {
-        mailbox_own(mailbox, notice, MESHSYNC_EVENT_WOKEN);
+        mailbox_self_notice(mailbox, notice, MESHSYNC_EVENT_WOKEN);
         mailbox->woken = false;
     } else if (mail != NULL) {
         mailbox->first = mail->next;
@@ -237,7 +238,7 @@ bool msy_mailbox_take(struct msy_mailbox *mailbox, struct msy_notice *notice)
         mailbox->taken = mail;
         *notice = mail->notice;
     } else if (mailbox->overflow) {
-        mailbox_own(mailbox, notice, MESHSYNC_EVENT_OVERFLOW);
+        mailbox_self_notice(mailbox, notice, MESHSYNC_EVENT_OVERFLOW);
         mailbox->overflow = false;
     } else {
         got = false;
@@ -264,11 +265,11 @@ meshsync_status msy_mail_expect(struct msy_mailbox *mailbox, meshsync_event_type
                         "the queue is full: take some of its %d events, then try again",
                         MESHSYNC_QUEUE_EVENTS_MAX);
     }
-    return *out != NULL ? MESHSYNC_OK : msy_fail(error, MESHSYNC_E_NO_MEMORY, "queue: no memory");
+    return *out != NULL ? MESHSYNC_OK : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
 }
 
 void msy_mail_arrive(struct msy_mail *mail, meshsync_status status, const meshsync_token *token,
-                     const char *words)
+                     const char *message)
 {
     struct msy_mailbox *mailbox = mail->to;
     struct msy_notices *notices = mailbox->notices;
@@ -277,7 +278,7 @@ void msy_mail_arrive(struct msy_mail *mail, meshsync_status status, const meshsy
     mailbox->awaited -= 1;
     if (mailbox->closed) {
         mailbox_free_mail(mailbox, mail);
-        mailbox_leave(mailbox);
+        mailbox_free_if_unused(mailbox);
     } else {
         notice->code = status;
         notice->unix_ms = msy_clock_unix_of(notices->clock);
@@ -285,7 +286,7 @@ void msy_mail_arrive(struct msy_mail *mail, meshsync_status status, const meshsy
             memcpy(notice->version, token->bytes, token->len);
             notice->version_len = token->len;
         }
-        mail_say(mail, words);
+        mail_set_message(mail, message);
         mailbox_add(mailbox, mail);
     }
     (void)pthread_mutex_unlock(&notices->lock);
@@ -298,6 +299,6 @@ void msy_mail_forgo(struct msy_mail *mail)
     (void)pthread_mutex_lock(&notices->lock);
     mailbox->awaited -= 1;
     mailbox_free_mail(mailbox, mail);
-    mailbox_leave(mailbox);
+    mailbox_free_if_unused(mailbox);
     (void)pthread_mutex_unlock(&notices->lock);
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and commits a collection's policy record: retention period, TTL and delete guard. */
 #include "node/policy.h"
 
 #include "base/path.h"
@@ -18,31 +19,32 @@ static enum msy_policy_history policy_history(uint64_t ms)
     }
 }
 
-/* [1, history, amount, ttl ms, guard keys, guard percent, labels]. old: NULL, or what is kept. */
-static meshsync_status policy_array(const struct msy_policy *old, const meshsync_policy *wish,
+/* Encodes a policy record: [1, history, amount, ttl ms, guard keys, guard percent, labels]. old is
+ * the existing record, whose other elements are preserved, or NULL. */
+static meshsync_status policy_array(const struct msy_policy *old, const meshsync_policy *wanted,
                                     struct msy_buf *array)
 {
     const size_t start = msy_buf_begin(array);
     (void)msy_mp_put_array(array, old != NULL ? old->count : POLICY_ELEMENTS);
     (void)msy_mp_put_uint(array, 1);
-    if (old != NULL && old->history_ms == wish->history_ms) {
+    if (old != NULL && old->history_ms == wanted->history_ms) {
         (void)msy_buf_append(array, old->first.data, old->first.len);
     } else {
-        const enum msy_policy_history kind = policy_history(wish->history_ms);
+        const enum msy_policy_history kind = policy_history(wanted->history_ms);
         (void)msy_mp_put_uint(array, kind);
-        (void)msy_mp_put_uint(array, kind == MSY_HISTORY_SPAN ? wish->history_ms : 0);
+        (void)msy_mp_put_uint(array, kind == MSY_HISTORY_SPAN ? wanted->history_ms : 0);
     }
-    (void)msy_mp_put_uint(array, wish->ttl_ms);
-    (void)msy_mp_put_uint(array, wish->guard_keys);
-    (void)msy_mp_put_uint(array, wish->guard_percent);
+    (void)msy_mp_put_uint(array, wanted->ttl_ms);
+    (void)msy_mp_put_uint(array, wanted->guard_keys);
+    (void)msy_mp_put_uint(array, wanted->guard_percent);
     (void)(old != NULL ? msy_buf_append(array, old->last.data, old->last.len)
                        : msy_mp_put_array(array, 0));
     return msy_buf_end(array, start);
 }
 
-/* Writes the new record into array, which stays empty when there is nothing to change. */
+/* Writes the new record into array, which stays empty if there is nothing to change. */
 static meshsync_status policy_make(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
-                                   const meshsync_policy *wish, struct msy_buf *array)
+                                   const meshsync_policy *wanted, struct msy_buf *array)
 {
     struct msy_schema schema;
     struct msy_policy old;
@@ -50,19 +52,19 @@ static meshsync_status policy_make(struct msy_store_txn *txn, uint32_t space, me
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (wish->ttl_ms != 0 && schema.type != MESHSYNC_REGISTER && schema.type != MESHSYNC_MAP) {
+    if (wanted->ttl_ms != 0 && schema.type != MESHSYNC_REGISTER && schema.type != MESHSYNC_MAP) {
         return MESHSYNC_E_TYPE;
     }
     status = msy_policy_find(txn, space, name, &old);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        return wish->guard_keys == 0 && wish->ttl_ms == 0 && wish->history_ms == 0
+        return wanted->guard_keys == 0 && wanted->ttl_ms == 0 && wanted->history_ms == 0
                    ? MESHSYNC_OK
-                   : policy_array(NULL, wish, array);
+                   : policy_array(NULL, wanted, array);
     }
-    const bool same = status == MESHSYNC_OK && old.guard.keys == wish->guard_keys &&
-                      old.guard.percent == wish->guard_percent && old.ttl_ms == wish->ttl_ms &&
-                      old.history_ms == wish->history_ms;
-    return status != MESHSYNC_OK || same ? status : policy_array(&old, wish, array);
+    const bool same = status == MESHSYNC_OK && old.guard.keys == wanted->guard_keys &&
+                      old.guard.percent == wanted->guard_percent && old.ttl_ms == wanted->ttl_ms &&
+                      old.history_ms == wanted->history_ms;
+    return status != MESHSYNC_OK || same ? status : policy_array(&old, wanted, array);
 }
 
 static meshsync_status policy_write(meshsync_space *space, meshsync_bytes name,
@@ -79,16 +81,17 @@ static meshsync_status policy_write(meshsync_space *space, meshsync_bytes name,
     return msy_admin_write(space, &record, NULL, error);
 }
 
-/* The writer has the last word on rights (replica/access_check.c). This answers for a missing
- * collection, so that a caller need not create it to learn that its policy would be refused. */
+/* Returns true if this device may not set policies. The authoritative check is the writer's
+ * (replica/access_check.c). This check is for a collection that does not exist yet, so that a
+ * caller need not create the collection only to have its policy refused. */
 static bool policy_refused(meshsync_space *space, struct msy_store_txn *txn)
 {
     struct msy_space_row_descriptor row;
     struct msy_judge *judge = NULL;
-    const bool ruled =
+    const bool version2 =
         msy_access_row(txn, space->number, &row) == MESHSYNC_OK && row.version == 2 && !row.joining;
-    msy_wipe(&row, sizeof row); /* It may hold the secret of an invitation. */
-    if (!ruled || msy_spaces_judge(space->node, txn, space->number, &judge) != MESHSYNC_OK) {
+    msy_wipe(&row, sizeof row); /* The row may hold the secret of an invitation. */
+    if (!version2 || msy_spaces_judge(space->node, txn, space->number, &judge) != MESHSYNC_OK) {
         return false;
     }
     const struct msy_fold_answer now = msy_judge_now(judge, space->node->id);
@@ -98,7 +101,7 @@ static bool policy_refused(meshsync_space *space, struct msy_store_txn *txn)
 }
 
 meshsync_status msy_policy_set(meshsync_space *space, const char *collection,
-                               const meshsync_policy *wish, meshsync_error *error)
+                               const meshsync_policy *wanted, meshsync_error *error)
 {
     const meshsync_bytes name = msy_key_name(collection);
     struct msy_store_txn *txn = NULL;
@@ -107,7 +110,7 @@ meshsync_status msy_policy_set(meshsync_space *space, const char *collection,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (wish->history_ms != 0 && wish->history_ms != MESHSYNC_HISTORY_ALL) {
+    if (wanted->history_ms != 0 && wanted->history_ms != MESHSYNC_HISTORY_ALL) {
         status = msy_compact_allowed(space, txn, NULL, error);
     }
     if (status != MESHSYNC_OK) {
@@ -115,20 +118,21 @@ meshsync_status msy_policy_set(meshsync_space *space, const char *collection,
         return status;
     }
     msy_buf_init(&array, &space->node->alloc, POLICY_BYTES_MAX);
-    status = policy_make(txn, space->number, name, wish, &array);
+    status = policy_make(txn, space->number, name, wanted, &array);
     if (status == MESHSYNC_E_NOT_FOUND &&
-        (wish->guard_keys | wish->ttl_ms | wish->history_ms) != 0 && policy_refused(space, txn)) {
+        (wanted->guard_keys | wanted->ttl_ms | wanted->history_ms) != 0 &&
+        policy_refused(space, txn)) {
         status = MESHSYNC_E_REFUSED;
     }
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         (void)msy_fail(error, status, "collection \"%s\": %s", collection,
-                       status == MESHSYNC_E_NOT_FOUND ? "there is none"
+                       status == MESHSYNC_E_NOT_FOUND ? "not found"
                        : status == MESHSYNC_E_REFUSED
                            ? "this device may not change a policy; ask an administrator"
                        : status == MESHSYNC_E_TYPE
-                           ? "only values of registers and maps have a time to live"
-                           : "it cannot be read");
+                           ? "only registers and maps support a time to live"
+                           : "read failed");
     } else if (array.len > 0) {
         status = policy_write(space, name, msy_buf_bytes(&array), error);
     }

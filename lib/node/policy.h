@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sets the policy of a collection, through the writer. */
+/* Sets a collection's policy through the writer. */
 #ifndef MSY_NODE_POLICY_H
 #define MSY_NODE_POLICY_H
 
 #include "node/common.h"
 
-/* Elements of the record that this version does not know stay. Blocks. E_NOT_FOUND, E_TYPE. */
+/* Sets the policy and blocks. Elements of the record that this release does not know are preserved.
+ * Fails with E_NOT_FOUND if the collection does not exist, and with E_TYPE if its type does not
+ * support a TTL. */
 meshsync_status msy_policy_set(meshsync_space *space, const char *collection,
-                               const meshsync_policy *wish, meshsync_error *error);
+                               const meshsync_policy *wanted, meshsync_error *error);
 
 #endif

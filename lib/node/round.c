@@ -1,26 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Requests a sync round from the mesh state machine and waits for it to finish. */
 #include "node/round.h"
 
 #include "node/wait.h"
 #include "system/clock.h"
 
-/* Time between requests for a round until it begins, ms. The last round may still be ending, or the
- * machine may be new. */
-enum { ROUND_AGAIN_MS = 200 };
+/* Interval in ms at which the request is repeated until the round begins. The previous round may
+ * still be ending, or the mesh state machine may have restarted. */
+enum { ROUND_RETRY_MS = 200 };
 
-static meshsync_status round_no_room(meshsync_status full, meshsync_error *error)
+static meshsync_status round_storage_full(meshsync_status full, meshsync_error *error)
 {
-    return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the changes of a peer have no room: %s",
-                    full == MESHSYNC_E_DISK_FULL
-                        ? "the disk is full; make room there, and sync again"
-                        : "the store has reached its cap; open it with a greater store_bytes_max");
+    return msy_fail(
+        error, MESHSYNC_E_UNREACHABLE, "cannot store a peer's changes: %s",
+        full == MESHSYNC_E_DISK_FULL
+            ? "the disk is full; free some space and sync again"
+            : "the store is at its size limit; reopen it with a larger store_bytes_max");
 }
 
 static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_event *event,
                                   struct msy_pace_round *round, meshsync_error *error)
 {
-    /* The machine ends each round in time. This deadline is for a round that never began. */
-    uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), event->lsn_last + ROUND_AGAIN_MS);
+    /* The mesh state machine enforces the round's timeout. This deadline covers a round that never
+     * begins. */
+    uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), event->lsn_last + ROUND_RETRY_MS);
     bool begun = false;
     atomic_store(&node->writer.intake_refused, MESHSYNC_OK);
     for (;;) {
@@ -31,20 +34,20 @@ static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_eve
         }
         const meshsync_status full = (meshsync_status)atomic_load(&node->writer.intake_refused);
         if (full != MESHSYNC_OK) {
-            return round_no_room(full, error);
+            return round_storage_full(full, error);
         }
         if (status != MESHSYNC_OK && begun) {
-            return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the network began anew meanwhile");
+            return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the network was restarted");
         }
         begun = status == MESHSYNC_OK;
         uint64_t now_ms = msy_clock_mono_ms();
         if (now_ms >= deadline_ms) {
-            return msy_fail(error, MESHSYNC_E_TIMEOUT, "nobody was there to sync with");
+            return msy_fail(error, MESHSYNC_E_TIMEOUT, "no peer to sync with");
         }
         if (!begun) {
             msy_network_tell(node->network, event);
         }
-        uint64_t again_ms = now_ms + ROUND_AGAIN_MS;
+        uint64_t again_ms = now_ms + ROUND_RETRY_MS;
         status = msy_wait_news(node, MSY_NEWS_PEERS, version,
                                again_ms < deadline_ms ? again_ms : deadline_ms);
         if (status == MESHSYNC_E_CANCELLED) {
@@ -66,11 +69,11 @@ meshsync_status msy_round_run(meshsync_node *node, uint64_t bytes_max, uint64_t 
     bool started = msy_network_started(net);
     if (!started || msy_network_metered(net) == MESHSYNC_METERED_NOT) {
         return msy_fail(error, MESHSYNC_E_STATE,
-                        started ? "the node is not metered: it syncs by itself"
+                        started ? "the node is not metered: it syncs continuously"
                                 : "the node is not started");
     }
     if (atomic_exchange(&node->syncing, true)) {
-        return msy_fail(error, MESHSYNC_E_BUSY, "another call syncs this node");
+        return msy_fail(error, MESHSYNC_E_BUSY, "a sync is already running");
     }
     meshsync_status status = msy_news_enter(&node->news);
     if (status == MESHSYNC_OK) {
@@ -81,7 +84,7 @@ meshsync_status msy_round_run(meshsync_node *node, uint64_t bytes_max, uint64_t 
     }
     atomic_store(&node->syncing, false);
     if (status == MESHSYNC_OK && round.peers == 0) {
-        status = msy_fail(error, MESHSYNC_E_TIMEOUT, "nobody was there to sync with");
+        status = msy_fail(error, MESHSYNC_E_TIMEOUT, "no peer to sync with");
     }
     meshsync_space *space = NULL;
     for (uint32_t i = 0;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Opens a node whose store, clock and writer are provided by the simulator. */
 #include "node/simulation.h"
 
 #include "node/node.h"

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Manages snapshots and their scans: pinning a read transaction, expiry, renewal, holds, and views
+ * of earlier versions. */
 #include "node/snapshot.h"
 
 #include "state/state.h"
 
-/* Values that are due now are not shown; those that become due later are, as long as it is open. */
+/* Fixes the snapshot's time for TTL checks. Values that have already expired are hidden; values
+ * that expire later stay visible while the snapshot is open. */
 static void snapshot_set_time(meshsync_snapshot *snapshot)
 {
     snapshot->view.now_ms = snapshot->of_txn || msy_store_timed(snapshot->txn)
@@ -11,9 +14,9 @@ static void snapshot_set_time(meshsync_snapshot *snapshot)
                                 : 0;
 }
 
-/* Shows what snapshot->txn reads, and ends that after a failure. */
-static meshsync_status snapshot_show(meshsync_snapshot *snapshot, struct msy_store_txn *over,
-                                     meshsync_error *error)
+/* Creates the view over snapshot->txn. Ends that transaction on failure. */
+static meshsync_status snapshot_init_view(meshsync_snapshot *snapshot, struct msy_store_txn *over,
+                                          meshsync_error *error)
 {
     meshsync_node *node = snapshot->space->node;
     struct msy_merge_port merges = msy_node_merges(node);
@@ -35,19 +38,19 @@ static meshsync_status snapshot_begin(meshsync_snapshot *snapshot, struct msy_st
 {
     snapshot->opened_ms = msy_node_mono_ms(snapshot->space->node);
     meshsync_status status = msy_node_begin_read(snapshot->space->node, &snapshot->txn, error);
-    return status == MESHSYNC_OK ? snapshot_show(snapshot, over, error) : status;
+    return status == MESHSYNC_OK ? snapshot_init_view(snapshot, over, error) : status;
 }
 
-/* Begins to read what another snapshot reads. */
-static meshsync_status snapshot_join(meshsync_snapshot *snapshot, const meshsync_snapshot *other,
-                                     meshsync_error *error)
+/* Begins to read the same state as another snapshot. */
+static meshsync_status snapshot_share(meshsync_snapshot *snapshot, const meshsync_snapshot *other,
+                                      meshsync_error *error)
 {
     snapshot->opened_ms = other->opened_ms;
     meshsync_status status = msy_store_share(other->txn, &snapshot->txn);
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "sharing the snapshot: %s", meshsync_strerror(status));
+        return msy_fail(error, status, "snapshot: %s", meshsync_strerror(status));
     }
-    status = snapshot_show(snapshot, NULL, error);
+    status = snapshot_init_view(snapshot, NULL, error);
     snapshot->view.now_ms = other->view.now_ms;
     return status;
 }
@@ -58,10 +61,10 @@ meshsync_status msy_snapshot_pin(meshsync_snapshot *snapshot, meshsync_space *sp
     snapshot->space = space;
     snapshot->handle = msy_handle_new(MSY_HANDLE_SNAPSHOT, snapshot);
     if (snapshot->handle == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "snapshot: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     meshsync_status status = snapshot->joins != NULL
-                                 ? snapshot_join(snapshot, snapshot->joins, error)
+                                 ? snapshot_share(snapshot, snapshot->joins, error)
                                  : snapshot_begin(snapshot, over, error);
     snapshot->joins = NULL;
     if (status != MESHSYNC_OK) {
@@ -78,7 +81,7 @@ static void scan_end(meshsync_scan *scan)
     }
 }
 
-static void snapshot_end_look(meshsync_snapshot *snapshot)
+static void snapshot_end_rewind(meshsync_snapshot *snapshot)
 {
     if (snapshot->without != NULL) {
         msy_without_fini(snapshot->without);
@@ -92,7 +95,7 @@ void msy_snapshot_unpin(meshsync_snapshot *snapshot)
     for (meshsync_scan *scan = snapshot->scans; scan != NULL; scan = scan->next) {
         scan_end(scan);
     }
-    snapshot_end_look(snapshot);
+    snapshot_end_rewind(snapshot);
     if (snapshot->open) {
         msy_view_fini(&snapshot->view);
         msy_node_end_read(snapshot->txn);
@@ -110,7 +113,7 @@ meshsync_status msy_snapshot_renew(meshsync_snapshot *snapshot, meshsync_error *
         snapshot_set_time(snapshot);
     } else if (atomic_load(&snapshot->holds) > 0) {
         return msy_fail(error, MESHSYNC_E_STATE,
-                        "the snapshot is held: let it go, or open another");
+                        "the snapshot is held: release it or open another");
     } else {
         msy_snapshot_unpin(snapshot);
         status = snapshot_begin(snapshot, NULL, error);
@@ -140,7 +143,8 @@ void msy_snapshot_let_go(meshsync_snapshot *snapshot)
 
 static void snapshot_release(struct msy_owned *owned)
 {
-    meshsync_snapshot *snapshot = (meshsync_snapshot *)(void *)owned; /* First member. */
+    meshsync_snapshot *snapshot = (meshsync_snapshot *)(void *)owned; /* owned is the first
+                                                                         member. */
     struct msy_alloc *alloc = &snapshot->space->node->alloc;
     while (atomic_load(&snapshot->holds) > 0) {
         msy_snapshot_let_go(snapshot);
@@ -161,7 +165,7 @@ meshsync_status msy_snapshot_new(meshsync_space *space, const meshsync_snapshot 
     meshsync_snapshot *snapshot = (meshsync_snapshot *)msy_new(&node->alloc, sizeof *snapshot);
     *out = NULL;
     if (snapshot == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "snapshot: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     snapshot->joins = other;
     meshsync_status status = msy_snapshot_pin(snapshot, space, NULL, error);
@@ -188,12 +192,12 @@ meshsync_status msy_snapshot_look_back(meshsync_snapshot *snapshot, const struct
         msy_without_init(snapshot->without, alloc, snapshot->txn, snapshot->space->number) !=
             MESHSYNC_OK ||
         msy_cut_copy(&snapshot->cut, cut) != MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "snapshot: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     msy_cut_apply(&snapshot->cut, snapshot->without);
     if (msy_cut_kept(cut, snapshot->txn, snapshot->space->number, MSY_FLOORS_ANY) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_FORGOTTEN,
-                        "the version was forgotten here while it was being opened");
+                        "the version was compacted while it was being opened");
     }
     snapshot->view.without = snapshot->without;
     snapshot->view.then = true;
@@ -216,7 +220,7 @@ meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *
         return MESHSYNC_OK;
     }
     msy_snapshot_unpin(snapshot);
-    return msy_fail(error, MESHSYNC_E_EXPIRED, "the snapshot was over its age of %llu ms",
+    return msy_fail(error, MESHSYNC_E_EXPIRED, "the snapshot expired after %llu ms",
                     (unsigned long long)age_ms_max);
 }
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Snapshots of a space, with their scans. A snapshot that is too old releases the store. */
+/* Read snapshots of a space, and their scans. A snapshot that exceeds its maximum age releases its
+ * store transaction. */
 #ifndef MSY_NODE_SNAPSHOT_H
 #define MSY_NODE_SNAPSHOT_H
 
@@ -7,54 +8,59 @@
 #include "node/exclusive.h"
 
 struct meshsync_scan {
-    struct meshsync_scan *next, **link; /* Of its snapshot. */
+    struct meshsync_scan *next, **link; /* Links in the snapshot's list of scans. */
     meshsync_snapshot *snapshot;
-    void *handle;   /* The handle that the application has. */
-    bool open;      /* The scan's walk exists; false after the snapshot expired. */
-    uint32_t steps; /* Counts steps, because only some of them read the clock. */
+    void *handle;   /* The application's handle. */
+    bool open;      /* walk is open. False once the snapshot has expired. */
+    uint32_t steps; /* Step count, used to read the clock only on some steps. */
     struct msy_walk walk;
 };
 
 struct meshsync_snapshot {
     struct msy_owned owned; /* Used only if the snapshot does not belong to a transaction. */
-    meshsync_space *space;  /* Lent. */
-    void *handle;           /* The handle that the application has. */
+    meshsync_space *space;  /* Borrowed. */
+    void *handle;           /* The application's handle. */
     struct msy_exclusive exclusive;
-    struct msy_exclusive *user; /* The snapshot's own, or that of its transaction. */
+    struct msy_exclusive *user; /* Points to `exclusive`, or to the transaction's flag. */
     bool of_txn;
     bool open; /* txn and view are valid. */
     uint64_t opened_ms;
-    const meshsync_snapshot *joins; /* While it is made: whose state it shows; NULL: the current. */
-    _Atomic uint32_t holds;         /* While there are any, it does not expire. */
+    const meshsync_snapshot *joins; /* During creation, the snapshot whose state to share, or NULL
+                                       for the current state. */
+    _Atomic uint32_t holds;         /* Number of holds. A held snapshot does not expire. */
     struct msy_store_txn *txn;
     struct msy_view view;
-    bool past;                   /* It shows an earlier version: */
-    struct msy_cut cut;          /* the state of these changes, owned, with the help of */
-    struct msy_without *without; /* this, owned; NULL: expired. */
+    bool past;                   /* The snapshot shows an earlier version. */
+    struct msy_cut cut;          /* If past is set, the changes that the version includes. Owned. */
+    struct msy_without *without; /* If past is set, computes the earlier state. Owned. NULL after
+                                    expiry. */
     struct meshsync_scan *scans; /* Owned. */
 };
 
-/* over: the writes of a transaction that the snapshot also shows; NULL: none. */
+/* Begins the snapshot's read transaction and creates its handle. over holds a transaction's
+ * uncommitted writes, which the snapshot also shows, or is NULL. */
 meshsync_status msy_snapshot_pin(meshsync_snapshot *snapshot, meshsync_space *space,
                                  struct msy_store_txn *over, meshsync_error *error);
-/* Releases the store. The snapshot object stays, so that late calls get an error. */
+/* Releases the store transaction. The snapshot object remains, so that later calls get an error. */
 void msy_snapshot_unpin(meshsync_snapshot *snapshot);
-/* other: shows the same state, and may be NULL. */
+/* Creates a snapshot of the same state as other, or of the current state if other is NULL. */
 meshsync_status msy_snapshot_new(meshsync_space *space, const meshsync_snapshot *other,
                                  meshsync_snapshot **snapshot, meshsync_error *error);
-/* Makes a new snapshot show only the changes of a cut, which must be in its log. */
+/* Restricts a newly created snapshot to the changes of a cut. The snapshot's log must contain the
+ * cut. */
 meshsync_status msy_snapshot_look_back(meshsync_snapshot *snapshot, const struct msy_cut *cut,
                                        meshsync_error *error);
 void msy_snapshot_free(meshsync_snapshot *snapshot);
-/* Releases the store and returns E_EXPIRED when the snapshot is too old. */
+/* If the snapshot is too old, releases its store transaction and returns E_EXPIRED. */
 meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *error);
-/* Makes a snapshot show the current state. E_STATE: it is held, and there is a newer state. */
+/* Moves a snapshot to the current state. Returns E_STATE if a newer state exists but the snapshot
+ * is held. */
 meshsync_status msy_snapshot_renew(meshsync_snapshot *snapshot, meshsync_error *error);
 void msy_snapshot_hold(meshsync_snapshot *snapshot);
-/* Any thread. Does nothing without a hold. */
+/* Releases one hold, if there is any. May be called from any thread. */
 void msy_snapshot_let_go(meshsync_snapshot *snapshot);
-/* Adds an empty scan to the snapshot's list. The caller opens the scan's walk and then sets
- * open. */
+/* Adds an empty scan to the snapshot's list, or returns NULL if memory ran out. The caller opens
+ * scan->walk and then sets scan->open. */
 meshsync_scan *msy_scan_new(meshsync_snapshot *snapshot);
 void msy_scan_free(meshsync_scan *scan);
 void msy_snapshot_free_scans(meshsync_snapshot *snapshot);

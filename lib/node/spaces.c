@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Maintains the node's table of space objects, and gives threads locked access to the cached
+ * permissions. */
 #include "node/spaces.h"
 
 #include <string.h>
@@ -104,13 +106,13 @@ static meshsync_status spaces_add(meshsync_node *node, uint32_t number,
     bool earlier = !row->joining && row->created_lsn <= spaces->lsn_opened;
     atomic_store(&space->synced,
                  earlier || memcmp(row->founder, node->id, sizeof row->founder) == 0);
-    spaces->items[spaces->count] = space; /* Always the last place, because numbers ascend. */
+    spaces->items[spaces->count] = space; /* Appending keeps the order, because numbers ascend. */
     spaces->count += 1;
     return MESHSYNC_OK;
 }
 
-/* Marks as erased all spaces from index *at on whose number is below `number`, the next one in the
- * store. *at becomes the index after them. */
+/* Marks the spaces from index *at on as erased if their number is below `number`, which is the next
+ * space number in the store. Advances *at past them. */
 static void spaces_mark_gone(struct msy_spaces *spaces, uint32_t *at, uint32_t number)
 {
     while (*at < spaces->count && spaces->items[*at]->number < number) {
@@ -119,18 +121,18 @@ static void spaces_mark_gone(struct msy_spaces *spaces, uint32_t *at, uint32_t n
     }
 }
 
-/* Updates the table from the store. Both are ordered by number. Call this under the lock. */
+/* Updates the table from the store. Both are ordered by number. The caller must hold the lock. */
 static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error)
 {
     struct msy_spaces *spaces = &node->spaces;
     struct msy_store_txn *txn = NULL;
     struct msy_space_row_descriptor row;
-    /* A writing node needs to look only for new spaces, which have the highest numbers; erased ones
-     * are marked when they are erased. */
+    /* A writable node only needs to look for new spaces, which have the highest numbers. It marks
+     * erased spaces when it erases them. */
     uint32_t at = node->read_only ? 0 : spaces->count;
     uint32_t number = at == 0 ? 0 : spaces->items[at - 1]->number;
     uint64_t generation = atomic_load(&node->schema_generation);
-    /* A node opened for reading gets no news, so it always reads the store. */
+    /* A read-only node is not signalled on changes, so it always reads the store. */
     if (spaces->generation == generation && !node->read_only) {
         return MESHSYNC_OK;
     }
@@ -152,7 +154,7 @@ static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error
         msy_node_end_read(txn);
     }
     if (status != MESHSYNC_E_END) {
-        return msy_fail(error, status, "reading the list of spaces");
+        return msy_fail(error, status, "cannot list the spaces");
     }
     spaces->generation = generation;
     return MESHSYNC_OK;
@@ -186,8 +188,8 @@ meshsync_status msy_spaces_by_number(meshsync_node *node, uint32_t number, meshs
     *space = status == MESHSYNC_OK ? spaces_find(spaces, number) : NULL;
     (void)pthread_mutex_unlock(&spaces->lock);
     if (status == MESHSYNC_OK && *space == NULL) {
-        status = msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no space of number %u",
-                          (unsigned)number);
+        status =
+            msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no space number %u", (unsigned)number);
     }
     return status;
 }
@@ -219,8 +221,9 @@ void msy_spaces_synced(meshsync_node *node, uint32_t number)
         atomic_load(&space->synced) || msy_node_begin_read(node, &txn, NULL) != MESHSYNC_OK) {
         return;
     }
-    /* A peer that is as new as this node does not count: it has no record of the membership either.
-     * After an error the next peer decides. */
+    /* Require this node's own membership record: a peer that has also just joined lacks it, and
+     * syncing with such a peer does not count. After an error, the next peer triggers the check
+     * again. */
     (void)msy_spaces_may(node, txn, number, node->id, &access);
     msy_node_end_read(txn);
     if (access.member) {

@@ -12,57 +12,62 @@
 
 #include "state/state.h"
 
-/* Place of a caller that asks for one collection after the other. */
+/* Cached position that speeds up iterating over the collections by index. */
 struct msy_space_cursor {
-    uint64_t moment;                        /* The state of the schemas for which the cursor is
-                                               valid; 0: never. */
-    uint32_t next;                          /* Index of the collection after */
-    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* this one. */
+    uint64_t moment;                        /* The schema generation for which the cursor is valid,
+                                               or 0 if invalid. */
+    uint32_t next;                          /* Index of the next collection. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Name of the previous collection. */
 };
 
 struct meshsync_space {
-    meshsync_node *node; /* Lent. */
-    void *handle;        /* The handle that the application has. */
+    meshsync_node *node; /* Borrowed. */
+    void *handle;        /* The application's handle. */
     uint32_t number;     /* Local number of the space. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
-    _Atomic bool synced; /* This node has, or once had, all that one peer had. */
-    _Atomic bool gone;   /* The space was erased. Its object stays, so that late calls get an
-                          error. */
+    _Atomic bool synced; /* The initial sync is complete: this node has caught up with a peer
+                            once. */
+    _Atomic bool gone;   /* The space was erased. The object remains, so that later calls get an
+                            error. */
     struct msy_space_cursor cursor; /* Guarded by the table's lock. */
 };
 
 struct msy_spaces {
     pthread_mutex_t lock;          /* Guards the table. */
-    struct meshsync_space **items; /* Owned, in ascending number. */
+    struct meshsync_space **items; /* Owned, sorted by number. */
     uint32_t count, cap;
-    uint64_t lsn_opened;     /* Last LSN when the node was opened. */
-    uint64_t generation;     /* The node's schema_generation of which this table is; 0: none yet. */
-    pthread_mutex_t judging; /* Guards the judges, for callers on any thread. */
+    uint64_t lsn_opened;      /* Last LSN when the node was opened. */
+    uint64_t generation;      /* The schema_generation that the table reflects, or 0 initially. */
+    pthread_mutex_t judging;  /* Guards the permission cache, which any thread may use. */
     struct msy_judges judges; /* Owned. */
 };
 
 meshsync_status msy_spaces_init(struct msy_spaces *spaces);
 void msy_spaces_fini(struct msy_spaces *spaces, struct msy_alloc *alloc);
-/* Finds a space by name. E_NOT_FOUND. Reads the store first if spaces may have changed. */
+/* Finds a space by name, or returns E_NOT_FOUND. Refreshes the table first if spaces may have
+ * changed. */
 meshsync_status msy_spaces_by_name(meshsync_node *node, const char *name, meshsync_space **space,
                                    meshsync_error *error);
 meshsync_status msy_spaces_by_number(meshsync_node *node, uint32_t number, meshsync_space **space,
                                      meshsync_error *error);
-/* The same as msy_access_may(), but what decisions say is kept until there are others. */
+/* Like msy_access_may(), but uses permissions that are cached until the access decisions change. */
 meshsync_status msy_spaces_may(meshsync_node *node, struct msy_store_txn *txn, uint32_t number,
                                const uint8_t device[32], struct msy_access *access);
-/* The same for msy_judge_new(). */
+/* Like msy_judge_new(), but copies the cached permissions. The caller frees the copy. */
 meshsync_status msy_spaces_judge(meshsync_node *node, struct msy_store_txn *txn, uint32_t number,
                                  struct msy_judge **judge);
-/* Borrows the cached judge; *judge is NULL in a space of version 1. Call msy_spaces_return_judge()
- * afterwards, also after a failure, and no other function that judges in between. */
+/* Locks the cache and borrows its permission snapshot. *judge is NULL for a version 1 space. Call
+ * msy_spaces_return_judge() afterwards, even on failure, and do not call other functions that use
+ * the cache in between. */
 meshsync_status msy_spaces_borrow_judge(meshsync_node *node, struct msy_store_txn *txn,
                                         uint32_t number, struct msy_judge **judge);
 void msy_spaces_return_judge(meshsync_node *node);
-/* A peer has nothing more for this node: a space that was joined has its first data now. */
+/* Called when a peer has nothing more to send. Marks the initial sync of a joined space as
+ * complete. */
 void msy_spaces_synced(meshsync_node *node, uint32_t number);
-/* Finds a space by its index among those not erased. E_END. */
+/* Finds a space by its index among the spaces that are not erased. Returns E_END past the last
+ * one. */
 meshsync_status msy_spaces_at(meshsync_node *node, uint32_t index, meshsync_space **space,
                               meshsync_error *error);
 

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Long work in steps of the writer, while others commit: erasing a space, forgetting old changes.
+ * Throttles long-running operations, such as compaction or deleting a space, by splitting them into
+ * short steps on the writer.
  *
- * Other commits wait for each step. So a step works on rows for half as long as the rest of the
- * step takes, which is mostly its commit. While others commit, a rest follows that is many times as
- * long as the step; where their commits follow each other closely, so long that less than one in a
- * hundred meets a step. When nobody has committed for a while, steps are longer, because each has
- * its price.
+ * Other commits must wait for each step. A step therefore processes rows for only half as long as
+ * its fixed overhead, which is mostly its commit. While other commits are arriving, each step is
+ * followed by a pause many times its length. If commits are frequent, the pause is long enough that
+ * fewer than 1% of them wait for a step. When there have been no commits for a while, steps get
+ * longer to amortize the overhead.
  *
- * Forgetting must be faster than writing, or the store grows all the same. So a rest ends when
- * others have written half as many ops as the step passed, and then the next step is longer.
+ * Compaction must outpace writes, or the store keeps growing. A pause therefore ends early once
+ * other writers have added half as many ops as the step processed, and the next step is then
+ * longer.
  */
 #ifndef MSY_NODE_STEPS_H
 #define MSY_NODE_STEPS_H
@@ -17,21 +19,23 @@
 #include "node/common.h"
 
 struct msy_steps {
-    struct msy_replica_brake brake; /* First. For the event of each step. */
-    meshsync_node *node;            /* Lent. */
-    uint64_t rows_us;               /* How long the next step works on rows. */
-    uint64_t from_us;               /* When it began to; 0: not yet. */
-    uint64_t start_us;              /* When the step was asked for. */
-    uint64_t changes;               /* Made by others until the last step, */
-    uint64_t alone_us;              /* and since when it is so many. */
+    struct msy_replica_brake brake; /* Passed in each step's event. Must be the first member. */
+    meshsync_node *node;            /* Borrowed. */
+    uint64_t rows_us;               /* How long the next step may process rows. */
+    uint64_t from_us;               /* When the step began to process rows, or 0 if it has not
+                                       yet. */
+    uint64_t start_us;              /* When the step was submitted. */
+    uint64_t changes;               /* Number of changes that the writer had committed at the last
+                                       step. */
+    uint64_t alone_us;              /* When `changes` last increased. */
 };
 
-/* A rest so far, and the step before it. */
+/* Measurements of the current pause and of the step before it. */
 struct msy_rest {
     uint64_t step_us;
-    uint64_t step_ops; /* 0: the work does not grow with what others write. */
+    uint64_t step_ops; /* Ops that the step processed, or 0 if writes do not add to the work. */
     uint64_t us;
-    uint64_t changes, ops; /* Of others. */
+    uint64_t changes, ops; /* Committed by other writers during the pause. */
 };
 
 enum msy_rest_state { MSY_REST_GOES_ON, MSY_REST_OVER, MSY_REST_BEHIND };
@@ -40,7 +44,8 @@ enum msy_rest_state msy_rest_state(const struct msy_rest *rest);
 
 void msy_steps_init(struct msy_steps *steps, meshsync_node *node);
 void msy_steps_begin(struct msy_steps *steps);
-/* Plans the next step, and rests if others commit. ops: as step_ops above. */
+/* Plans the next step, and pauses if other writers are committing. ops is used as
+ * msy_rest.step_ops. */
 void msy_steps_end(struct msy_steps *steps, uint64_t ops);
 
 #endif

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the callbacks through which the network layer reaches the node's writer, waits and
+ * watches. */
 #include "node/turn.h"
 
 #include "couple/couple.h"
 #include "node/common.h"
 
 static void port_notice(void *node, meshsync_event_type type, uint32_t space, const uint8_t *device,
-                        const char *words)
+                        const char *message)
 {
-    msy_node_notice((meshsync_node *)node, type, space, device, words);
+    msy_node_notice((meshsync_node *)node, type, space, device, message);
     if (type == MESHSYNC_EVENT_SYNCED) {
         msy_spaces_synced((meshsync_node *)node, space);
     }
@@ -25,8 +27,8 @@ static meshsync_status port_submit(void *user, const struct msy_mesh_effect *eff
     meshsync_status status = msy_buf_append(&work->bytes, effect->bytes.data, effect->bytes.len);
     work->event.bytes = msy_buf_bytes(&work->bytes);
     if (status == MESHSYNC_OK) {
-        /* The writer accepts changes even with a full inbox, because the network stops reading
-         * links long before. */
+        /* Force changes into a full inbox. Backpressure stops the network from reading long before
+         * that. */
         status =
             msy_writer_put(&node->writer, work,
                            effect->type == MSY_MESH_SUBMIT ? MSY_WRITER_FORCE : MSY_WRITER_TRY);

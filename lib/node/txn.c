@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Manages transaction objects: the pool, the cache of collection types, value encoding, and the
+ * overlay for reading uncommitted writes. */
 #include "node/txn.h"
 
 #include <stddef.h>
@@ -44,7 +46,7 @@ static void txn_free(struct msy_owned *owned)
     msy_free(alloc, txn, sizeof *txn);
 }
 
-/* The writer calls this when it no longer needs the work. */
+/* The writer calls this when it no longer needs the work item. */
 static void txn_release(struct msy_work *work)
 {
     msy_txn_end((meshsync_txn *)(void *)work); /* work is the first member. */
@@ -70,12 +72,12 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
     if (txn == NULL) {
         txn = (meshsync_txn *)msy_new(&node->alloc, sizeof *txn);
         if (txn == NULL) {
-            return msy_fail(error, MESHSYNC_E_NO_MEMORY, "transaction: no memory");
+            return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
         }
         msy_work_init(&txn->work, node, txn_release);
-        /* Room for the largest value with its msgpack header. */
+        /* Large enough for the largest value with its msgpack header. */
         msy_buf_init(&txn->value, &node->alloc, MESHSYNC_VALUE_BYTES_MAX + 16);
-        /* One more byte than may be in it, so that too much is seen. */
+        /* One byte more than the limit, so that oversized metadata is detected. */
         msy_buf_init(&txn->meta, &node->alloc, MSY_CHANGE_META_BYTES_MAX + 1);
         txn->owned.release = txn_free;
         msy_node_own(node, &txn->owned);
@@ -84,7 +86,7 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
     txn->handle = msy_handle_new(MSY_HANDLE_TXN, txn);
     if (txn->handle == NULL) {
         msy_txn_end(txn);
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "transaction: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     txn->over_index = 0;
     txn->ttl_ms = 0;
@@ -222,7 +224,7 @@ meshsync_status msy_txn_time(meshsync_txn *txn, meshsync_bytes *payload, meshsyn
         msy_timed_wrap(&txn->value, due_ms < MSY_DUE_MS_MAX ? due_ms : MSY_DUE_MS_MAX);
     *payload = msy_buf_bytes(&txn->value);
     return status == MESHSYNC_E_LIMIT
-               ? msy_fail(error, status, "a value with a time to live has at most %u bytes",
+               ? msy_fail(error, status, "a value with a time to live is limited to %u bytes",
                           (unsigned)MESHSYNC_VALUE_BYTES_MAX - 4)
                : status;
 }
@@ -239,7 +241,7 @@ meshsync_status msy_txn_explain(meshsync_txn *txn, const meshsync_lineage *linea
     return msy_lineage_write(lineage == NULL ? &nothing : lineage, &txn->meta, error);
 }
 
-/* ---- Intents and own writes ---- */
+/* ---- Intents and uncommitted writes ---- */
 
 meshsync_status msy_txn_add(meshsync_txn *txn, const struct msy_intent *intent,
                             meshsync_error *error)
@@ -248,7 +250,7 @@ meshsync_status msy_txn_add(meshsync_txn *txn, const struct msy_intent *intent,
     size_t len_before = request->bytes.len;
     meshsync_status status = msy_request_add(request, intent);
     if (status == MESHSYNC_E_LIMIT) {
-        return msy_fail(error, status, "the transaction would be over %u ops or %u bytes",
+        return msy_fail(error, status, "the transaction would exceed %u ops or %u bytes",
                         (unsigned)MESHSYNC_TXN_OPS_MAX, (unsigned)MESHSYNC_TXN_BYTES_MAX);
     }
     if (status != MESHSYNC_OK) {

@@ -1,45 +1,45 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Transactions before their commit. Each collects the intents for the writer. If the application
- * reads its own writes, the transaction also has a snapshot with an overlay of leaves. Objects are
- * reused, so that frequent writes allocate no memory.
- */
+/* Uncommitted transactions. A transaction collects intents for the writer. If the application reads
+ * its own writes, the transaction also has a snapshot with an overlay of leaves. Transaction
+ * objects are pooled, so that frequent writes allocate no memory. */
 #ifndef MSY_NODE_TXN_H
 #define MSY_NODE_TXN_H
 
 #include "node/snapshot.h"
 
-/* The type of a collection at one generation of the schemas. */
+/* Cache entry: the type of a collection at one schema generation. */
 struct msy_txn_type {
-    uint64_t generation; /* 0: the entry is empty. */
+    uint64_t generation; /* 0 if the entry is empty. */
     uint32_t space;
     int32_t type;
-    uint64_t ttl_ms; /* Of its policy. */
+    uint64_t ttl_ms; /* TTL from the collection's policy. */
     size_t name_len;
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
 
 struct meshsync_txn {
-    struct msy_work work;   /* The work that the writer gets. */
+    struct msy_work work;   /* The work item for the writer. Must be the first member. */
     struct msy_owned owned; /* Valid from the creation of the object until the node closes. */
     struct meshsync_txn *idle_next;
-    meshsync_space *space; /* Lent. */
+    meshsync_space *space; /* Borrowed. */
     void *handle;          /* The application's handle; a new one each time the object is
                                     reused. */
     struct msy_exclusive
-        exclusive;        /* An ended transaction stays taken until its object is reused. */
+        exclusive;        /* A finished transaction stays acquired until its object is reused. */
     struct msy_buf value; /* The value being encoded. */
-    struct msy_buf meta;  /* The lineage, as the change will have it. */
+    struct msy_buf meta;  /* The encoded lineage for the change. */
     struct msy_txn_type types[MSY_TXN_TYPES_MAX];
     uint32_t type_next;
-    uint64_t policy_ttl_ms;     /* Of the collection that msy_txn_type() looked up last. */
-    uint64_t ttl_ms;            /* As meshsync_txn_set_ttl() said, */
-    uint64_t due_ms;            /* or meshsync_txn_set_due(). */
-    bool ttl_applied;           /* A value was put with that time to live. */
-    bool ttl_missed;            /* A counter or set was added to instead. */
+    uint64_t policy_ttl_ms;     /* Policy TTL of the collection that msy_txn_type() looked up
+                                   last. */
+    uint64_t ttl_ms;            /* Set by meshsync_txn_set_ttl(), or 0. */
+    uint64_t due_ms;            /* Expiry time set by meshsync_txn_set_due(), or 0. */
+    bool ttl_applied;           /* A value was put while ttl_ms or due_ms was in effect. */
+    bool ttl_missed;            /* A counter or set, which cannot expire, was added to while one was
+                                   in effect. */
     meshsync_snapshot snapshot; /* Open after meshsync_txn_snapshot(). */
     bool has_snapshot;
-    struct msy_store *over_store; /* The transaction's own writes, in memory. */
+    struct msy_store *over_store; /* In-memory store for the transaction's uncommitted writes. */
     struct msy_store_txn *over;
     uint32_t over_index;
 };
@@ -47,7 +47,7 @@ struct meshsync_txn {
 meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **txn, meshsync_error *error);
 /* Ends a transaction and keeps its object for reuse. */
 void msy_txn_end(meshsync_txn *txn);
-/* Gets the type of a collection. E_NOT_FOUND. */
+/* Gets the type of a collection. Returns E_NOT_FOUND if the collection does not exist. */
 meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32_t *type,
                              meshsync_error *error);
 /* Adds an intent, also to the overlay if there is one. On failure nothing is added. */
@@ -57,14 +57,16 @@ meshsync_status msy_txn_pin(meshsync_txn *txn, meshsync_error *error);
 /* Encodes value as msgpack. The payload is valid until the next call. */
 meshsync_status msy_txn_encode(meshsync_txn *txn, const meshsync_value *value,
                                meshsync_bytes *payload, meshsync_error *error);
-/* Gives the value that was encoded last its due time, if the transaction or the policy says one. */
+/* Adds an expiry time to the most recently encoded value, if the transaction or the collection's
+ * policy sets one. */
 meshsync_status msy_txn_time(meshsync_txn *txn, meshsync_bytes *payload, meshsync_error *error);
-/* Sets what the change will say of why it was made. E_INVALID, E_LIMIT, with words. */
+/* Sets the lineage, which records why the change was made. Fails with E_INVALID or E_LIMIT. */
 meshsync_status msy_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage,
                                 meshsync_error *error);
-/* Appends the canonical form of any msgpack, for values. E_INVALID, with words. */
+/* Appends the canonical form of a msgpack value to out. Fails with E_INVALID if it is malformed. */
 meshsync_status msy_txn_pack(meshsync_bytes msgpack, struct msy_buf *out, meshsync_error *error);
-/* Fills in the event for the writer. It is explicit if there is more than one intent. */
+/* Invalidates the handle and fills in the event for the writer. The change is marked as an explicit
+ * transaction if it has more than one intent. */
 void msy_txn_prepare(meshsync_txn *txn);
 
 #endif

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks that a space can be upgraded to version 2, and commits the upgrade record. */
 #include "node/upgrade.h"
 
 #include "base/path.h"
 #include "node/admin.h"
 #include "node/spaces.h"
 
-/* What is known before the record is written. */
+/* The state that is read before the upgrade record is written. */
 struct upgrade_facts {
     bool done, left, founder;
-    uint32_t old_count;               /* Members in sessions whose program knows no version 2, */
-    char old[MSY_DEVICE_WORDS_BYTES]; /* and one of them. */
+    uint32_t old_count;               /* Number of connected members that do not support version
+                                         2. */
+    char old[MSY_DEVICE_WORDS_BYTES]; /* Name of one of these members. */
 };
 
 static meshsync_status upgrade_find_old(meshsync_space *space, struct msy_store_txn *txn,
@@ -32,8 +34,8 @@ static meshsync_status upgrade_find_old(meshsync_space *space, struct msy_store_
     return status;
 }
 
-static meshsync_status upgrade_look(meshsync_space *space, struct upgrade_facts *facts,
-                                    meshsync_error *error)
+static meshsync_status upgrade_read_facts(meshsync_space *space, struct upgrade_facts *facts,
+                                          meshsync_error *error)
 {
     struct msy_space_row_descriptor row;
     struct msy_store_txn *txn = NULL;
@@ -57,24 +59,25 @@ static meshsync_status upgrade_look(meshsync_space *space, struct upgrade_facts 
 
 meshsync_status msy_upgrade_space(meshsync_space *space, bool anyway, meshsync_error *error)
 {
-    static const uint8_t array[] = {0x93, 1, 2, 1}; /* [1, version, digests have totals] */
+    static const uint8_t array[] = {0x93, 1, 2, 1}; /* The record: [1, space version, digests use
+                                                       counter totals]. */
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
     struct upgrade_facts facts = {.old_count = 0};
-    meshsync_status status = upgrade_look(space, &facts, error);
+    meshsync_status status = upgrade_read_facts(space, &facts, error);
     if (status != MESHSYNC_OK || facts.done) {
         return status;
     }
     if (facts.left) {
-        return msy_fail(error, MESHSYNC_E_STATE, "space \"%s\" was left", space->name);
+        return msy_fail(error, MESHSYNC_E_STATE, "this node has left space \"%s\"", space->name);
     }
-    if (facts.founder && facts.old_count > 0 && !anyway) { /* The writer refuses all others. */
+    if (facts.founder && facts.old_count > 0 && !anyway) { /* The writer refuses non-founders. */
         return msy_fail(error, MESHSYNC_E_STATE,
-                        "%s%s would hear no more of \"%s\": update meshsync there first, or "
+                        "%s%s would stop syncing \"%s\": update meshsync there first, or "
                         "upgrade anyway",
                         facts.old, facts.old_count > 1 ? " and others" : "", space->name);
     }
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name("upgrade")); /* It has room. */
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("upgrade")); /* Always fits. */
     const struct msy_intent intent = {.type = MSY_INTENT_PUT,
                                       .condition = MESHSYNC_IF_ANY,
                                       .path = {path, len},

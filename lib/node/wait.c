@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Waiting: asynchronous commits wait for k peers, and callers wait for versions and news. */
+/* Implements blocking and asynchronous waits: for a version to arrive, for k peers to hold it, and
+ * for the initial sync of a space. */
 #include "node/wait.h"
 
 #include <time.h>
@@ -7,7 +8,7 @@
 #include "node/common.h"
 #include "system/clock.h"
 
-/* ---- What is here, and what peers hold ---- */
+/* ---- Wait conditions ---- */
 
 /* Checks whether this node has accepted all tips. */
 static meshsync_status wait_here(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
@@ -32,7 +33,8 @@ static meshsync_status wait_here(meshsync_node *node, uint32_t space, const stru
     return status;
 }
 
-/* What peers have shown since the tips came, which are here. */
+/* Gets the results of the digest comparisons with peers since this node accepted the tips. The node
+ * must have all the tips. */
 static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
                                       const struct msy_wait *wait, struct msy_agreement *agreement)
 {
@@ -55,8 +57,9 @@ static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
     return status;
 }
 
-/* Peers store the changes of a device that is not admitted, but do not show them. So their
- * confirmations do not count. A member disregards what a peer merely claims about it. */
+/* Checks whether this device is admitted. Peers store the changes of an unadmitted device but
+ * exclude them, so their acknowledgements must not count. A device that is a member by its own
+ * records ignores a peer's unproven claim that it is not. */
 static meshsync_status wait_admitted(meshsync_node *node, uint32_t space, bool *admitted)
 {
     meshsync_refusal own = {.size = sizeof own};
@@ -67,7 +70,7 @@ static meshsync_status wait_admitted(meshsync_node *node, uint32_t space, bool *
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
-/* Checks whether k peers have each of the tips, which are here. */
+/* Checks whether k peers hold each of the tips. This node must already have the tips. */
 static meshsync_status wait_held(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
                                  bool *held)
 {
@@ -89,7 +92,7 @@ static meshsync_status wait_held(meshsync_node *node, uint32_t space, const stru
     if (status == MESHSYNC_OK && *held && k > 0) {
         status = wait_admitted(node, space, held);
     }
-    /* While the mesh machine restarts, no peer counts as a holder. */
+    /* While the mesh state machine restarts, no peer counts as holding a tip. */
     return status == MESHSYNC_E_UNREACHABLE ? MESHSYNC_OK : status;
 }
 
@@ -166,7 +169,7 @@ bool msy_waits_add(meshsync_node *node, struct msy_work *work)
     return taken;
 }
 
-/* Takes over what other threads have added. */
+/* Moves the waits that other threads have added into works. */
 static void waits_adopt(struct msy_waits *waits)
 {
     (void)pthread_mutex_lock(&waits->lock);
@@ -197,8 +200,9 @@ static void wait_end(meshsync_node *node, struct msy_work *work, meshsync_status
     work->release(work);
 }
 
-/* True when the wait is over. Commits that wait have one tip, which is here; versions have theirs
- * in bytes, and after them the peer, if it is one. */
+/* Returns true if the wait's condition is met. A commit waits for work->tip, which this node
+ * already has. A wait for a version has its tips in work->bytes, optionally followed by a peer
+ * id. */
 static bool wait_reached(meshsync_node *node, const struct msy_work *work)
 {
     struct msy_wait wait = {
@@ -208,7 +212,7 @@ static bool wait_reached(meshsync_node *node, const struct msy_work *work)
     meshsync_status status = MESHSYNC_OK;
     if (work->bytes.len > 0) {
         wait.tips = (const struct msy_tip *)(const void *)work->bytes.data;
-        wait.count = (uint32_t)(work->bytes.len / sizeof *wait.tips); /* The peer is shorter. */
+        wait.count = (uint32_t)(work->bytes.len / sizeof *wait.tips); /* Rounds off the peer id. */
         status = wait_here(node, work->event.space, &wait, &here);
     }
     if (status == MESHSYNC_OK && here) {
@@ -221,7 +225,8 @@ static void waits_check(meshsync_node *node, uint64_t now_ms)
 {
     struct msy_waits *waits = &node->waits;
     struct msy_work *work = waits->works;
-    /* A callback may start another commit, which arrives later through the writer. */
+    /* Detaching the list is safe: a commit that a callback starts arrives later, through the
+     * writer. */
     waits->works = NULL;
     waits->at_ms = UINT64_MAX;
     waits->version = false;
@@ -266,13 +271,13 @@ void msy_waits_end(meshsync_node *node)
     }
 }
 
-/* ---- Callers ---- */
+/* ---- Blocking waits ---- */
 
-meshsync_status msy_wait_news(meshsync_node *node, enum msy_news_kind what, uint64_t version,
+meshsync_status msy_wait_news(meshsync_node *node, enum msy_news_kind kind, uint64_t version,
                               uint64_t deadline_ms)
 {
     if (!node->read_only) {
-        return msy_news_wait(&node->news, what, version, deadline_ms);
+        return msy_news_wait(&node->news, kind, version, deadline_ms);
     }
     uint64_t now_ms = msy_clock_mono_ms();
     uint64_t left_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 0;
@@ -296,37 +301,37 @@ meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
     status = msy_history_heads(txn, space->number, heads);
     msy_node_end_read(txn);
     return status == MESHSYNC_OK ? MESHSYNC_OK
-                                 : msy_fail(error, status, "the heads of \"%s\": %s", space->name,
-                                            meshsync_strerror(status));
+                                 : msy_fail(error, status, "cannot read the heads of \"%s\": %s",
+                                            space->name, meshsync_strerror(status));
 }
 
 static meshsync_status wait_not_agreed(meshsync_space *space, const struct msy_wait *wait,
                                        meshsync_error *error)
 {
     struct msy_agreement agreement;
-    (void)wait_agreement(space->node, space->number, wait, &agreement); /* It was just read. */
+    (void)wait_agreement(space->node, space->number, wait, &agreement); /* The same read has just
+                                                                           succeeded. */
     if (agreement.differs) {
         return msy_fail(error, MESHSYNC_E_TIMEOUT,
-                        "peer %016llx holds the same changes and has another content, %u agree: "
-                        "erase the space where it is wrong, and join it again through the other",
+                        "peer %016llx has the same changes but different content, %u agree: erase "
+                        "the space on the faulty node and join it again",
                         (unsigned long long)msy_get_be64(agreement.device),
                         (unsigned)agreement.agree);
     }
     return msy_fail(error, MESHSYNC_E_TIMEOUT,
-                    "%u of %u peers have shown the same content in time: peers in session compare "
-                    "once nothing was written for 2 seconds",
+                    "%u of %u peers have shown the same content in time: connected peers compare "
+                    "after 2 seconds without writes",
                     (unsigned)agreement.agree, (unsigned)wait->k);
 }
 
-static meshsync_status wait_over(const struct msy_wait *wait, bool here, meshsync_error *error)
+static meshsync_status wait_timed_out(const struct msy_wait *wait, bool here, meshsync_error *error)
 {
     if (here && wait->peer != NULL) {
-        return msy_fail(error, MESHSYNC_E_TIMEOUT,
-                        "the peer has not said that it holds the version");
+        return msy_fail(error, MESHSYNC_E_TIMEOUT, "the peer did not confirm the version in time");
     }
     return msy_fail(error, MESHSYNC_E_TIMEOUT,
-                    here ? "fewer than %u peers said in time that they hold the version"
-                         : "the version did not come in time (%u peers were asked for)",
+                    here ? "fewer than %u peers confirmed the version in time"
+                         : "the version did not arrive in time (%u peers were asked for)",
                     (unsigned)wait->k);
 }
 
@@ -346,13 +351,13 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
             status = wait_held(node, space->number, wait, &held);
         }
         if (status != MESHSYNC_OK) {
-            return msy_fail(error, status, "the versions of \"%s\": %s", space->name,
+            return msy_fail(error, status, "cannot read the version of \"%s\": %s", space->name,
                             meshsync_strerror(status));
         }
         if (here && held) {
             return MESHSYNC_OK;
         }
-        /* After the deadline other news is no reason to look again. */
+        /* Check the deadline first, so that unrelated progress cannot prolong the wait. */
         status = msy_clock_mono_ms() >= wait->deadline_ms
                      ? MESHSYNC_E_TIMEOUT
                      : msy_wait_news(node, here ? MSY_NEWS_PEERS : MSY_NEWS_COMMITS, version,
@@ -362,7 +367,7 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
         }
         if (status == MESHSYNC_E_TIMEOUT) {
             return here && wait->agreed ? wait_not_agreed(space, wait, error)
-                                        : wait_over(wait, here, error);
+                                        : wait_timed_out(wait, here, error);
         }
         if (status != MESHSYNC_OK) {
             return msy_fail(error, status, "the node is closing");
@@ -377,10 +382,10 @@ meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
     struct msy_wait full = *wait;
     struct msy_vector heads;
     meshsync_status status = MESHSYNC_OK;
-    /* A simulated node has peers without a network of its own. */
+    /* A simulated node has peers although its own network is never started. */
     if (wait->k > 0 && node->simulation == NULL && !msy_network_started(node->network)) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE,
-                        "%u peers were asked for, and the node is not started", (unsigned)wait->k);
+                        "%u peers were asked for, but the node is not started", (unsigned)wait->k);
     }
     status = msy_news_enter(&node->news);
     if (status != MESHSYNC_OK) {
@@ -412,9 +417,9 @@ meshsync_status msy_wait_later(meshsync_space *space, const struct msy_wait *wai
     if (!msy_network_started(node->network)) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the node is not started");
     }
-    struct msy_work *work = msy_work_new(node); /* The writer never sees it. */
+    struct msy_work *work = msy_work_new(node); /* This item never goes to the writer. */
     if (work == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "wait: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     work->event.space = space->number;
     work->ack = (int32_t)wait->k;
@@ -453,7 +458,7 @@ meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, mes
     }
     while (status == MESHSYNC_OK && !atomic_load(&space->synced)) {
         uint64_t version = msy_news_version(&node->news);
-        if (!atomic_load(&space->synced)) { /* Look again: the news may be older than version. */
+        if (!atomic_load(&space->synced)) { /* Check again: the signal may have preceded version. */
             status = msy_wait_news(node, MSY_NEWS_PEERS, version, deadline_ms);
         }
     }
@@ -461,10 +466,10 @@ meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, mes
     if (status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, space->number, error)) {
         return status;
     }
-    return status == MESHSYNC_OK ? status
-                                 : msy_fail(error, status,
-                                            status == MESHSYNC_E_TIMEOUT
-                                                ? "no peer gave \"%s\" its first data in time"
-                                                : "the node of \"%s\" is closing",
-                                            space->name);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status,
+                          status == MESHSYNC_E_TIMEOUT ? "the initial sync of \"%s\" timed out"
+                                                       : "the node of \"%s\" is closing",
+                          space->name);
 }

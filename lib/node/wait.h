@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Waits for versions and for peers, blocking or not, and gets the current version. */
+/* Blocking and asynchronous waits for versions and for acknowledgements from peers. */
 #ifndef MSY_NODE_WAIT_H
 #define MSY_NODE_WAIT_H
 
@@ -15,64 +15,72 @@
 
 struct msy_work;
 
-/* Commits and callers that wait for peers without blocking. */
+/* The asynchronous commits and waits that are waiting for peers or for a version. */
 struct msy_waits {
-    /* Only the network's thread uses the members from here to due. */
+    /* Only the network thread uses works, at_ms and version. */
     struct msy_work *works; /* Owned. */
-    uint64_t at_ms;         /* The first deadline of works. */
-    bool version;           /* Some wait for a version, which a commit may bring. */
+    uint64_t at_ms;         /* The earliest deadline in works. */
+    bool version;           /* Some item waits for a version, which any commit may bring. */
 
-    _Atomic bool due; /* What peers hold has changed. */
+    _Atomic bool due; /* The waits must be rechecked, because peers hold more or items were
+                         added. */
 
-    pthread_mutex_t lock; /* Guards the rest. */
-    bool open;            /* The network runs, so commits may wait. */
+    pthread_mutex_t lock; /* Guards the members below. */
+    bool open;            /* The network is running, so waits may be added. */
     uint32_t count;
-    struct msy_work *added; /* Not yet among works; owned. */
+    struct msy_work *added; /* Owned. Items not yet moved to works. */
 };
 
-/* What to wait for: this node has all tips, and k peers have each of them. */
+/* A wait condition: this node has all the tips, and k peers hold each of them. */
 struct msy_wait {
-    const struct msy_tip *tips; /* Lent for the call. */
-    uint32_t count;             /* 0: the current heads. */
+    const struct msy_tip *tips; /* Borrowed for the call. */
+    uint32_t count;             /* Number of tips. 0 selects the current heads. */
     uint32_t k;
-    const uint8_t *peer; /* 32 bytes, lent for the call: only this device counts, and k is 1. It may
-                            be our own. NULL: all peers count. */
-    bool agreed;         /* Only peers count whose digest was equal since the tips are here. */
+    /* NULL if any peer counts. Otherwise the 32-byte id of the only device that counts, which may
+     * be this node, and k is 1. Borrowed for the call. */
+    const uint8_t *peer;
+    bool agreed; /* Count only peers whose digest has matched since this node got the
+                            tips. */
     uint64_t deadline_ms;
 };
 
-/* Blocks. When the deadline is over, it looks once. E_TIMEOUT, E_UNREACHABLE, E_CANCELLED. */
+/* Blocks until the condition holds. Checks it once even if the deadline has passed. Fails with
+ * E_TIMEOUT, E_CANCELLED, or E_UNREACHABLE if peers are needed and the node is not started. */
 meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
                              meshsync_error *error);
-/* The same without blocking, for one tip or more: calls back once, on the network's thread, if this
- * returns OK. Also E_BUSY. */
+/* The asynchronous form of msy_wait_for(), which needs at least one tip. If it returns OK, callback
+ * is called exactly once on the network thread. Returns E_BUSY if too many waits are pending. */
 meshsync_status msy_wait_later(meshsync_space *space, const struct msy_wait *wait,
                                meshsync_commit_fn callback, void *user, meshsync_error *error);
-/* Waits until a joined space has its first data. E_TIMEOUT, E_UNREACHABLE, E_CANCELLED. */
+/* Waits for the initial sync of a joined space. Fails with E_TIMEOUT, E_UNREACHABLE or
+ * E_CANCELLED. */
 meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, meshsync_error *error);
-/* As msy_refusal_own(). */
+/* Explains why this device is not admitted to the space, using msy_refusal_own(). */
 meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_refusal *refusal);
-/* If this device knows why it is not admitted, sets error to E_TIMEOUT with that message. */
+/* If this device knows why it is not admitted, sets error to E_TIMEOUT with that reason and returns
+ * true. */
 bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error);
-/* The heads of a space. */
+/* Reads the current heads of a space. */
 meshsync_status msy_wait_heads(meshsync_space *space, struct msy_vector *heads,
                                meshsync_error *error);
-/* Blocks until the node has news: OK, E_TIMEOUT or E_CANCELLED. A node opened for reading gets no
- * news, so this returns OK after a short pause and the caller looks again. */
-meshsync_status msy_wait_news(meshsync_node *node, enum msy_news_kind what, uint64_t version,
+/* Blocks until the node makes progress. Returns OK, E_TIMEOUT or E_CANCELLED. A read-only node is
+ * never signalled, so there this returns OK after a short sleep and the caller polls. */
+meshsync_status msy_wait_news(meshsync_node *node, enum msy_news_kind kind, uint64_t version,
                               uint64_t deadline_ms);
 
 meshsync_status msy_waits_init(struct msy_waits *waits);
 void msy_waits_fini(struct msy_waits *waits);
 /* Lets commits wait for peers. Call this before the network starts. */
 void msy_waits_open(struct msy_waits *waits);
-/* Takes a durable commit that waits for peers, and answers it later. False: the network is not
- * started, or too many commits wait. From any thread. */
+/* Takes ownership of a durable commit or a wait, and delivers its result later. Returns false if
+ * the network is not started or too many waits are pending. May be called from any thread. */
 bool msy_waits_add(meshsync_node *node, struct msy_work *work);
-/* On the network's thread: answers the commits whose peers have them, or whose time is over.
- * committed: there was a commit. Returns the first deadline of the others. */
+/* Completes the waits that are satisfied or have timed out, and returns the earliest deadline of
+ * the others. committed says whether there was a commit since the last call. Runs on the network
+ * thread. */
 uint64_t msy_waits_run(meshsync_node *node, bool committed);
-/* Cancels all that wait, and takes no more. On the network's thread, or without one. */
+/* Cancels all waits and refuses new ones. Runs on the network thread, or on any thread if the
+ * network is not running. */
 void msy_waits_end(meshsync_node *node);
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the shared wakeup with a futex. */
 #include "node/wakeup.h"
 
 #include <limits.h>
@@ -7,15 +8,15 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-_Static_assert(sizeof(_Atomic uint32_t) == 4, "what the system waits on has 32 bits");
+_Static_assert(sizeof(_Atomic uint32_t) == 4, "a futex word has 32 bits");
 
 void msy_wakeup_wait(struct msy_wakeup *wakeup, const atomic_bool *done)
 {
     while (!atomic_load(done)) {
         uint32_t rings = atomic_load(&wakeup->rings);
         if (!atomic_load(done)) {
-            /* Returns immediately if it rang meanwhile, and also when a signal arrives. So
-             * the loop checks *done again. */
+            /* Returns at once if the counter has changed, and also on a signal, so the loop checks
+             * *done again. */
             (void)syscall(SYS_futex, &wakeup->rings, FUTEX_WAIT_PRIVATE, rings, NULL, NULL, 0);
         }
     }

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Wakes many threads with one system call; a semaphore for each thread would need one call per
- * thread. Each woken thread checks whether its own answer has arrived.
- */
+/* Wakes many threads with one system call; a semaphore for each thread would need one call per
+ * thread. Each woken thread checks whether its own result has arrived. */
 #ifndef MSY_NODE_WAKEUP_H
 #define MSY_NODE_WAKEUP_H
 
@@ -11,11 +9,12 @@
 #include <stdint.h>
 
 struct msy_wakeup {
-    _Atomic uint32_t rings; /* Needs no init: zeroed memory is valid. */
+    _Atomic uint32_t rings; /* The futex word, which counts wake-ups. Zeroed memory is valid. */
 };
 
-/* Waits until *done is true. The thread that sets *done then calls msy_wakeup_ring(), and *wakeup
- * must exist until that call ends. A waiting thread does not touch it once *done is true. */
+/* Waits until *done is true. The thread that sets *done must then call msy_wakeup_ring(), and
+ * *wakeup must exist until that call returns. A waiting thread does not touch *wakeup once *done is
+ * true. */
 void msy_wakeup_wait(struct msy_wakeup *wakeup, const atomic_bool *done);
 void msy_wakeup_ring(struct msy_wakeup *wakeup);
 

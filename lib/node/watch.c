@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs watches on the network thread: reads each watch's change feed and calls the application's
+ * callback. */
 #include "node/watch.h"
 
 #include "base/call.h"
@@ -27,14 +29,14 @@ void msy_watch_start(meshsync_node *node, struct meshsync_watch *watch)
 
 void msy_watch_stop(struct meshsync_watch *watch)
 {
-    /* Read this first: the loop's thread frees the watch as soon as `stopping` is set. */
+    /* Read this first: the network thread may free the watch as soon as `stopping` is set. */
     struct msy_network *net = watch->space->node->network;
     atomic_store(&watch->stopping, true);
     msy_network_again(net);
 }
 
-static void watch_tell(meshsync_node *node, struct meshsync_watch *watch,
-                       const meshsync_event *event)
+static void watch_deliver(meshsync_node *node, struct meshsync_watch *watch,
+                          const meshsync_event *event)
 {
     node->in_callback = true;
     msy_call_event(watch->callback, watch->user, (meshsync_node *)node->handle, event);
@@ -46,13 +48,14 @@ static void watch_end(meshsync_node *node, struct meshsync_watch *watch)
     meshsync_event event = {
         .size = sizeof event, .space = watch->space->handle, .type = MESHSYNC_EVENT_END};
     msy_handle_end(watch->handle, node->watches.closing);
-    watch_tell(node, watch, &event);
+    watch_deliver(node, watch, &event);
     msy_feed_fini(&watch->reader);
     msy_free(&node->alloc, watch, sizeof *watch);
 }
 
-/* Gives some events to a watch. Sets due when there are more. The events point into the reader's
- * own copies, so no transaction stays open while the application's callback runs. */
+/* Delivers up to MSY_WATCH_EVENTS_MAX events to a watch, and sets due if there may be more. The
+ * events point into the reader's own copies, so no transaction stays open while the application's
+ * callback runs. */
 static void watch_run(meshsync_node *node, struct meshsync_watch *watch)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -72,7 +75,7 @@ static void watch_run(meshsync_node *node, struct meshsync_watch *watch)
         }
         if (status == MESHSYNC_OK) {
             event.space = (meshsync_space *)watch->space->handle;
-            watch_tell(node, watch, &event);
+            watch_deliver(node, watch, &event);
         } else if (status != MESHSYNC_E_END) {
             msy_log_write(&node->log, MSY_LOG_ERROR, "watch", "%s", error.message);
             msy_node_notice(node, MESHSYNC_EVENT_ALARM, watch->space->number, NULL,
@@ -82,7 +85,7 @@ static void watch_run(meshsync_node *node, struct meshsync_watch *watch)
     }
 }
 
-/* Takes over what other threads have started. */
+/* Moves the watches that other threads have started into items. */
 static void watches_adopt(struct msy_watches *watches)
 {
     (void)pthread_mutex_lock(&watches->lock);
@@ -102,7 +105,7 @@ bool msy_watches_run(meshsync_node *node, bool committed)
     struct meshsync_watch **at = &node->watches.items;
     bool more = false;
     if (node->watches.closing) {
-        msy_watches_end(node); /* Some may have come since. */
+        msy_watches_end(node); /* More watches may have been started in the meantime. */
         return false;
     }
     watches_adopt(&node->watches);

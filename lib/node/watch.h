@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Watches: feeds that the loop's thread reads for the application, some events in each turn of the
- * loop. */
+/* Watches: change feeds that the network thread reads and delivers to an application callback, a
+ * limited number of events per loop iteration. */
 #ifndef MSY_NODE_WATCH_H
 #define MSY_NODE_WATCH_H
 
@@ -11,8 +11,8 @@
 
 struct meshsync_watch {
     struct meshsync_watch *next;
-    void *handle;          /* The handle that the application has. */
-    meshsync_space *space; /* Lent. */
+    void *handle;          /* The application's handle. */
+    meshsync_space *space; /* Borrowed. */
     struct msy_feed_reader reader;
     meshsync_event_fn callback;
     void *user;
@@ -21,24 +21,25 @@ struct meshsync_watch {
 };
 
 struct msy_watches {
-    /* Only the network's thread uses the members from here to lock. */
+    /* Only the network thread uses items and closing. */
     struct meshsync_watch *items; /* Owned. */
     bool closing;                 /* Watches get no more events except END. */
 
-    pthread_mutex_t lock;         /* Guards the rest. */
-    struct meshsync_watch *added; /* Not yet among items; owned. */
+    pthread_mutex_t lock;         /* Guards the members below. */
+    struct meshsync_watch *added; /* Owned. Watches not yet moved to items. */
 };
 
 meshsync_status msy_watches_init(struct msy_watches *watches);
 void msy_watches_fini(struct msy_watches *watches);
-/* From any thread: takes a watch, which waits until the network is started; and ends one. */
+/* msy_watch_start() takes ownership of a watch, which gets events once the network is started.
+ * msy_watch_stop() asks the network thread to end it. Both may be called from any thread. */
 void msy_watch_start(meshsync_node *node, struct meshsync_watch *watch);
 void msy_watch_stop(struct meshsync_watch *watch);
-/* On the network's thread: gives some events to each watch. committed: there was a commit. True
- * when a watch has more. */
+/* Delivers events to each watch, and returns true if a watch has more. committed says whether there
+ * was a commit since the last call. Runs on the network thread. */
 bool msy_watches_run(meshsync_node *node, bool committed);
-/* Ends all watches, also those that come later, and gives each its last event. On the network's
- * thread, or without one. */
+/* Ends all watches, including any started later, and delivers the END event to each. Runs on the
+ * network thread, or on any thread if the network is not running. */
 void msy_watches_end(meshsync_node *node);
 
 #endif

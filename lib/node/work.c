@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates work items for the writer, and delivers their results to blocked callers or callbacks. */
 #include "node/work.h"
 
 #include <string.h>
@@ -36,10 +37,10 @@ struct msy_work *msy_work_new(meshsync_node *node)
 void msy_work_answer(struct msy_work *work, meshsync_status status, const struct msy_tip *tip,
                      uint32_t space, const meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error fallback;
     if (error == NULL || error->status != status) {
-        (void)msy_fail(&words, status, "%s", meshsync_strerror(status));
-        error = &words;
+        (void)msy_fail(&fallback, status, "%s", meshsync_strerror(status));
+        error = &fallback;
     }
     if (work->answer != NULL) {
         struct msy_answer *answer = work->answer;
@@ -51,7 +52,7 @@ void msy_work_answer(struct msy_work *work, meshsync_status status, const struct
         }
         answer->error = *error;
         work->node->writer.wakeups_due |= 1u << answer->wakeup;
-        atomic_store(&answer->done, true); /* Now the caller owns the answer again. */
+        atomic_store(&answer->done, true); /* From here on the caller may free *answer. */
     } else if (work->callback != NULL) {
         meshsync_commit_fn callback = work->callback;
         meshsync_token token = {0};

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the writer thread: its inbox, group commit, the effects of the replica state machine,
+ * and recovery from a failed batch. writer.h has an overview. */
 #include "node/writer.h"
 
 #include <errno.h>
@@ -8,8 +10,8 @@
 #include "node/compact.h"
 #include "system/clock.h"
 
-/* Wakes all callers whose answer is ready. */
-static void writer_ring(struct msy_writer *writer)
+/* Wakes all callers whose result is ready. */
+static void writer_wake_callers(struct msy_writer *writer)
 {
     for (uint32_t i = 0; i < MSY_WRITER_WAKEUPS; i++) {
         if ((writer->wakeups_due & 1u << i) != 0) {
@@ -27,7 +29,8 @@ static bool writer_full(const struct msy_writer *writer, const struct msy_work *
            (writer->inbox_count > 0 && writer->inbox_bytes + work->weight > MSY_INBOX_BYTES_MAX);
 }
 
-/* Adds work to the inbox, under the lock. Callers that wait for the same batch share a wakeup. */
+/* Adds a work item to the inbox. The caller must hold the lock. Callers that wait for the same
+ * batch share a wakeup. */
 static void writer_add(struct msy_writer *writer, struct msy_work *work)
 {
     if (work->answer != NULL) {
@@ -68,13 +71,13 @@ meshsync_status msy_writer_put(struct msy_writer *writer, struct msy_work *work,
         status = MESHSYNC_E_BUSY;
     } else {
         writer_add(writer, work);
-        /* No signal while a caller leads: that caller wakes the thread after its batch. */
+        /* Do not signal while a caller leads. That caller wakes the thread after its batch. */
         wake =
             !writer->led && (writer->inbox_count == 1 || writer->inbox_count == writer->inbox_goal);
     }
     if (wake && how == MSY_WRITER_TRY) {
-        /* Signal under the lock. Once the writer has the work, it may answer, and the node may be
-         * closed and freed. */
+        /* Signal under the lock. Once the writer has the item, it may run the callback, and the
+         * node may then be closed and freed. */
         (void)pthread_cond_signal(&writer->filled);
     }
     (void)pthread_mutex_unlock(&writer->lock);
@@ -101,7 +104,7 @@ bool msy_writer_ended(struct msy_writer *writer)
     if (!atomic_load(&writer->ended)) {
         return false;
     }
-    msy_writer_join(writer); /* The thread makes its last call, so this hardly blocks. */
+    msy_writer_join(writer); /* The thread is making its last call, so this barely blocks. */
     return true;
 }
 
@@ -123,7 +126,8 @@ void msy_writer_get_stats(struct msy_writer *writer, struct msy_replica_stats *s
 
 /* ---- The batch ---- */
 
-/* Takes waiting work from the inbox, up to the limits of one transaction, under the lock. */
+/* Moves work items from the inbox into the batch, up to the limits of one transaction. The caller
+ * must hold the lock. */
 static void writer_take(struct msy_writer *writer)
 {
     uint64_t ops = 0;
@@ -162,10 +166,10 @@ static struct msy_work *writer_work_of(struct msy_writer *writer, uint64_t id)
                : NULL;
 }
 
-/* Tells the mesh machine what follows from an effect. work: the work that the effect answers; may
- * be NULL. */
-static void writer_tell(struct msy_writer *writer, const struct msy_replica_effect *effect,
-                        const struct msy_work *work)
+/* Forwards an effect to the mesh state machine, if it concerns that machine. work is the item that
+ * caused the effect, or NULL. */
+static void writer_notify_mesh(struct msy_writer *writer, const struct msy_replica_effect *effect,
+                               const struct msy_work *work)
 {
     struct msy_mesh_event event;
     uint64_t submit_id = work != NULL ? work->submit_id : 0;
@@ -174,8 +178,8 @@ static void writer_tell(struct msy_writer *writer, const struct msy_replica_effe
     }
 }
 
-/* Performs the effects that need not wait for the store's commit: answers of MESHSYNC_ACK_QUEUED,
- * and changes of others that may be forwarded. */
+/* Performs the effects that need not wait for the store's commit: results for MESHSYNC_ACK_QUEUED,
+ * and forwarding of verified changes from peers. */
 static void writer_early(void *user, const struct msy_replica_effects *early)
 {
     struct msy_writer *writer = (struct msy_writer *)user;
@@ -183,21 +187,22 @@ static void writer_early(void *user, const struct msy_replica_effects *early)
         const struct msy_replica_effect *effect = &early->items[i];
         struct msy_work *work = writer_work_of(writer, effect->id);
         if (work != NULL && effect->type == MSY_REPLICA_VERIFIED) {
-            writer_tell(writer, effect, work);
+            writer_notify_mesh(writer, effect, work);
         } else if (work != NULL && work->ack == MESHSYNC_ACK_QUEUED) {
             msy_work_answer(work, MESHSYNC_OK, &effect->tip, effect->space, NULL);
         }
     }
-    writer_ring(writer);
+    writer_wake_callers(writer);
 }
 
 static void writer_received(struct msy_writer *writer, const struct msy_replica_effect *effect)
 {
     struct msy_work *work = writer_work_of(writer, effect->id);
-    if (work != NULL && work->answer != NULL) { /* A caller waits, not a session. */
+    if (work != NULL && work->answer != NULL) { /* The changes came from a blocked caller, not a
+                                                   peer. */
         msy_work_done(work, effect);
     } else {
-        writer_tell(writer, effect, work);
+        writer_notify_mesh(writer, effect, work);
     }
 }
 
@@ -212,7 +217,7 @@ static void writer_done(struct msy_writer *writer, const struct msy_replica_effe
         work->tip = effect->tip;
         work->event.space = effect->space;
         if (msy_waits_add(writer->node, work)) {
-            writer->works[effect->id - writer->id_first] = NULL; /* The network owns it. */
+            writer->works[effect->id - writer->id_first] = NULL; /* The wait list owns it now. */
             return;
         }
         msy_work_answer(work, MESHSYNC_E_TIMEOUT, &effect->tip, effect->space, NULL);
@@ -246,7 +251,7 @@ static void writer_perform_one(struct msy_writer *writer, const struct msy_repli
     case MSY_REPLICA_ALARM: msy_node_alarm(node, effect->space, &effect->error); return;
     case MSY_REPLICA_GUARD: msy_node_guard(node, effect); return;
     }
-    writer_tell(writer, effect, NULL);
+    writer_notify_mesh(writer, effect, NULL);
 }
 
 static void writer_add_stats(struct msy_replica_stats *sum, const struct msy_replica_stats *one)
@@ -264,19 +269,19 @@ static void writer_publish_stats(struct msy_writer *writer)
     (void)pthread_mutex_unlock(&writer->lock);
 }
 
-/* Performs the effects of a batch. All visible state is updated before any caller gets an answer,
- * so that a caller finds its own commit. */
+/* Performs the effects of a batch. All visible state is updated before any caller gets its result,
+ * so that a caller can read its own commit. */
 static void writer_perform(struct msy_writer *writer)
 {
     meshsync_node *node = writer->node;
     const struct msy_replica_effects *effects = &writer->effects;
     writer_publish_stats(writer);
-    bool news = msy_node_show(node, effects);
+    bool changed = msy_node_show(node, effects);
     for (uint32_t i = 0; i < effects->count; i++) {
         writer_perform_one(writer, &effects->items[i]);
     }
-    writer_ring(writer);
-    if (news) {
+    writer_wake_callers(writer);
+    if (changed) {
         msy_network_committed(node->network);
         msy_news_raise(&node->news, MSY_NEWS_COMMITS);
     }
@@ -303,12 +308,12 @@ static void writer_freeze(struct msy_writer *writer, meshsync_status status)
     msy_log_write(&writer->node->log, MSY_LOG_ERROR, "writer", "stopped: %s",
                   meshsync_strerror(status));
     msy_node_notice(writer->node, MESHSYNC_EVENT_ALARM, 0, NULL,
-                    "internal error: this node writes no more until it is opened again");
+                    "internal error: writes are disabled until the node is reopened");
 }
 
-/* Stops the node if any assertion of the process has failed since the node was opened: wrong memory
- * must not reach the store. */
-static void writer_look(struct msy_writer *writer)
+/* Stops all writing if any assertion in the process has failed since the node was opened, so that
+ * corrupt memory cannot reach the store. */
+static void writer_check_assertions(struct msy_writer *writer)
 {
     if (writer->frozen == MESHSYNC_OK && msy_assert_failures() != writer->assertions) {
         writer_freeze(writer, MESHSYNC_E_INTERNAL);
@@ -342,7 +347,7 @@ static void writer_drop_machine(struct msy_writer *writer)
     msy_replica_close(writer->replica);
     writer->replica = NULL;
     (void)pthread_mutex_lock(&writer->lock);
-    writer->stats.changes_pending = 0; /* They were in its memory only. */
+    writer->stats.changes_pending = 0; /* Pending and held changes existed only in memory. */
     writer->stats.changes_held = 0;
     writer->base = writer->stats;
     (void)pthread_mutex_unlock(&writer->lock);
@@ -353,9 +358,9 @@ static bool writer_is_full(meshsync_status status)
     return status == MESHSYNC_E_STORE_FULL || status == MESHSYNC_E_DISK_FULL;
 }
 
-/* Runs again the part of a failed batch that makes room. A full store accepts that, although it
+/* Reruns those events of a failed batch that free space. A full store accepts them, although it
  * refuses the rest. */
-static void writer_make_room(struct msy_writer *writer)
+static void writer_free_space(struct msy_writer *writer)
 {
     meshsync_error error;
     uint32_t count = 0;
@@ -373,10 +378,12 @@ static void writer_make_room(struct msy_writer *writer)
     }
 }
 
-/* Is something lost that sessions have brought: with the batch, or with the replica machine? */
-static bool writer_loses_intake(const struct msy_writer *writer)
+/* Returns true if the failure loses changes received from peers, either in the batch or pending in
+ * the replica state machine. */
+static bool writer_loses_received(const struct msy_writer *writer)
 {
-    /* The counts are those from before the batch. Only the thread that runs it writes them. */
+    /* The statistics date from before the batch. No lock is needed, because only the thread that
+     * runs the batch writes them. */
     bool loses = writer->stats.changes_pending > 0;
     for (uint32_t i = 0; i < writer->count; i++) {
         loses = loses || (writer->works[i] != NULL && writer->works[i]->submit_id != 0);
@@ -384,15 +391,18 @@ static bool writer_loses_intake(const struct msy_writer *writer)
     return loses;
 }
 
-/* After a failed step the replica machine is opened again from the store. Peers may have been told
- * of changes that were lost with the step. So all sessions are closed, and peers begin new ones.
- * That a full store refuses the node's own commits does not concern them. */
+/*
+ * Handles a failed step by dropping the replica state machine, which is later reopened from the
+ * store. Peers may already know of changes that were lost with the step, so all sessions are
+ * restarted. The exception is a full store that refused only local commits, which does not concern
+ * peers.
+ */
 static void writer_failed(struct msy_writer *writer, meshsync_status status, meshsync_error *error)
 {
-    const bool loses_intake = writer_loses_intake(writer);
+    const bool loses_received = writer_loses_received(writer);
     msy_node_say_full(writer->node, status, error);
     msy_log_write(&writer->node->log, MSY_LOG_WARN, "writer",
-                  "a batch of %u failed, beginning anew: %s", (unsigned)writer->count,
+                  "a batch of %u failed, restarting: %s", (unsigned)writer->count,
                   error->status == status ? error->message : meshsync_strerror(status));
     if (writer->replica != NULL) {
         writer_drop_machine(writer);
@@ -403,19 +413,19 @@ static void writer_failed(struct msy_writer *writer, meshsync_status status, mes
     writer->refused_full = writer_is_full(status) && writer->count > 0;
     if (!writer_is_full(status)) {
         msy_network_restart(writer->node->network);
-    } else if (loses_intake) {
+    } else if (loses_received) {
         atomic_store(&writer->intake_refused, status);
         msy_network_restart_full(writer->node->network);
     }
     if (writer_is_full(status)) {
-        writer_make_room(writer);
+        writer_free_space(writer);
     }
     for (uint32_t i = 0; i < writer->count; i++) {
         if (writer->works[i] != NULL) {
             msy_work_answer(writer->works[i], status, NULL, 0, error);
         }
     }
-    writer_ring(writer);
+    writer_wake_callers(writer);
 }
 
 /* ---- One batch ---- */
@@ -437,7 +447,7 @@ static void writer_run(struct msy_writer *writer)
     meshsync_error error;
     meshsync_status status = MESHSYNC_OK;
     msy_error_clear(&error);
-    writer_look(writer);
+    writer_check_assertions(writer);
     if (writer->frozen != MESHSYNC_OK) {
         status = writer->frozen; /* Only this thread writes `frozen`. */
     } else if (writer->replica == NULL) {
@@ -448,7 +458,7 @@ static void writer_run(struct msy_writer *writer)
     }
     if (status == MESHSYNC_OK) {
         writer_perform(writer);
-        writer_look(writer);
+        writer_check_assertions(writer);
     } else {
         writer_failed(writer, status, &error);
     }
@@ -457,9 +467,12 @@ static void writer_run(struct msy_writer *writer)
 
 /* ---- Callers ---- */
 
-/* True if the caller may do its commit itself: no batch runs and no work waits. Not if several
- * commits came together last time, because they will soon come again and are better gathered; and
- * not if the commit wants its answer before the batch ends. Call this under the lock. */
+/*
+ * Returns true if the caller may run its commit itself, which requires that no batch is running and
+ * the inbox is empty. Returns false if the last batch had several commits, because more will soon
+ * arrive and are better grouped. Also returns false if the commit wants its result before the batch
+ * ends. The caller must hold the lock.
+ */
 static bool writer_may_lead(const struct msy_writer *writer, const struct msy_work *work)
 {
     return writer->idle && !writer->led && !writer->turn && writer->first == NULL &&
@@ -467,8 +480,8 @@ static bool writer_may_lead(const struct msy_writer *writer, const struct msy_wo
            work->event.type == MSY_REPLICA_COMMIT && work->event.early == 0;
 }
 
-/* Lets a caller run its own commit while the writer's thread is idle. This saves two wake-ups,
- * which take as long as the commit. False: the work must go through the inbox. */
+/* Lets a caller run its own commit while the writer thread is idle. This saves two wake-ups, which
+ * take as long as the commit. Returns false if the item must go through the inbox. */
 static bool writer_lead(struct msy_writer *writer, struct msy_work *work)
 {
     struct msy_thread_guard guard;
@@ -514,7 +527,7 @@ meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work
         work->answer = NULL;
         work->release(work);
         answer->status =
-            msy_fail(&answer->error, status, "the writer: %s", meshsync_strerror(status));
+            msy_fail(&answer->error, status, "cannot write: %s", meshsync_strerror(status));
     } else {
         msy_wakeup_wait(&writer->wakeups[answer->wakeup], &answer->done);
     }
@@ -523,7 +536,8 @@ meshsync_status msy_writer_call(struct msy_writer *writer, struct msy_work *work
 
 /* ---- The thread ---- */
 
-/* Tells the machine the time, once in MSY_WRITER_TICK_MS, also while work keeps coming. */
+/* Does periodic maintenance and sends a TICK to the replica state machine. Runs every
+ * MSY_WRITER_TICK_MS, even under constant load. */
 static void writer_tick(struct msy_writer *writer)
 {
     struct msy_replica_event tick = {.type = MSY_REPLICA_TICK, .id = writer->id_first};
@@ -532,21 +546,21 @@ static void writer_tick(struct msy_writer *writer)
     uint32_t freed = 0;
     if (now_ms >= writer->sweep_at_ms) {
         writer->sweep_at_ms = now_ms + MSY_WRITER_SWEEP_MS;
-        (void)msy_store_sweep_readers(writer->node->store, &freed); /* The next tick tries again. */
+        (void)msy_store_sweep_readers(writer->node->store, &freed); /* The next sweep retries. */
     }
     if (writer->rests) {
-        (void)msy_store_rest(writer->node->store); /* The next commit reports an error. */
+        (void)msy_store_rest(writer->node->store); /* The next commit reports any error. */
     }
     writer->rests = true;
-    (void)msy_remember_save(writer->node->remember, NULL); /* Tried again if it fails. */
-    writer_look(writer);
-    /* In a full store values must go on ending: that is the way to new room. */
+    (void)msy_remember_save(writer->node->remember, NULL); /* The next tick retries on failure. */
+    writer_check_assertions(writer);
+    /* Values must keep expiring when the store is full, because that frees space. */
     if (writer->replica == NULL && writer->refused_full && writer->frozen == MESHSYNC_OK &&
         msy_store_known_timed(writer->node->store)) {
         (void)writer_open_machine(writer, NULL);
     }
     if (writer->replica == NULL || writer->frozen != MESHSYNC_OK) {
-        return; /* The machine is opened again when there is work. */
+        return; /* The state machine is reopened when there is work. */
     }
     writer->id_first += 1;
     writer->count = 0;
@@ -559,8 +573,9 @@ static void writer_tick(struct msy_writer *writer)
     }
 }
 
-/* Waits a moment for more commits, under the lock and with work waiting. Otherwise the first of
- * many commits would get a sync to disk of its own, and the others would wait for it. */
+/* Waits briefly for more commits (group commit). Otherwise the first of many commits would get a
+ * disk sync of its own, and the others would wait for it. The caller must hold the lock, and the
+ * inbox must not be empty. */
 static void writer_gather(struct msy_writer *writer)
 {
     uint32_t goal = writer->last_count / 2;
@@ -574,7 +589,8 @@ static void writer_gather(struct msy_writer *writer)
     writer->inbox_goal = 0;
 }
 
-/* Waits until no caller leads, and lets no other caller begin. Call this under the lock. */
+/* Waits until no caller leads, and keeps other callers from starting to lead. The caller must hold
+ * the lock. */
 static void writer_take_turn(struct msy_writer *writer)
 {
     writer->turn = true;
@@ -585,7 +601,8 @@ static void writer_take_turn(struct msy_writer *writer)
     writer->idle = false;
 }
 
-/* Waits for work until the tick is due; false when the thread is to end. */
+/* Waits for work or for the next tick, and takes the next batch. Returns false if the thread must
+ * stop. */
 static bool writer_wait(struct msy_writer *writer, uint64_t tick_at_ms, bool *resume)
 {
     struct timespec at = msy_clock_timespec(tick_at_ms);
@@ -599,14 +616,14 @@ static bool writer_wait(struct msy_writer *writer, uint64_t tick_at_ms, bool *re
     if (writer->first != NULL) {
         writer_gather(writer);
     }
-    bool goes_on = !writer->stopping;
-    if (goes_on) {
+    bool keep_running = !writer->stopping;
+    if (keep_running) {
         writer_take(writer);
     }
     *resume = writer->paused && writer->inbox_bytes <= MSY_INBOX_BYTES_HIGH / 2;
     writer->paused = writer->paused && !*resume;
     (void)pthread_mutex_unlock(&writer->lock);
-    return goes_on;
+    return keep_running;
 }
 
 /* Cancels all work that is still in the inbox. */
@@ -629,7 +646,7 @@ static void writer_cancel(struct msy_writer *writer)
         work->release(work);
         work = next;
     }
-    writer_ring(writer);
+    writer_wake_callers(writer);
 }
 
 static void *writer_main(void *user)
@@ -662,7 +679,7 @@ static void *writer_main(void *user)
     return NULL;
 }
 
-/* ---- Beginning and ending ---- */
+/* ---- Starting and stopping ---- */
 
 meshsync_status msy_writer_init(struct msy_writer *writer, meshsync_node *node,
                                 meshsync_error *error)
@@ -675,27 +692,27 @@ meshsync_status msy_writer_init(struct msy_writer *writer, meshsync_node *node,
     msy_replica_effects_init(&writer->effects, &node->alloc);
     if (pthread_mutex_init(&writer->lock, NULL) != 0) {
         writer->node = NULL;
-        return msy_fail(error, MESHSYNC_E_RESOURCE, "writer: no mutex");
+        return msy_fail(error, MESHSYNC_E_RESOURCE, "cannot create a lock");
     }
     meshsync_status status = msy_cond_init(&writer->filled);
     if (status != MESHSYNC_OK) {
         (void)pthread_mutex_destroy(&writer->lock);
         writer->node = NULL;
-        return msy_fail(error, status, "writer: no condition");
+        return msy_fail(error, status, "cannot create a lock");
     }
     status = msy_cond_init(&writer->room);
     if (status != MESHSYNC_OK) {
         (void)pthread_cond_destroy(&writer->filled);
         (void)pthread_mutex_destroy(&writer->lock);
         writer->node = NULL;
-        return msy_fail(error, status, "writer: no condition");
+        return msy_fail(error, status, "cannot create a lock");
     }
     writer->events = (struct msy_replica_event *)msy_new_array(&node->alloc, MSY_BATCH_COUNT_MAX,
                                                                sizeof *writer->events);
     writer->works = (struct msy_work **)msy_new_array(&node->alloc, MSY_BATCH_COUNT_MAX,
                                                       sizeof(struct msy_work *));
     if (writer->events == NULL || writer->works == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "writer: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     status = msy_helper_init(&writer->helper, error);
     return status == MESHSYNC_OK ? writer_open_machine(writer, error) : status;
