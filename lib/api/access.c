@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who may do what in a space, for the application to read. */
+/* Public functions that report the rights of a space's devices and explain where the rights come
+ * from. */
 #include <meshsync/access.h>
 
 #include <stdio.h>
@@ -13,7 +14,7 @@ enum {
                  MESHSYNC_ACTION_TAG | MESHSYNC_ACTION_INVITE
 };
 
-/* ---- Words ---- */
+/* ---- Explanations ---- */
 
 static const char *access_verb(uint64_t action)
 {
@@ -27,8 +28,8 @@ static const char *access_verb(uint64_t action)
     }
 }
 
-/* All that the rights allow: "read, write". */
-static const char *access_verbs(uint64_t rights, char *words, size_t size)
+/* Lists the actions that the rights allow, for example "read, write". */
+static const char *access_verbs(uint64_t rights, char *out, size_t size)
 {
     size_t len = 0;
     if (rights == ACCESS_ALL) {
@@ -36,56 +37,57 @@ static const char *access_verbs(uint64_t rights, char *words, size_t size)
     }
     for (uint64_t action = 1; action <= ACCESS_ALL; action *= 2) {
         if ((rights & action) != 0) {
-            len += (size_t)snprintf(words + len, size - len, "%s%s", len > 0 ? ", " : "",
+            len += (size_t)snprintf(out + len, size - len, "%s%s", len > 0 ? ", " : "",
                                     access_verb(action));
         }
     }
-    return len > 0 ? words : "do nothing";
+    return len > 0 ? out : "do nothing";
 }
 
-static void access_why(struct msy_store_txn *txn, const meshsync_space *space,
-                       const meshsync_access *access, char *words, size_t size)
+static void access_format_reason(struct msy_store_txn *txn, const meshsync_space *space,
+                                 const meshsync_access *access, char *out, size_t size)
 {
     static const uint8_t nobody[MESHSYNC_NODE_ID_BYTES];
     static const char *const reasons[] = {
         [MESHSYNC_ACCESS_STRANGER] = "it did not join",
         [MESHSYNC_ACCESS_UNINVITED] = "it joined with a ticket that has not reached this node yet",
         [MESHSYNC_ACCESS_LATE] = "its ticket had expired when it joined",
-        [MESHSYNC_ACCESS_UNPROVEN] = "its proof of the ticket is wrong",
+        [MESHSYNC_ACCESS_UNPROVEN] = "its ticket proof is invalid",
         [MESHSYNC_ACCESS_INVITED] = "it joined with a ticket, which gives all rights",
         [MESHSYNC_ACCESS_FOUNDER] = "it created the space",
         [MESHSYNC_ACCESS_RECOVERY] = "it is the recovery key",
-        [MESHSYNC_ACCESS_DECIDED] = "an administrator decided so",
+        [MESHSYNC_ACCESS_DECIDED] = "an administrator set its rights",
         [MESHSYNC_ACCESS_REMOVED] = "an administrator removed it",
-        [MESHSYNC_ACCESS_LET_IN] = "a member let it in",
+        [MESHSYNC_ACCESS_LET_IN] = "a member admitted it",
     };
     static const char *const decided[] = {
-        [MESHSYNC_ACCESS_DECIDED] = "decided so",
+        [MESHSYNC_ACCESS_DECIDED] = "set its rights",
         [MESHSYNC_ACCESS_REMOVED] = "removed it",
-        [MESHSYNC_ACCESS_LET_IN] = "let it in",
+        [MESHSYNC_ACCESS_LET_IN] = "admitted it",
     };
     char who[MSY_DEVICE_WORDS_BYTES];
     if (access->reason == MESHSYNC_ACCESS_INVITED &&
         memcmp(access->inviter, nobody, sizeof nobody) != 0) {
         (void)msy_device_words(txn, space->number, access->inviter, who);
-        (void)snprintf(words, size, "it joined with a ticket of %s%s", who,
+        (void)snprintf(out, size, "it joined with a ticket of %s%s", who,
                        access->rights == ACCESS_ALL ? ", which gives all rights" : "");
         return;
     }
-    (void)snprintf(words, size, "%s",
+    (void)snprintf(out, size, "%s",
                    access->reason == MESHSYNC_ACCESS_CLOSED
                        ? msy_invites_why_closed(txn, space, access->ticket)
                        : reasons[access->reason]);
     if (access->decided_ms != 0 && access->reason >= MESHSYNC_ACCESS_DECIDED &&
         access->reason <= MESHSYNC_ACCESS_LET_IN) {
         (void)msy_device_words(txn, space->number, access->author, who);
-        (void)snprintf(words, size, "%s %s", who, decided[access->reason]);
+        (void)snprintf(out, size, "%s %s", who, decided[access->reason]);
     }
 }
 
-/* collection NULL: everywhere; action 0: all. */
-static void access_say(struct msy_store_txn *txn, const meshsync_space *space,
-                       const char *collection, uint64_t action, meshsync_access *access)
+/* Writes the explanation into access->words. collection is NULL for the whole space, and action is
+ * 0 for all actions. */
+static void access_format(struct msy_store_txn *txn, const meshsync_space *space,
+                          const char *collection, uint64_t action, meshsync_access *access)
 {
     char device[MSY_DEVICE_WORDS_BYTES];
     char why[MSY_DEVICE_WORDS_BYTES + 96];
@@ -95,7 +97,7 @@ static void access_say(struct msy_store_txn *txn, const meshsync_space *space,
     const char *verb =
         action != 0 ? access_verb(action) : access_verbs(access->rights, verbs, sizeof verbs);
     (void)msy_device_words(txn, space->number, access->device, device);
-    access_why(txn, space, access, why, sizeof why);
+    access_format_reason(txn, space, access, why, sizeof why);
     if (collection != NULL && action != MESHSYNC_ACTION_TAG && action != MESHSYNC_ACTION_INVITE) {
         (void)snprintf(where, sizeof where, "in \"%s\" of", collection);
     }
@@ -106,7 +108,7 @@ static void access_say(struct msy_store_txn *txn, const meshsync_space *space,
     msy_text_escape(text, access->words, sizeof access->words);
 }
 
-/* ---- Facts ---- */
+/* ---- Reading a device's rights ---- */
 
 static meshsync_status access_read_ticket(meshsync_node *node, struct msy_store_txn *txn,
                                           uint32_t space, meshsync_access *access)
@@ -125,7 +127,7 @@ static meshsync_status access_read_ticket(meshsync_node *node, struct msy_store_
     return status;
 }
 
-/* Fills in all but `allowed` and `words`. */
+/* Fills in all members except `allowed` and `words`. */
 static meshsync_status access_read(meshsync_node *node, struct msy_store_txn *txn, uint32_t space,
                                    const uint8_t *device, meshsync_access *access)
 {
@@ -165,7 +167,7 @@ static meshsync_status access_read(meshsync_node *node, struct msy_store_txn *tx
     return status == MESHSYNC_OK ? access_read_ticket(node, txn, space, access) : status;
 }
 
-/* ---- Calls ---- */
+/* ---- Public functions ---- */
 
 meshsync_status meshsync_access_next(meshsync_space *space, meshsync_access *access,
                                      meshsync_error *error)
@@ -197,12 +199,12 @@ meshsync_status meshsync_access_next(meshsync_space *space, meshsync_access *acc
     }
     if (status == MESHSYNC_OK) {
         full.allowed = full.rights != 0;
-        access_say(txn, space, NULL, 0, &full);
+        access_format(txn, space, NULL, 0, &full);
     }
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the devices of \"%s\": %s", space->name,
-                        status == MESHSYNC_E_END ? "there are no more" : meshsync_strerror(status));
+        return msy_fail(error, status, "listing the devices of \"%s\": %s", space->name,
+                        status == MESHSYNC_E_END ? "end of list" : meshsync_strerror(status));
     }
     return msy_check_write_sized(access, &full, sizeof full, "access", error);
 }
@@ -213,12 +215,12 @@ static meshsync_status access_check(const meshsync_access_question *question, me
     meshsync_bytes path;
     uint64_t action = question->action;
     if ((action & ACCESS_ALL) != action || action == 0 || (action & (action - 1)) != 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "question: action %llu is no meshsync_action",
+        return msy_fail(error, MESHSYNC_E_INVALID, "question: action %llu is not a meshsync_action",
                         (unsigned long long)action);
     }
     meshsync_status status = msy_check_given(question->device, "question: device", error);
     if (status == MESHSYNC_OK && question->collection != NULL) {
-        status = msy_check_name(question->collection, "name of the collection", error);
+        status = msy_check_name(question->collection, "collection name", error);
     }
     if (status != MESHSYNC_OK || question->path == NULL) {
         return status;
@@ -262,11 +264,11 @@ meshsync_status meshsync_access_explain(meshsync_space *space,
     status = access_read(space->node, txn, space->number, asked.device, &full);
     if (status == MESHSYNC_OK) {
         full.allowed = (full.rights & asked.action) != 0;
-        access_say(txn, space, asked.collection, asked.action, &full);
+        access_format(txn, space, asked.collection, asked.action, &full);
     }
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the rights in \"%s\": %s", space->name,
+        return msy_fail(error, status, "cannot read the rights in \"%s\": %s", space->name,
                         meshsync_strerror(status));
     }
     return msy_check_write_sized(access, &full, sizeof full, "access", error);

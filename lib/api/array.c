@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Arrays and rows as values. */
+/* Public functions that pack and read typed arrays and table rows as values. */
 #include <string.h>
 
 #include <meshsync/array.h>
@@ -44,7 +44,7 @@ meshsync_status meshsync_array_pack(const meshsync_array *array, uint8_t *out,
         return status;
     }
     if (full.data.len > MESHSYNC_VALUE_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_LIMIT, "elements of %zu bytes are over the limit of %u",
+        return msy_fail(error, MESHSYNC_E_LIMIT, "array data of %zu bytes is over the limit of %u",
                         full.data.len, (unsigned)MESHSYNC_VALUE_BYTES_MAX);
     }
     uint8_t head[MESHSYNC_ARRAY_HEAD_BYTES_MAX];
@@ -55,7 +55,7 @@ meshsync_status meshsync_array_pack(const meshsync_array *array, uint8_t *out,
                         (unsigned)full.dims_count, (int)full.dtype);
     }
     if (full.data.len > 0) {
-        memmove(out + head_len, full.data.data, full.data.len); /* They may be in out. */
+        memmove(out + head_len, full.data.data, full.data.len); /* The elements may overlap out. */
     }
     memcpy(out, head, head_len);
     *value =
@@ -66,7 +66,7 @@ meshsync_status meshsync_array_pack(const meshsync_array *array, uint8_t *out,
                           value->bytes.len, (unsigned)MESHSYNC_VALUE_BYTES_MAX);
 }
 
-/* Checks the value that is to be read. */
+/* Checks that a value to be read has the expected type. */
 static meshsync_status array_check_value(const meshsync_value *value, meshsync_value_type type,
                                          const char *what, meshsync_error *error)
 {
@@ -76,8 +76,8 @@ static meshsync_status array_check_value(const meshsync_value *value, meshsync_v
     }
     return value->type == (int32_t)type
                ? msy_check_bytes(value->bytes, "value", error)
-               : msy_fail(error, MESHSYNC_E_TYPE, "the value has type %d, and is no %s",
-                          (int)value->type, what);
+               : msy_fail(error, MESHSYNC_E_TYPE, "the value has type %d, not %s", (int)value->type,
+                          what);
 }
 
 meshsync_status meshsync_array_read(const meshsync_value *value, meshsync_array *array,
@@ -93,7 +93,7 @@ meshsync_status meshsync_array_read(const meshsync_value *value, meshsync_array 
     }
     return msy_array_parse(value->bytes, &full)
                ? msy_check_write_sized(array, &full, sizeof full, "array", error)
-               : msy_fail(error, MESHSYNC_E_INVALID, "the bytes of the value are no array");
+               : msy_fail(error, MESHSYNC_E_INVALID, "the array value is malformed");
 }
 
 /* Appends the msgpack array of a row. */
@@ -108,11 +108,11 @@ static meshsync_status row_write(const meshsync_row *row, struct msy_buf *out,
         return msy_fail(error, status, "row: %s", meshsync_strerror(status));
     }
     for (size_t i = 0; i < row->columns_count; i++) {
-        meshsync_error words = {.message = ""};
-        status = msy_value_encode(&row->columns[i], out, &words);
+        meshsync_error inner = {.message = ""};
+        status = msy_value_encode(&row->columns[i], out, &inner);
         if (status != MESHSYNC_OK) {
             return msy_fail(error, status, "row: column %zu: %s", i,
-                            words.message[0] != '\0' ? words.message : meshsync_strerror(status));
+                            inner.message[0] != '\0' ? inner.message : meshsync_strerror(status));
         }
     }
     return MESHSYNC_OK;
@@ -121,19 +121,19 @@ static meshsync_status row_write(const meshsync_row *row, struct msy_buf *out,
 static meshsync_status row_pack(const meshsync_row *row, uint8_t *out, size_t *len,
                                 struct msy_buf *packed, meshsync_error *error)
 {
-    size_t room = *len;
+    size_t capacity = *len;
     meshsync_status status = row_write(row, packed, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     *len = packed->len;
-    if (packed->len > MESHSYNC_VALUE_BYTES_MAX || packed->len > room) {
-        return msy_fail(error, MESHSYNC_E_LIMIT, "a row of %zu bytes is over the limit of %zu",
-                        packed->len,
-                        room < MESHSYNC_VALUE_BYTES_MAX ? room : (size_t)MESHSYNC_VALUE_BYTES_MAX);
+    if (packed->len > MESHSYNC_VALUE_BYTES_MAX || packed->len > capacity) {
+        return msy_fail(
+            error, MESHSYNC_E_LIMIT, "a row of %zu bytes is over the limit of %zu", packed->len,
+            capacity < MESHSYNC_VALUE_BYTES_MAX ? capacity : (size_t)MESHSYNC_VALUE_BYTES_MAX);
     }
     if (msy_msgpack_check(msy_buf_bytes(packed)) != packed->len) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "row: a column is nested too deep");
+        return msy_fail(error, MESHSYNC_E_INVALID, "row: a column is nested too deeply");
     }
     memcpy(out, packed->data, packed->len);
     return MESHSYNC_OK;
@@ -164,7 +164,7 @@ meshsync_status meshsync_row_pack(const meshsync_row *row, uint8_t *out, size_t 
                                   meshsync_value *value, meshsync_error *error)
 {
     meshsync_row full = {.size = sizeof full};
-    struct msy_alloc alloc; /* There is no node whose allocator could be used. */
+    struct msy_alloc alloc; /* There is no node to supply an allocator. */
     struct msy_buf packed;
     meshsync_status status = row_check(row, out, len, value, &full, error);
     if (status != MESHSYNC_OK) {
@@ -199,19 +199,19 @@ meshsync_status meshsync_row_read(const meshsync_value *value, meshsync_row *row
     if (status != MESHSYNC_OK) {
         return status;
     }
-    size_t room = full.columns_count;
+    size_t capacity = full.columns_count;
     if (!msy_row_parse(value->bytes, &full.version, &count, &columns)) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the bytes of the value are no row");
+        return msy_fail(error, MESHSYNC_E_INVALID, "the row value is malformed");
     }
-    for (uint32_t i = 0; i < count && i < room; i++) {
+    for (uint32_t i = 0; i < count && i < capacity; i++) {
         meshsync_bytes raw;
-        (void)msy_mp_raw(&columns, &raw); /* All of them were checked. */
+        (void)msy_mp_raw(&columns, &raw); /* msy_row_parse() has validated all columns. */
         msy_value_decode(raw, &full.columns[i]);
     }
     full.columns_count = count;
     status = msy_check_write_sized(row, &full, sizeof full, "row", error);
-    return status != MESHSYNC_OK || count <= room
+    return status != MESHSYNC_OK || count <= capacity
                ? status
-               : msy_fail(error, MESHSYNC_E_LIMIT, "the row has %u columns, there is room for %zu",
-                          (unsigned)count, room);
+               : msy_fail(error, MESHSYNC_E_LIMIT, "the row has %u columns, but only %zu fit",
+                          (unsigned)count, capacity);
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Backups: checks the arguments; node/backup.c does the work. */
+/* Public functions for backup and restore. They validate their arguments and call node/backup.c. */
 #include "api/check.h"
 #include "system/thread.h"
 
 meshsync_status meshsync_node_backup(meshsync_node *node, const char *file, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_node(node, &node, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -14,7 +14,7 @@ meshsync_status meshsync_node_backup(meshsync_node *node, const char *file, mesh
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_node_may_write(node, error); /* A reader does not hold the identity. */
+    status = msy_node_may_write(node, error); /* A read-only node has not loaded the secret key. */
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -24,15 +24,15 @@ meshsync_status meshsync_node_backup(meshsync_node *node, const char *file, mesh
     }
     struct msy_thread_guard guard;
     msy_thread_guard_files(&guard);
-    status = msy_backup_write(node, file, msy_check_words(&words));
+    status = msy_backup_write(node, file, msy_check_words(&inner));
     msy_thread_unguard(&guard);
-    status = msy_check_said(status, &words, "backup", error);
+    status = msy_check_said(status, &inner, "backup", error);
     return status;
 }
 
 meshsync_status meshsync_restore(const char *file, const char *folder, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_given(file, "file", error);
     if (status == MESHSYNC_OK) {
         status = msy_check_given(folder, "folder", error);
@@ -41,9 +41,9 @@ meshsync_status meshsync_restore(const char *file, const char *folder, meshsync_
         msy_place_hold_descriptors();
         struct msy_thread_guard guard;
         msy_thread_guard_files(&guard);
-        status = msy_backup_restore(file, folder, msy_check_words(&words));
+        status = msy_backup_restore(file, folder, msy_check_words(&inner));
         msy_thread_unguard(&guard);
-        status = msy_check_said(status, &words, "restore", error);
+        status = msy_check_said(status, &inner, "restore", error);
     }
     return status;
 }
@@ -59,12 +59,12 @@ meshsync_status meshsync_known_peers(const char *folder, uint32_t *count, meshsy
 
 meshsync_status meshsync_set_aside(const char *folder, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_given(folder, "folder", error);
     if (status == MESHSYNC_OK) {
         msy_place_hold_descriptors();
-        status = msy_backup_set_aside(folder, msy_check_words(&words));
-        status = msy_check_said(status, &words, "set aside", error);
+        status = msy_backup_set_aside(folder, msy_check_words(&inner));
+        status = msy_check_said(status, &inner, "set aside", error);
     }
     return status;
 }

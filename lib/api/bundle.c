@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bundles: checks the arguments; node/bundle.c does the work. */
+/* Public functions for bundles. They validate their arguments and call node/bundle.c. */
 #include "api/check.h"
 #include "system/thread.h"
 
@@ -7,7 +7,7 @@ static meshsync_status bundle_write(meshsync_space *space, const char *file, con
                                     enum msy_bundle_content content, meshsync_bundle_info *info,
                                     meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_bundle_info full = {.size = sizeof full};
     meshsync_status status = msy_check_space(space, &space, error);
     if (status != MESHSYNC_OK) {
@@ -25,9 +25,9 @@ static meshsync_status bundle_write(meshsync_space *space, const char *file, con
     }
     struct msy_thread_guard guard;
     msy_thread_guard_files(&guard);
-    status = msy_bundle_write(space, file, base, content, &full, msy_check_words(&words));
+    status = msy_bundle_write(space, file, base, content, &full, msy_check_words(&inner));
     msy_thread_unguard(&guard);
-    status = msy_check_said(status, &words, "bundle", error);
+    status = msy_check_said(status, &inner, "bundle", error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -52,7 +52,7 @@ meshsync_status meshsync_bundle_request(meshsync_space *space, const char *file,
 static meshsync_status bundle_apply(meshsync_node *node, const char *file, bool trusted,
                                     meshsync_bundle_info *info, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_bundle_info full = {.size = sizeof full};
     meshsync_status status = msy_check_node(node, &node, error);
     if (status != MESHSYNC_OK) {
@@ -78,11 +78,12 @@ static meshsync_status bundle_apply(meshsync_node *node, const char *file, bool 
     }
     struct msy_thread_guard guard;
     msy_thread_guard_files(&guard);
-    status = msy_bundle_apply(node, file, trusted, &full, msy_check_words(&words));
+    status = msy_bundle_apply(node, file, trusted, &full, msy_check_words(&inner));
     msy_thread_unguard(&guard);
-    status = msy_check_said(status, &words, "bundle", error);
+    status = msy_check_said(status, &inner, "bundle", error);
     if (info != NULL) {
-        (void)msy_check_write_sized(info, &full, sizeof full, "info", NULL); /* Checked above. */
+        (void)msy_check_write_sized(info, &full, sizeof full, "info", NULL); /* The size was checked
+                                                                                above. */
     }
     return status;
 }

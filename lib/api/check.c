@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Validates the arguments of public functions, and logs warnings about arguments that have no
+ * effect. */
 #include "api/check.h"
 
 #include <string.h>
@@ -18,12 +20,14 @@ meshsync_status msy_check_read_sized(const void *given, void *full, size_t full_
     const uint8_t *bytes = (const uint8_t *)given;
     size_t size = check_size_of(given);
     if (size < sizeof size) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "%s: size is %zu, set it to sizeof", what, size);
+        return msy_fail(error, MESHSYNC_E_INVALID, "%s: size is %zu, set it to the struct's sizeof",
+                        what, size);
     }
     for (size_t i = full_size; i < size; i++) {
         if (bytes[i] != 0) {
             return msy_fail(error, MESHSYNC_E_UNSUPPORTED,
-                            "%s: byte %zu is set, this version knows %zu", what, i, full_size);
+                            "%s: byte %zu is set, but this release knows only %zu", what, i,
+                            full_size);
         }
     }
     size_t common = size < full_size ? size : full_size;
@@ -37,7 +41,8 @@ meshsync_status msy_check_write_sized(void *given, const void *full, size_t full
     uint8_t *bytes = (uint8_t *)given;
     size_t size = check_size_of(given);
     if (size < sizeof size) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "%s: size is %zu, set it to sizeof", what, size);
+        return msy_fail(error, MESHSYNC_E_INVALID, "%s: size is %zu, set it to the struct's sizeof",
+                        what, size);
     }
     size_t common = size < full_size ? size : full_size;
     memcpy(bytes + sizeof size, (const uint8_t *)full + sizeof size, common - sizeof size);
@@ -50,15 +55,16 @@ meshsync_status msy_check_write_sized(void *given, const void *full, size_t full
 meshsync_status msy_check_result(const void *given, const char *what, meshsync_error *error)
 {
     size_t size = given == NULL ? sizeof size : check_size_of(given);
-    return size >= sizeof size ? MESHSYNC_OK
-                               : msy_fail(error, MESHSYNC_E_INVALID,
-                                          "%s: size is %zu, set it to sizeof", what, size);
+    return size >= sizeof size
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "%s: size is %zu, set it to the struct's sizeof", what, size);
 }
 
 void msy_check_warn(meshsync_node *node, enum msy_warning warning)
 {
     static const char *const texts[] = {
-        [MSY_WARN_READ_ONLY] = "options for writing and for the network have no effect with "
+        [MSY_WARN_READ_ONLY] = "write and network options have no effect with "
                                "MESHSYNC_MODE_READ",
         [MSY_WARN_BURST] = "send_burst_bytes has no effect without send_bytes_per_s or "
                            "send_peer_bytes_per_s",
@@ -96,7 +102,7 @@ meshsync_status msy_check_name(const char *name, const char *what, meshsync_erro
         return msy_fail(error, MESHSYNC_E_INVALID, "%s is empty", what);
     }
     if (len > MESHSYNC_NAME_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "%s has over %d bytes", what,
+        return msy_fail(error, MESHSYNC_E_INVALID, "%s exceeds %d bytes", what,
                         MESHSYNC_NAME_BYTES_MAX);
     }
     if (!msy_utf8_valid((meshsync_bytes){(const uint8_t *)name, len})) {
@@ -148,10 +154,10 @@ meshsync_status msy_check_path(const meshsync_path *path, uint8_t *encoded, mesh
         return status;
     }
     if (path->parts_count == 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "path: it has no parts");
+        return msy_fail(error, MESHSYNC_E_INVALID, "the path has no parts");
     }
     if (path->parts_count > MESHSYNC_PATH_PARTS_MAX) {
-        return msy_fail(error, MESHSYNC_E_LIMIT, "path: it has %zu parts, at most are %d",
+        return msy_fail(error, MESHSYNC_E_LIMIT, "the path has %zu parts, the limit is %d",
                         path->parts_count, MESHSYNC_PATH_PARTS_MAX);
     }
     status = msy_check_given(path->parts, "path: parts", error);
@@ -165,7 +171,7 @@ meshsync_status msy_check_path(const meshsync_path *path, uint8_t *encoded, mesh
         }
         if (!msy_path_append(encoded, &len, MESHSYNC_PATH_BYTES_MAX, path->parts[i])) {
             return msy_fail(error, MESHSYNC_E_LIMIT,
-                            "path: part %zu of %zu bytes takes it over %d encoded bytes", i,
+                            "path: part %zu (%zu bytes) makes it exceed %d encoded bytes", i,
                             path->parts[i].len, MESHSYNC_PATH_BYTES_MAX);
         }
     }
@@ -179,19 +185,19 @@ meshsync_status msy_check_token(const meshsync_token *token, struct msy_tip *tip
     *count = 0;
     return token == NULL || token->len == 0 || msy_token_read(token, tips, count) == MESHSYNC_OK
                ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_INVALID, "token: it is malformed");
+               : msy_fail(error, MESHSYNC_E_INVALID, "the token is malformed");
 }
 
-meshsync_status msy_check_failed(meshsync_status status, const meshsync_error *words,
+meshsync_status msy_check_failed(meshsync_status status, const meshsync_error *inner,
                                  const char *what, meshsync_error *error)
 {
     if (error == NULL) {
         return status;
     }
-    if (words->status != status) {
+    if (inner->status != status) {
         return msy_fail(error, status, "%s: %s", what, meshsync_strerror(status));
     }
-    *error = *words;
+    *error = *inner;
     return status;
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Forgetting changes of which nothing lives any more, and giving their room back. */
+/* Public functions that compact a space's history and shrink the store file. */
 #include <meshsync/compact.h>
 
 #include <string.h>
@@ -30,7 +30,7 @@ meshsync_status meshsync_space_compact(meshsync_space *space,
 {
     meshsync_compact_options full = {.size = sizeof full};
     meshsync_compact_report done = {.size = sizeof done};
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
         status = compact_check(options, &full, error);
@@ -44,8 +44,8 @@ meshsync_status meshsync_space_compact(meshsync_space *space,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_compact_space(space, &full, &done, msy_check_words(&words));
-    status = msy_check_said(status, &words, "compacting the space", error);
+    status = msy_compact_space(space, &full, &done, msy_check_words(&inner));
+    status = msy_check_said(status, &inner, "compacting the space", error);
     if (full.dry_run == 0) {
         msy_news_leave(&space->node->news);
     }
@@ -58,8 +58,8 @@ meshsync_status meshsync_shrink(const char *folder, uint64_t *freed_bytes, meshs
 {
     struct msy_thread_guard guard;
     struct msy_alloc alloc;
-    meshsync_error words;
-    uint64_t unwanted = 0;
+    meshsync_error inner;
+    uint64_t ignored = 0;
     meshsync_status status = msy_check_given(folder, "folder", error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -67,8 +67,8 @@ meshsync_status meshsync_shrink(const char *folder, uint64_t *freed_bytes, meshs
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_place_hold_descriptors();
     msy_thread_guard_files(&guard);
-    status = msy_store_shrink(&alloc, folder, freed_bytes != NULL ? freed_bytes : &unwanted,
-                              msy_check_words(&words));
+    status = msy_store_shrink(&alloc, folder, freed_bytes != NULL ? freed_bytes : &ignored,
+                              msy_check_words(&inner));
     msy_thread_unguard(&guard);
-    return msy_check_said(status, &words, "shrink", error);
+    return msy_check_said(status, &inner, "shrink", error);
 }

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Spaces with administrators: checks the arguments; node/decide.c and node/invites.c do the
- * work. */
+/* Public functions that change access: creating and upgrading version 2 spaces, grants, revocations
+ * and invitations. They validate their arguments and call node/decide.c and node/invites.c. */
 #include <meshsync/access.h>
 
 #include <string.h>
 
 #include "api/check.h"
 
-_Static_assert(MESHSYNC_LEVEL_MAX == MSY_FOLD_LEVELS - 1, "all levels but that of others");
+_Static_assert(MESHSYNC_LEVEL_MAX == MSY_FOLD_LEVELS - 1,
+               "all levels except the one for non-administrators");
 
-/* What each call begins with that writes. */
+/* Begins a blocking write call on a space. Replaces the handle in *space with the object. */
 static meshsync_status decide_enter(meshsync_space **space, meshsync_error *error)
 {
     meshsync_status status = msy_check_space(*space, space, error);
@@ -17,9 +18,9 @@ static meshsync_status decide_enter(meshsync_space **space, meshsync_error *erro
 }
 
 static meshsync_status decide_leave(meshsync_node *node, meshsync_status status,
-                                    const meshsync_error *words, meshsync_error *error)
+                                    const meshsync_error *inner, meshsync_error *error)
 {
-    status = msy_check_said(status, words, "the decision", error);
+    status = msy_check_said(status, inner, "changing access", error);
     msy_news_leave(&node->news);
     return status;
 }
@@ -30,7 +31,7 @@ meshsync_status meshsync_space_create_with(meshsync_node *node, const char *name
                                            const meshsync_space_plan *plan, char *key,
                                            meshsync_space **space, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_space_plan full = {.size = sizeof full};
     meshsync_space *made = NULL;
     meshsync_status status = msy_check_given(space, "space", error);
@@ -43,7 +44,7 @@ meshsync_status meshsync_space_create_with(meshsync_node *node, const char *name
     }
     status = msy_check_node(node, &node, error);
     if (status == MESHSYNC_OK) {
-        status = msy_check_name(name, "name of the space", error);
+        status = msy_check_name(name, "space name", error);
     }
     if (status == MESHSYNC_OK && plan != NULL) {
         status = msy_check_read_sized(plan, &full, sizeof full, "plan", error);
@@ -64,17 +65,17 @@ meshsync_status meshsync_space_create_with(meshsync_node *node, const char *name
     if (full.compactable != 0 && full.version != 2) {
         msy_check_warn(node, MSY_WARN_COMPACTABLE);
     }
-    status = msy_admin_create(node, name, &full, key, &made, msy_check_words(&words));
+    status = msy_admin_create(node, name, &full, key, &made, msy_check_words(&inner));
     *space = made != NULL ? (meshsync_space *)made->handle : NULL;
-    return decide_leave(node, status, &words, error);
+    return decide_leave(node, status, &inner, error);
 }
 
 meshsync_status meshsync_space_upgrade(meshsync_space *space, meshsync_upgrade when,
                                        meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_space *own = NULL;
-    meshsync_status status = msy_check_space(space, &own, error); /* The handle comes first. */
+    meshsync_status status = msy_check_space(space, &own, error); /* Report a bad handle first. */
     if (status == MESHSYNC_OK && when != MESHSYNC_UPGRADE_IF_READY &&
         when != MESHSYNC_UPGRADE_ANYWAY) {
         status = msy_fail(error, MESHSYNC_E_INVALID, "when: %d is neither IF_READY nor ANYWAY",
@@ -86,25 +87,25 @@ meshsync_status meshsync_space_upgrade(meshsync_space *space, meshsync_upgrade w
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_upgrade_space(space, when == MESHSYNC_UPGRADE_ANYWAY, msy_check_words(&words));
-    return decide_leave(space->node, status, &words, error);
+    status = msy_upgrade_space(space, when == MESHSYNC_UPGRADE_ANYWAY, msy_check_words(&inner));
+    return decide_leave(space->node, status, &inner, error);
 }
 
-/* ---- Names of devices ---- */
+/* ---- Device names ---- */
 
 meshsync_status meshsync_access_set_name(meshsync_space *space, const char *name,
                                          meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_space *own = NULL;
-    meshsync_status status = msy_check_space(space, &own, error); /* The handle comes first. */
+    meshsync_status status = msy_check_space(space, &own, error); /* Report a bad handle first. */
     if (status == MESHSYNC_OK) {
         status = msy_check_given(name, "name", error);
     }
     if (status == MESHSYNC_OK && !msy_device_name_good(msy_key_name(name))) {
         status =
             msy_fail(error, MESHSYNC_E_INVALID,
-                     "a device's name has at most %d bytes of UTF-8, and no control characters",
+                     "a device name must be at most %d bytes of UTF-8 without control characters",
                      MESHSYNC_NAME_BYTES_MAX);
     }
     if (status == MESHSYNC_OK) {
@@ -113,28 +114,28 @@ meshsync_status meshsync_access_set_name(meshsync_space *space, const char *name
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_admin_name(space, name, msy_check_words(&words));
-    return decide_leave(space->node, status, &words, error);
+    status = msy_admin_name(space, name, msy_check_words(&inner));
+    return decide_leave(space->node, status, &inner, error);
 }
 
-/* ---- Decisions about devices ---- */
+/* ---- Access decisions ---- */
 
 static meshsync_status decide_check_rights(uint64_t rights, const char *what, meshsync_error *error)
 {
     return (rights & MESHSYNC_ACTION_READ) != 0 && (rights & MSY_ACTIONS_ALL) == rights
                ? MESHSYNC_OK
                : msy_fail(error, MESHSYNC_E_INVALID,
-                          "%s: %llu is no sum of rights with the right to read", what,
+                          "%s: %llu is not a set of rights that includes read", what,
                           (unsigned long long)rights);
 }
 
 meshsync_status meshsync_access_grant(meshsync_space *space, const meshsync_grant *grant,
                                       meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_grant full = {.size = sizeof full};
     meshsync_space *own = NULL;
-    meshsync_status status = msy_check_space(space, &own, error); /* The handle comes first. */
+    meshsync_status status = msy_check_space(space, &own, error); /* Report a bad handle first. */
     if (status == MESHSYNC_OK) {
         status = msy_check_given(grant, "grant", error);
     }
@@ -158,14 +159,14 @@ meshsync_status meshsync_access_grant(meshsync_space *space, const meshsync_gran
         return status;
     }
     status = msy_decide_grant(space, full.device, (uint32_t)full.rights, (uint32_t)full.level,
-                              msy_check_words(&words));
-    return decide_leave(space->node, status, &words, error);
+                              msy_check_words(&inner));
+    return decide_leave(space->node, status, &inner, error);
 }
 
 meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *device,
                                        meshsync_revoke what, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_given(device, "device", error);
     if (status == MESHSYNC_OK && what != MESHSYNC_REVOKE_DEVICE &&
         what != MESHSYNC_REVOKE_INVITED) {
@@ -179,14 +180,14 @@ meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *dev
         return status;
     }
     status =
-        msy_decide_revoke(space, device, what == MESHSYNC_REVOKE_INVITED, msy_check_words(&words));
-    return decide_leave(space->node, status, &words, error);
+        msy_decide_revoke(space, device, what == MESHSYNC_REVOKE_INVITED, msy_check_words(&inner));
+    return decide_leave(space->node, status, &inner, error);
 }
 
 meshsync_status meshsync_access_replace(meshsync_space *space, const uint8_t *old_device,
                                         const uint8_t *new_device, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_given(old_device, "old_device", error);
     if (status == MESHSYNC_OK) {
         status = msy_check_given(new_device, "new_device", error);
@@ -197,14 +198,14 @@ meshsync_status meshsync_access_replace(meshsync_space *space, const uint8_t *ol
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_decide_replace(space, old_device, new_device, msy_check_words(&words));
-    return decide_leave(space->node, status, &words, error);
+    status = msy_decide_replace(space, old_device, new_device, msy_check_words(&inner));
+    return decide_leave(space->node, status, &inner, error);
 }
 
 meshsync_status meshsync_access_recover(meshsync_space *space, const char *key,
                                         const uint8_t *instead, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_given(key, "key", error);
     if (status == MESHSYNC_OK) {
         status = decide_enter(&space, error);
@@ -212,14 +213,14 @@ meshsync_status meshsync_access_recover(meshsync_space *space, const char *key,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_decide_recover(space, key, instead, msy_check_words(&words));
-    return decide_leave(space->node, status, &words, error);
+    status = msy_decide_recover(space, key, instead, msy_check_words(&inner));
+    return decide_leave(space->node, status, &inner, error);
 }
 
 meshsync_status meshsync_access_invited(meshsync_space *space, const uint8_t *device,
                                         meshsync_access *access, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_access full = {.size = sizeof full};
     meshsync_space *own = NULL;
     meshsync_status status = msy_check_space(space, &own, error);
@@ -235,9 +236,9 @@ meshsync_status meshsync_access_invited(meshsync_space *space, const uint8_t *de
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_decide_invited(own, device, full.device, msy_check_words(&words));
+    status = msy_decide_invited(own, device, full.device, msy_check_words(&inner));
     if (status != MESHSYNC_OK) {
-        return msy_check_said(status, &words, "the devices", error);
+        return msy_check_said(status, &inner, "the devices", error);
     }
     uint8_t found[MESHSYNC_NODE_ID_BYTES];
     memcpy(found, full.device, sizeof found);
@@ -246,7 +247,7 @@ meshsync_status meshsync_access_invited(meshsync_space *space, const uint8_t *de
     return meshsync_access_explain(space, &question, access, error);
 }
 
-/* Goes on to an older decision about the same device, or to the next device. */
+/* Advances to the next older decision about the same device, or else to the next device. */
 static meshsync_status decide_next(struct msy_store_txn *txn, uint32_t space,
                                    meshsync_decision *decision, struct msy_ruling_past *past)
 {
@@ -286,8 +287,8 @@ meshsync_status meshsync_decision_next(meshsync_space *space, meshsync_decision 
     status = decide_next(txn, space->number, &full, &past);
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the decisions in \"%s\": %s", space->name,
-                        status == MESHSYNC_E_END ? "there are no more" : meshsync_strerror(status));
+        return msy_fail(error, status, "listing the decisions in \"%s\": %s", space->name,
+                        status == MESHSYNC_E_END ? "end of list" : meshsync_strerror(status));
     }
     memcpy(full.author, past.author, sizeof full.author);
     full.place = past.lsn;
@@ -302,7 +303,7 @@ meshsync_status meshsync_decision_next(meshsync_space *space, meshsync_decision 
 meshsync_status meshsync_invite_create(meshsync_space *space, const meshsync_invite *wish,
                                        char *text, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_invite full = {.size = sizeof full};
     meshsync_status status = msy_check_given(wish, "wish", error);
     if (status == MESHSYNC_OK) {
@@ -328,18 +329,18 @@ meshsync_status meshsync_invite_create(meshsync_space *space, const meshsync_inv
     if (full.expires_ms != 0 && full.expires_ms < msy_node_unix_ms(space->node)) {
         msy_check_warn(space->node, MSY_WARN_EXPIRED_TICKET);
     }
-    const struct msy_invite_wish wished = {.expires_ms = full.expires_ms,
-                                           .uses = full.uses,
-                                           .actions = (uint32_t)full.rights,
-                                           .own = full.own == 1};
-    status = msy_invites_make(space, &wished, text, msy_check_words(&words));
-    return decide_leave(space->node, status, &words, error);
+    const struct msy_invite_wish spec = {.expires_ms = full.expires_ms,
+                                         .uses = full.uses,
+                                         .actions = (uint32_t)full.rights,
+                                         .own = full.own == 1};
+    status = msy_invites_make(space, &spec, text, msy_check_words(&inner));
+    return decide_leave(space->node, status, &inner, error);
 }
 
 meshsync_status meshsync_invite_next(meshsync_space *space, meshsync_invite *invite,
                                      meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_invite full = {.size = sizeof full};
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
@@ -351,8 +352,8 @@ meshsync_status meshsync_invite_next(meshsync_space *space, meshsync_invite *inv
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_invites_next(space, &full, msy_check_words(&words));
-    status = msy_check_said(status, &words, "the invitations", error);
+    status = msy_invites_next(space, &full, msy_check_words(&inner));
+    status = msy_check_said(status, &inner, "the invitations", error);
     return status == MESHSYNC_OK
                ? msy_check_write_sized(invite, &full, sizeof full, "invite", error)
                : status;
@@ -361,7 +362,7 @@ meshsync_status meshsync_invite_next(meshsync_space *space, meshsync_invite *inv
 meshsync_status meshsync_invite_withdraw(meshsync_space *space, const uint8_t *id,
                                          meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_given(id, "id", error);
     if (status == MESHSYNC_OK) {
         status = decide_enter(&space, error);
@@ -369,6 +370,6 @@ meshsync_status meshsync_invite_withdraw(meshsync_space *space, const uint8_t *i
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_invites_withdraw(space, id, msy_check_words(&words));
-    return decide_leave(space->node, status, &words, error);
+    status = msy_invites_withdraw(space, id, msy_check_words(&inner));
+    return decide_leave(space->node, status, &inner, error);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What changed between two versions. */
+/* Public functions that list the differences between two versions of a space. */
 #include <meshsync/diff.h>
 
 #include <string.h>
@@ -9,17 +9,17 @@
 
 struct meshsync_diff {
     struct msy_owned owned; /* Must be the first member. */
-    void *handle;           /* The handle that the application has. */
+    void *handle;           /* The application's handle. */
     meshsync_space *space;
     struct msy_exclusive exclusive;
-    struct msy_store_txn *txn; /* NULL between two transactions. */
+    struct msy_store_txn *txn; /* The pinned read transaction, or NULL. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t prefix[MESHSYNC_PATH_BYTES_MAX];
     struct msy_cut before, after; /* Owned. */
     struct msy_diff diff;
 };
 
-/* Lets go of the store; the next call goes on from there. */
+/* Releases the read transaction. The next call resumes at the same position. */
 static void diff_unpin(meshsync_diff *diff)
 {
     if (diff->txn != NULL) {
@@ -35,7 +35,7 @@ static meshsync_status diff_pin(meshsync_diff *diff, meshsync_error *error)
     meshsync_node *node = diff->space->node;
     const uint64_t now_ms = msy_node_mono_ms(node);
     if (diff->txn != NULL && now_ms - diff->owned.pinned_ms > node->options.snapshot_ms_max) {
-        diff_unpin(diff); /* The store would have to keep old pages for as long as this takes. */
+        diff_unpin(diff); /* A long diff would otherwise keep old store pages pinned. */
     }
     if (diff->txn != NULL) {
         return MESHSYNC_OK;
@@ -70,9 +70,9 @@ static void diff_release(struct msy_owned *owned)
 
 /* ---- Opening ---- */
 
-/* The changes that a version includes; NULL: all of now. */
-static meshsync_status diff_place(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                                  const char *version, struct msy_cut *cut, meshsync_error *error)
+/* Resolves a version to the cut of changes that it includes. NULL selects the current version. */
+static meshsync_status diff_resolve(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                    const char *version, struct msy_cut *cut, meshsync_error *error)
 {
     uint64_t last = 0;
     if (version != NULL) {
@@ -124,10 +124,10 @@ static meshsync_status diff_start(meshsync_diff *diff, const char *before, const
     }
     status = diff_collection(txn, space->number, of.collection, &collection, error);
     if (status == MESHSYNC_OK) {
-        status = diff_place(txn, space->number, collection, before, &diff->before, error);
+        status = diff_resolve(txn, space->number, collection, before, &diff->before, error);
     }
     if (status == MESHSYNC_OK) {
-        status = diff_place(txn, space->number, collection, after, &diff->after, error);
+        status = diff_resolve(txn, space->number, collection, after, &diff->after, error);
     }
     msy_node_end_read(txn);
     msy_diff_init(&diff->diff, &space->node->alloc, &of);
@@ -146,7 +146,7 @@ static meshsync_status diff_options(const meshsync_diff_options *given, meshsync
         return status;
     }
     if (full->collection != NULL) {
-        status = msy_check_name(full->collection, "name of the collection", error);
+        status = msy_check_name(full->collection, "collection name", error);
     }
     return status == MESHSYNC_OK ? msy_check_bytes(full->prefix, "diff options: prefix", error)
                                  : status;
@@ -157,7 +157,7 @@ meshsync_status meshsync_diff_open(meshsync_space *space, const char *before, co
                                    meshsync_error *error)
 {
     meshsync_diff_options full;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_given(diff, "diff", error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -172,7 +172,7 @@ meshsync_status meshsync_diff_open(meshsync_space *space, const char *before, co
     }
     meshsync_diff *made = (meshsync_diff *)msy_new(&space->node->alloc, sizeof *made);
     if (made == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "diff: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     made->space = space;
     msy_cut_init(&made->before, &space->node->alloc);
@@ -180,12 +180,12 @@ meshsync_status meshsync_diff_open(meshsync_space *space, const char *before, co
     made->owned.release = diff_release;
     made->handle = msy_handle_new(MSY_HANDLE_DIFF, made);
     status = made->handle != NULL
-                 ? diff_start(made, before, after, &full, msy_check_words(&words))
-                 : msy_fail(msy_check_words(&words), MESHSYNC_E_NO_MEMORY, "diff: no memory");
+                 ? diff_start(made, before, after, &full, msy_check_words(&inner))
+                 : msy_fail(msy_check_words(&inner), MESHSYNC_E_NO_MEMORY, "out of memory");
     if (status != MESHSYNC_OK) {
         msy_handle_end(made->handle, false);
         diff_free(made);
-        return msy_check_said(status, &words, "opening the diff", error);
+        return msy_check_said(status, &inner, "opening the diff", error);
     }
     msy_node_own(space->node, &made->owned);
     *diff = (meshsync_diff *)made->handle;
@@ -198,17 +198,17 @@ static meshsync_status diff_step(meshsync_diff *diff, meshsync_difference *diffe
                                  meshsync_error *error)
 {
     meshsync_difference full;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = diff_pin(diff, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_diff_next(&diff->diff, &full, msy_check_words(&words));
+    status = msy_diff_next(&diff->diff, &full, msy_check_words(&inner));
     if (status == MESHSYNC_OK) {
         return msy_check_write_sized(difference, &full, sizeof full, "difference", error);
     }
-    diff_unpin(diff); /* At the end, or so that a record that was repaired is read anew. */
-    return msy_check_said(status, &words, "diff", error);
+    diff_unpin(diff); /* Unpin at the end and on errors, so that a retry sees a repaired record. */
+    return msy_check_said(status, &inner, "diff", error);
 }
 
 meshsync_status meshsync_diff_next(meshsync_diff *diff, meshsync_difference *difference,

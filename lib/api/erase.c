@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Erasing values for good: checks the arguments; node/erasure.c does the work. */
+/* The public function that erases values permanently. It validates its arguments and calls
+ * node/erasure.c. */
 #include <meshsync/erase.h>
 
 #include "api/check.h"
@@ -8,12 +9,13 @@ _Static_assert(sizeof(meshsync_erase_report) == offsetof(meshsync_erase_report, 
                                                     sizeof(((meshsync_erase_report *)0)->reserved),
                "no padding at the end");
 
-/* Appends all paths to keys, each after its be16 length, so that a bad one erases nothing. */
+/* Validates all paths and appends each to keys, preceded by its be16 length. This happens up front,
+ * so that nothing is erased if any path is invalid. */
 static meshsync_status erase_paths(meshsync_space *space, const meshsync_erasure *erasure,
                                    struct msy_buf *keys, meshsync_error *error)
 {
     int32_t type = 0;
-    meshsync_status status = msy_check_name(erasure->collection, "name of the collection", error);
+    meshsync_status status = msy_check_name(erasure->collection, "collection name", error);
     if (status == MESHSYNC_OK && erasure->paths_count > 0) {
         status = msy_check_given(erasure->paths, "paths", error);
     }
@@ -26,7 +28,7 @@ static meshsync_status erase_paths(meshsync_space *space, const meshsync_erasure
         status = msy_check_path(&erasure->paths[i], encoded, &path, error);
         if (status == MESHSYNC_OK && type != MESHSYNC_MAP && erasure->paths[i].parts_count > 1) {
             status = msy_fail(error, MESHSYNC_E_TYPE,
-                              "\"%s\" is a register: its paths have one part, this has %zu",
+                              "\"%s\" is a register: paths must have one part, not %zu",
                               erasure->collection, erasure->paths[i].parts_count);
         }
         if (status == MESHSYNC_OK) {
@@ -63,7 +65,7 @@ meshsync_status meshsync_erase(meshsync_space *space, const meshsync_erasure *er
                                meshsync_erase_report *report, meshsync_error *error)
 {
     meshsync_erase_report done = {.size = sizeof done};
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
         status = msy_check_result(report, "report", error);
@@ -74,8 +76,8 @@ meshsync_status meshsync_erase(meshsync_space *space, const meshsync_erasure *er
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = erase_run(space, erasure, &done, msy_check_words(&words));
-    status = msy_check_said(status, &words, "erasing", error);
+    status = erase_run(space, erasure, &done, msy_check_words(&inner));
+    status = msy_check_said(status, &inner, "erasing", error);
     msy_news_leave(&space->node->news);
     return status == MESHSYNC_OK && report != NULL
                ? msy_check_write_sized(report, &done, sizeof done, "report", error)

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Columns of collections. */
+/* Public functions that set and list the columns of a collection. */
 #include <string.h>
 
 #include <meshsync/space.h>
 
 #include "api/check.h"
 
-/* Copies a column, and checks its texts. */
+/* Copies a column and validates its name and type. */
 static meshsync_status field_read(const uint8_t *given, size_t index, meshsync_field *field,
                                   meshsync_error *error)
 {
@@ -20,22 +20,22 @@ static meshsync_status field_read(const uint8_t *given, size_t index, meshsync_f
     if (len == 0 || len == sizeof field->name || type_len == sizeof field->type ||
         !msy_utf8_valid(msy_bytes(field->name, len)) ||
         !msy_utf8_valid(msy_bytes(field->type, type_len))) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "column %zu: name and type are UTF-8 with a zero at the end, and the name "
-                        "is not empty",
-                        index);
+        return msy_fail(
+            error, MESHSYNC_E_INVALID,
+            "column %zu: name and type must be zero-terminated UTF-8, and the name not empty",
+            index);
     }
     return MESHSYNC_OK;
 }
 
-/* Copies all columns. */
+/* Copies and validates all columns, and rejects duplicate names. */
 static meshsync_status fields_read(const meshsync_field *given, size_t count,
                                    meshsync_field *fields, meshsync_error *error)
 {
     size_t stride = 0;
     memcpy(&stride, given, sizeof stride);
     for (size_t i = 0; i < count; i++) {
-        /* A program that was built with another version has larger or smaller ones. */
+        /* Step by the caller's struct size, which depends on the release it was built with. */
         meshsync_status status =
             field_read((const uint8_t *)given + i * stride, i, &fields[i], error);
         if (status != MESHSYNC_OK) {
@@ -55,15 +55,15 @@ static meshsync_status fields_set(meshsync_space *space, const char *collection,
                                   const meshsync_field *given, size_t count, meshsync_error *error)
 {
     struct msy_alloc *alloc = &space->node->alloc;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_field *fields = (meshsync_field *)msy_new_array(alloc, count, sizeof *fields);
     if (fields == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "columns: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     meshsync_status status = fields_read(given, count, fields, error);
     if (status == MESHSYNC_OK) {
-        status = msy_fields_set(space, collection, fields, count, msy_check_words(&words));
-        status = msy_check_said(status, &words, "setting the columns", error);
+        status = msy_fields_set(space, collection, fields, count, msy_check_words(&inner));
+        status = msy_check_said(status, &inner, "setting the columns", error);
     }
     msy_free(alloc, fields, count * sizeof *fields);
     return status;
@@ -75,7 +75,7 @@ meshsync_status meshsync_collection_set_fields(meshsync_space *space, const char
 {
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
-        status = msy_check_name(collection, "name of the collection", error);
+        status = msy_check_name(collection, "collection name", error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_given(fields, "fields", error);
@@ -85,7 +85,7 @@ meshsync_status meshsync_collection_set_fields(meshsync_space *space, const char
     }
     if (fields_count == 0 || fields_count > MESHSYNC_FIELDS_MAX) {
         return msy_fail(error, fields_count == 0 ? MESHSYNC_E_INVALID : MESHSYNC_E_LIMIT,
-                        "a collection has 1 to %d columns, not %zu", MESHSYNC_FIELDS_MAX,
+                        "a collection must have 1 to %d columns, not %zu", MESHSYNC_FIELDS_MAX,
                         fields_count);
     }
     status = msy_check_enter(space->node, error);
@@ -103,7 +103,7 @@ meshsync_status meshsync_collection_field_at(meshsync_space *space, const char *
     meshsync_field full;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
-        status = msy_check_name(collection, "name of the collection", error);
+        status = msy_check_name(collection, "collection name", error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_given(field, "field", error);

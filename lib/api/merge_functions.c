@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Merge functions of the application: registers them, and tests whether they are pure views. */
+/* Public functions that register the application's merge functions and test that they are pure. */
 #include <meshsync/merge.h>
 
 #include <string.h>
@@ -22,7 +22,7 @@ meshsync_status meshsync_merge_register(meshsync_node *node, const char *name, u
 {
     meshsync_status status = msy_check_node(node, &node, error);
     if (status == MESHSYNC_OK) {
-        status = msy_check_name(name, "name of the merge function", error);
+        status = msy_check_name(name, "merge function name", error);
     }
     if (status == MESHSYNC_OK && function == NULL) {
         status = msy_fail(error, MESHSYNC_E_INVALID, "function is NULL");
@@ -50,7 +50,7 @@ struct merge_trial {
     meshsync_merge_fn function;
     void *user;
     struct merge_siblings given;
-    struct merge_siblings shown; /* Copy for the function, to see whether it writes to it. */
+    struct merge_siblings shown; /* Copy passed to the function, to detect writes to it. */
     struct merge_result first;
     struct merge_result second;
     uint8_t scratch[MERGE_GUARD_BYTES + MERGE_SCRATCH_BYTES + MERGE_GUARD_BYTES];
@@ -80,7 +80,7 @@ static void merge_value(struct msy_prng *prng, meshsync_value *value, uint8_t *t
     }
 }
 
-/* Generates siblings like those of a read: ascending, from several actors. */
+/* Generates random siblings as a read would pass them: in timestamp order, from several actors. */
 static void merge_generate(struct msy_prng *prng, struct merge_siblings *siblings)
 {
     uint64_t hlc = (uint64_t)1700000000000 << 16;
@@ -144,8 +144,8 @@ static bool merge_untouched(const uint8_t *bytes, size_t len)
     return true;
 }
 
-static bool merge_shown_as_given(const struct merge_trial *trial,
-                                 const struct merge_siblings *given)
+static bool merge_input_unchanged(const struct merge_trial *trial,
+                                  const struct merge_siblings *given)
 {
     bool same = trial->shown.count == given->count;
     for (uint32_t i = 0; i < given->count && same; i++) {
@@ -158,7 +158,7 @@ static bool merge_shown_as_given(const struct merge_trial *trial,
     return same;
 }
 
-/* Calls the merge function. Returns NULL, or words for a rule that the function broke. */
+/* Calls the merge function. Returns a description of a rule that the function broke, or NULL. */
 static const char *merge_call(struct merge_trial *trial, const struct merge_siblings *siblings,
                               struct merge_result *result)
 {
@@ -173,16 +173,16 @@ static const char *merge_call(struct merge_trial *trial, const struct merge_sibl
         !merge_untouched(scratch + MERGE_SCRATCH_BYTES, MERGE_GUARD_BYTES)) {
         return "it wrote outside of scratch";
     }
-    if (!merge_shown_as_given(trial, siblings)) {
+    if (!merge_input_unchanged(trial, siblings)) {
         return "it wrote into the siblings";
     }
     if (result->returned != 0) {
-        return NULL; /* A read shows the last writer's value then. */
+        return NULL; /* The function declined, so a read would show the last writer's value. */
     }
     result->value = out.value;
     if (out.value.bytes.len > sizeof result->bytes ||
         (out.value.bytes.len > 0 && out.value.bytes.data == NULL)) {
-        return "it returned bytes that are nowhere";
+        return "it returned invalid bytes";
     }
     if (out.value.bytes.len > 0) {
         memcpy(result->bytes, out.value.bytes.data, out.value.bytes.len);
@@ -216,7 +216,7 @@ static const char *merge_without_losers(struct merge_trial *trial)
         merge_copy(&trial->given, &fewer, i);
         const char *wrong = merge_call(trial, &fewer, &trial->second);
         if (wrong == NULL && !merge_agrees(&trial->first, &trial->second)) {
-            wrong = "its choice changes when a sibling that lost is left out";
+            wrong = "its choice changes when a losing sibling is left out";
         }
         if (wrong != NULL) {
             return wrong;
@@ -233,7 +233,7 @@ static const char *merge_round(struct merge_trial *trial, struct msy_prng *prng)
         wrong = merge_call(trial, &trial->given, &trial->second);
     }
     if (wrong == NULL && !merge_agrees(&trial->first, &trial->second)) {
-        wrong = "it gives another result when it is called again";
+        wrong = "its result changes when it is called again";
     }
     if (wrong == NULL) {
         wrong = merge_without_losers(trial);
@@ -262,7 +262,7 @@ meshsync_status meshsync_merge_self_test(meshsync_merge_fn function, void *user,
     msy_alloc_init(&alloc, NULL, NULL, 0);
     struct merge_trial *trial = (struct merge_trial *)msy_new(&alloc, sizeof *trial);
     if (trial == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "self-test: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     trial->function = function;
     trial->user = user;
@@ -274,7 +274,7 @@ meshsync_status meshsync_merge_self_test(meshsync_merge_fn function, void *user,
     }
     msy_free(&alloc, trial, sizeof *trial);
     if (wrong != NULL) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "no pure view, seed %llu, round %u: %s",
+        return msy_fail(error, MESHSYNC_E_INVALID, "impure merge function, seed %llu, round %u: %s",
                         (unsigned long long)seed, (unsigned)round, wrong);
     }
     return MESHSYNC_OK;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Nodes: open, start, close, and run on the caller's loop. */
+/* Public functions that open, start and close a node, and that run it on the application's event
+ * loop. */
 #include <meshsync/loop.h>
 
 #include <string.h>
@@ -12,17 +13,18 @@
 static void node_warn_of_options(meshsync_node *node)
 {
     const meshsync_options *given = &node->options;
-    meshsync_options usual;
-    meshsync_options_init(&usual, sizeof usual);
+    meshsync_options defaults;
+    meshsync_options_init(&defaults, sizeof defaults);
     const uint64_t rates = given->send_bytes_per_s | given->send_peer_bytes_per_s;
-    /* These are 0 by default. */
+    /* These options all default to 0, so any nonzero value was set by the caller. */
     const uint64_t settings = rates | given->send_burst_bytes | given->send_day_bytes |
                               given->send_hours | given->compression | given->metered |
                               given->exchange | given->history_ms;
     if (node->read_only &&
-        (settings != 0 || given->create == 2 || given->remember != usual.remember ||
-         given->keepalive_ms != usual.keepalive_ms || given->retry_ms_max != usual.retry_ms_max ||
-         given->clock_ahead_ms_max != usual.clock_ahead_ms_max ||
+        (settings != 0 || given->create == 2 || given->remember != defaults.remember ||
+         given->keepalive_ms != defaults.keepalive_ms ||
+         given->retry_ms_max != defaults.retry_ms_max ||
+         given->clock_ahead_ms_max != defaults.clock_ahead_ms_max ||
          given->store_bytes_max != given->store_map_bytes)) {
         msy_check_warn(node, MSY_WARN_READ_ONLY);
     } else if (given->send_burst_bytes != 0 && rates == 0) {
@@ -34,7 +36,7 @@ meshsync_status meshsync_node_open(const meshsync_options *options, meshsync_nod
                                    meshsync_error *error)
 {
     meshsync_options full;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_given(node, "node", error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -45,9 +47,9 @@ meshsync_status meshsync_node_open(const meshsync_options *options, meshsync_nod
         meshsync_node *made = NULL;
         struct msy_thread_guard guard;
         msy_thread_guard_files(&guard);
-        status = msy_node_open(&full, &made, msy_check_words(&words));
+        status = msy_node_open(&full, &made, msy_check_words(&inner));
         msy_thread_unguard(&guard);
-        status = msy_check_said(status, &words, "opening the node", error);
+        status = msy_check_said(status, &inner, "opening the node", error);
         if (made != NULL) {
             node_warn_of_options(made);
             *node = (meshsync_node *)made->handle;
@@ -59,11 +61,11 @@ meshsync_status meshsync_node_open(const meshsync_options *options, meshsync_nod
 static meshsync_status node_start(meshsync_node *node, enum msy_net_mode mode,
                                   struct uv_loop_s *loop, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_node(node, &node, error);
     if (status == MESHSYNC_OK) {
-        status = msy_node_start(node, mode, loop, msy_check_words(&words));
-        status = msy_check_said(status, &words, "starting the node", error);
+        status = msy_node_start(node, mode, loop, msy_check_words(&inner));
+        status = msy_check_said(status, &inner, "starting the node", error);
     }
     return status;
 }
@@ -108,7 +110,7 @@ meshsync_status meshsync_node_process(meshsync_node *node)
         return MESHSYNC_E_STATE;
     }
     if (!msy_network_here(node->network)) {
-        return MESHSYNC_E_STATE; /* Two threads that run one loop would break it. */
+        return MESHSYNC_E_STATE; /* Only one thread may run the loop. */
     }
     if (node->in_callback) {
         return MESHSYNC_E_IN_CALLBACK;

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Defines the table of node options, and parses, validates and completes meshsync_options from
+ * it. */
 #include "api/options.h"
 
 #include <stddef.h>
@@ -81,7 +83,8 @@ static void option_put(meshsync_options *options, const struct msy_option *optio
     }
 }
 
-/* A negative number becomes a huge one, which is over every range. */
+/* Reads an option as a number. A negative value becomes a huge one, which fails every range
+ * check. */
 static uint64_t option_get(const meshsync_options *options, const struct msy_option *option)
 {
     const uint8_t *at = (const uint8_t *)options + option->offset;
@@ -104,9 +107,10 @@ static meshsync_status option_check(const struct msy_option *option, uint64_t nu
     if ((number >= option->min && number <= option->max) || (option->zero && number == 0)) {
         return MESHSYNC_OK;
     }
-    return msy_fail(error, MESHSYNC_E_INVALID, "option %s: %lld is not %s%llu to %llu",
-                    option->name, (long long)number, option->zero ? "0 or " : "",
-                    (unsigned long long)option->min, (unsigned long long)option->max);
+    return msy_fail(error, MESHSYNC_E_INVALID,
+                    "option %s: %lld is invalid, expected %s%llu to %llu", option->name,
+                    (long long)number, option->zero ? "0 or " : "", (unsigned long long)option->min,
+                    (unsigned long long)option->max);
 }
 
 void meshsync_options_init(meshsync_options *options, size_t size)
@@ -124,7 +128,7 @@ void meshsync_options_init(meshsync_options *options, size_t size)
     memcpy(options, &full, size < sizeof full ? size : sizeof full);
 }
 
-/* Reads a decimal number. Options in bytes may have a unit. */
+/* Parses a decimal number. Byte sizes may have a unit. */
 static bool option_parse(const struct msy_option *option, const char *text, uint64_t *number)
 {
     static const char *const units[] = {"", "KiB", "MiB", "GiB", "TiB"};
@@ -184,14 +188,14 @@ meshsync_status meshsync_options_set(meshsync_options *options, const char *key,
         return MESHSYNC_OK;
     }
     if (strstr(key, "_ms") != NULL) {
-        meshsync_error why;
-        if (msy_duration_parse(value, 1, &number, &why) != MESHSYNC_OK) {
-            return msy_fail(error, why.status, "option %s: %.200s", key, why.message);
+        meshsync_error inner;
+        if (msy_duration_parse(value, 1, &number, &inner) != MESHSYNC_OK) {
+            return msy_fail(error, inner.status, "option %s: %.200s", key, inner.message);
         }
     } else if (!option_parse(option, value, &number)) {
         return msy_fail(
-            error, MESHSYNC_E_INVALID, "option %s: \"%.64s\" is no decimal number%s", key, value,
-            option->kind == MSY_OPTION_BYTES ? ", alone or with KiB, MiB, GiB or TiB" : "");
+            error, MESHSYNC_E_INVALID, "option %s: \"%.64s\" is not a decimal number%s", key, value,
+            option->kind == MSY_OPTION_BYTES ? "with optional KiB, MiB, GiB or TiB" : "");
     }
     status = option_check(option, number, error);
     if (status == MESHSYNC_OK) {
@@ -230,7 +234,7 @@ meshsync_status msy_options_complete(const meshsync_options *given, meshsync_opt
     }
     if (full->store_bytes_max > full->store_map_bytes) {
         return msy_fail(
-            error, MESHSYNC_E_INVALID, "option store_bytes_max: %llu is over store_map_bytes, %llu",
+            error, MESHSYNC_E_INVALID, "option store_bytes_max: %llu exceeds store_map_bytes, %llu",
             (unsigned long long)full->store_bytes_max, (unsigned long long)full->store_map_bytes);
     }
     if (full->store_bytes_max == 0) {

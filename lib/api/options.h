@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of options. Defaults, ranges, error messages and documentation come from it. */
+/* The table of node options. Defaults, ranges, error messages and documentation derive from it. */
 #ifndef MSY_API_OPTIONS_H
 #define MSY_API_OPTIONS_H
 
@@ -8,9 +8,9 @@
 #include <meshsync/options.h>
 
 enum msy_option_kind {
-    MSY_OPTION_TEXT = 1,  /* const char *, lent. */
-    MSY_OPTION_U64 = 2,   /* A number. */
-    MSY_OPTION_BYTES = 3, /* uint64_t; text may end in KiB, MiB, GiB, TiB. */
+    MSY_OPTION_TEXT = 1,  /* const char *, borrowed. */
+    MSY_OPTION_U64 = 2,   /* uint64_t. */
+    MSY_OPTION_BYTES = 3, /* uint64_t. The text form may end in KiB, MiB, GiB or TiB. */
     MSY_OPTION_U32 = 4,
     MSY_OPTION_I32 = 5
 };
@@ -25,7 +25,7 @@ struct msy_option {
     bool zero; /* 0 is allowed outside the range and has a special meaning. */
 };
 
-/* All options except the hooks, which have no text form. */
+/* Returns all options except the callbacks, which have no text form. */
 const struct msy_option *msy_options_table(size_t *count);
 /* Copies the application's options over the defaults, and checks every option. */
 meshsync_status msy_options_complete(const meshsync_options *given, meshsync_options *full,

@@ -1,22 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Policies of collections. */
+/* Public functions that set and get a collection's policy: retention period, TTL and delete
+ * guard. */
 #include "api/check.h"
 
 enum { POLICY_PERCENT_DEFAULT = 50, POLICY_PERCENT_MAX = 99 };
 
-/* Checks the space and the name, and gives the space of the handle. */
+/* Validates the common arguments and resolves the space handle. */
 static meshsync_status policy_enter(meshsync_space *handle, const char *collection,
                                     const void *policy, meshsync_space **space,
                                     meshsync_error *error)
 {
     meshsync_status status = msy_check_space(handle, space, error);
     if (status == MESHSYNC_OK) {
-        status = msy_check_name(collection, "name of the collection", error);
+        status = msy_check_name(collection, "collection name", error);
     }
     return status == MESHSYNC_OK ? msy_check_given(policy, "policy", error) : status;
 }
 
-/* Without a record it is all zeros. */
+/* Reads a collection's policy. Leaves *policy unchanged if the collection has no policy record. */
 static meshsync_status policy_read(meshsync_space *space, const char *collection,
                                    meshsync_policy *policy, meshsync_error *error)
 {
@@ -42,43 +43,44 @@ static meshsync_status policy_read(meshsync_space *space, const char *collection
     return status == MESHSYNC_OK
                ? status
                : msy_fail(error, status, "collection \"%s\": %s", collection,
-                          status == MESHSYNC_E_NOT_FOUND ? "there is none" : "it cannot be read");
+                          status == MESHSYNC_E_NOT_FOUND ? "not found" : "read failed");
 }
 
 meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char *collection,
                                                const meshsync_policy *policy, meshsync_error *error)
 {
     meshsync_policy full = {.size = sizeof full};
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = policy_enter(space, collection, policy, &space, error);
     if (status == MESHSYNC_OK) {
         status = msy_check_read_sized(policy, &full, sizeof full, "policy", error);
     }
     meshsync_policy old = {.history_ms = 0};
     if (status == MESHSYNC_OK) {
-        /* msy_policy_set() reports a missing collection, after the reasons that outrank it. */
-        status = policy_read(space, collection, &old, msy_check_words(&words));
+        /* Leave a missing collection to msy_policy_set(), which reports other errors first. */
+        status = policy_read(space, collection, &old, msy_check_words(&inner));
         status = status == MESHSYNC_E_NOT_FOUND
                      ? MESHSYNC_OK
-                     : msy_check_said(status, &words, "reading the policy", error);
+                     : msy_check_said(status, &inner, "reading the policy", error);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* A program that knows nothing of the history leaves it as it is. */
+    /* Keep the retention period if the caller's struct predates history_ms. */
     if (policy->size <= offsetof(meshsync_policy, history_ms)) {
         full.history_ms = old.history_ms;
     }
     if (full.guard_percent > POLICY_PERCENT_MAX) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "policy: guard_percent is %llu, over %d",
+        return msy_fail(error, MESHSYNC_E_INVALID, "policy: guard_percent %llu exceeds %d",
                         (unsigned long long)full.guard_percent, POLICY_PERCENT_MAX);
     }
-    /* A program that reads the policy and clears guard_keys passes the old percentage back. */
+    /* Tolerate the old percentage: a program that reads the policy and clears guard_keys passes it
+     * back. */
     if (full.guard_keys == 0 && full.guard_percent != 0 &&
         full.guard_percent != old.guard_percent) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "policy: guard_percent guards nothing without guard_keys: set that to 1 or "
-                        "more");
+        return msy_fail(
+            error, MESHSYNC_E_INVALID,
+            "policy: guard_percent has no effect without guard_keys: set that to 1 or more");
     }
     if (full.guard_keys > 0 && full.guard_percent == 0) {
         full.guard_percent = POLICY_PERCENT_DEFAULT;
@@ -87,8 +89,8 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_policy_set(space, collection, &full, msy_check_words(&words));
-    status = msy_check_said(status, &words, "changing the policy", error);
+    status = msy_policy_set(space, collection, &full, msy_check_words(&inner));
+    status = msy_check_said(status, &inner, "changing the policy", error);
     msy_news_leave(&space->node->news);
     return status;
 }

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Event queues. A queue reads the events of a space from the feed only when the application asks,
- * so it never drops one. Notices of the node wait in the bounded ring of a mailbox.
- */
+/* Public functions for event queues. A queue reads a space's events from the change feed only on
+ * demand, so it never drops one. Node notifications wait in a bounded mailbox (node/notice.h). */
 #include <meshsync/queue.h>
 
 #include <errno.h>
@@ -15,9 +13,9 @@
 
 struct meshsync_queue {
     struct msy_owned owned; /* Must be the first member. */
-    void *handle;           /* The handle that the application has. */
+    void *handle;           /* The application's handle. */
     meshsync_node *node;
-    meshsync_space *space; /* NULL: node events only. */
+    meshsync_space *space; /* NULL if the queue has only node events. */
     struct msy_exclusive exclusive;
     struct msy_feed_reader reader;
     struct msy_mailbox *mailbox; /* Owned. */
@@ -42,7 +40,8 @@ static meshsync_status queue_open_mailbox(meshsync_queue *queue,
     meshsync_node *node = queue->node;
     meshsync_feed_options full;
     meshsync_status status = msy_feed_options(options, &full, error);
-    /* Without a space only `log` has a meaning. */
+    /* Without a space only the `log` option is used, so other invalid options merely cause a
+     * warning. */
     if (status != MESHSYNC_OK && (queue->space != NULL || full.log != 0)) {
         return status;
     }
@@ -62,7 +61,7 @@ static meshsync_status queue_open(meshsync_node *node, meshsync_space *space,
 {
     meshsync_queue *queue = (meshsync_queue *)msy_new(&node->alloc, sizeof *queue);
     if (queue == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "queue: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     queue->node = node;
     queue->space = space;
@@ -77,15 +76,15 @@ static meshsync_status queue_open(meshsync_node *node, meshsync_space *space,
     }
     queue->handle = status == MESHSYNC_OK ? msy_handle_new(MSY_HANDLE_QUEUE, queue) : NULL;
     if (status == MESHSYNC_OK && queue->handle == NULL) {
-        msy_feed_fini(&queue->reader); /* Also allowed for a reader that never began. */
-        status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "queue: no memory");
+        msy_feed_fini(&queue->reader); /* Safe for a reader that was never opened. */
+        status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     if (status != MESHSYNC_OK) {
         msy_mailbox_close(queue->mailbox);
         msy_free(&node->alloc, queue, sizeof *queue);
         return status;
     }
-    msy_mailbox_wake(queue->mailbox); /* Events may wait already. */
+    msy_mailbox_wake(queue->mailbox); /* Events may already be pending. */
     msy_node_own(node, &queue->owned);
     *out = (meshsync_queue *)queue->handle;
     return MESHSYNC_OK;
@@ -105,8 +104,8 @@ meshsync_status meshsync_queue_open(meshsync_node *node, meshsync_space *space,
         status = msy_check_space(space, &space, error);
     }
     if (status == MESHSYNC_OK && space != NULL && space->node != node) {
-        status =
-            msy_fail(error, MESHSYNC_E_INVALID, "space \"%s\" is of another node", space->name);
+        status = msy_fail(error, MESHSYNC_E_INVALID, "space \"%s\" belongs to another node",
+                          space->name);
     }
     return status == MESHSYNC_OK ? queue_open(node, space, options, queue, error) : status;
 }
@@ -124,7 +123,7 @@ static void queue_event(const meshsync_queue *queue, const struct msy_notice *no
     memset(event, 0, sizeof *event);
     event->size = sizeof *event;
     event->type = notice->type;
-    event->hlc = notice->unix_ms << 16; /* 48 bits of ms, 16 of counter. */
+    event->hlc = notice->unix_ms << 16; /* 48 bits of milliseconds, 16 bits of counter. */
     memcpy(event->device, notice->device, sizeof event->device);
     if (notice->space != 0) {
         meshsync_status found =
@@ -154,16 +153,17 @@ static void queue_event(const meshsync_queue *queue, const struct msy_notice *no
     }
 }
 
-/* Takes an event without waiting. E_END when there is none; the descriptor is then not readable. */
+/* Takes an event without waiting. Returns E_END if there is none, and the descriptor is then not
+ * readable. */
 static meshsync_status queue_take(meshsync_queue *queue, meshsync_event *event,
                                   meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_E_END;
     struct msy_notice notice;
-    for (int look = 0; look < 2 && status == MESHSYNC_E_END; look++) {
-        if (look == 1) {
-            /* Make the descriptor unreadable before the last look. An event that comes after that
-             * look makes it readable again. */
+    for (int attempt = 0; attempt < 2 && status == MESHSYNC_E_END; attempt++) {
+        if (attempt == 1) {
+            /* Reset the descriptor before the last attempt. An event that arrives after that
+             * attempt makes it readable again. */
             msy_mailbox_calm(queue->mailbox);
         }
         if (msy_mailbox_take(queue->mailbox, &notice)) {
@@ -172,14 +172,14 @@ static meshsync_status queue_take(meshsync_queue *queue, meshsync_event *event,
         } else if (queue->space != NULL && !atomic_load(&queue->space->gone)) {
             status = msy_feed_step(&queue->reader, queue->space, event, error);
         }
-        if (status == MESHSYNC_OK && look == 1) {
-            msy_mailbox_wake(queue->mailbox); /* More events may wait. */
+        if (status == MESHSYNC_OK && attempt == 1) {
+            msy_mailbox_wake(queue->mailbox); /* More events may be pending. */
         }
     }
     return status;
 }
 
-/* Waits until the descriptor is readable. May return OK although no event waits. */
+/* Waits until the descriptor is readable. May return OK although no event is pending. */
 static meshsync_status queue_wait(const meshsync_queue *queue, uint64_t deadline_ms,
                                   meshsync_error *error)
 {
@@ -189,7 +189,7 @@ static meshsync_status queue_wait(const meshsync_queue *queue, uint64_t deadline
     /* Wait in short slices, to notice soon that the node is closing. */
     int slice_ms = left_ms > 100 ? 100 : (int)left_ms;
     if (left_ms == 0) {
-        return msy_fail(error, MESHSYNC_E_TIMEOUT, "no event came in time");
+        return msy_fail(error, MESHSYNC_E_TIMEOUT, "no event before the timeout");
     }
     if (poll(&polled, 1, slice_ms) < 0 && errno != EINTR) {
         return msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "queue: poll");
@@ -242,14 +242,14 @@ meshsync_status meshsync_queue_next(meshsync_queue *queue, uint64_t timeout_ms,
     status = msy_exclusive_take(&queue->exclusive, "queue", error);
     if (status == MESHSYNC_OK) {
         status = queue_next(queue, timeout_ms, event, error);
-        /* Give the queue back first: a closing node may free it after msy_news_leave(). */
+        /* Release the queue first: a closing node may free it after msy_news_leave(). */
         msy_exclusive_give(&queue->exclusive);
     }
     msy_news_leave(&node->news);
     return status;
 }
 
-/* Gets a queue for a call that does not take events from it. */
+/* Resolves a queue handle without acquiring the queue, for calls that take no events. */
 static meshsync_status queue_enter(meshsync_queue **queue, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -281,7 +281,7 @@ static meshsync_status queue_expect(const meshsync_txn *handle, const meshsync_q
     meshsync_status status = MESHSYNC_OK;
     const meshsync_txn *txn = msy_handle_get(handle, MSY_HANDLE_TXN, &status, error);
     if (status == MESHSYNC_OK && txn->work.node != queue->node) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "the queue is of another node");
+        status = msy_fail(error, MESHSYNC_E_INVALID, "the queue belongs to another node");
     }
     return status == MESHSYNC_OK ? msy_mail_expect(queue->mailbox, MESHSYNC_EVENT_COMMITTED, number,
                                                    txn->space->number, mail, error)
@@ -309,7 +309,7 @@ meshsync_status meshsync_txn_commit_queued(meshsync_txn *txn,
     return status;
 }
 
-/* Gets what a wait is for. An empty token names the current version. */
+/* Gets the tips that a wait is for. An empty token selects the current version. */
 static meshsync_status queue_tips(meshsync_space *space, const meshsync_token *token,
                                   struct msy_tip *tips, uint32_t *count, meshsync_error *error)
 {
@@ -324,7 +324,7 @@ static meshsync_status queue_tips(meshsync_space *space, const meshsync_token *t
                : status;
 }
 
-/* Waits for what is in wait; its tips come from the token. */
+/* Starts an asynchronous wait for the token's version. The result arrives as a REACHED event. */
 static meshsync_status queue_expect_version(meshsync_space *space, const meshsync_token *token,
                                             struct msy_wait wait, meshsync_queue *queue,
                                             uint64_t number, meshsync_error *error)
@@ -340,7 +340,7 @@ static meshsync_status queue_expect_version(meshsync_space *space, const meshsyn
         return status;
     }
     if (space->node != queue->node) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the queue is of another node");
+        return msy_fail(error, MESHSYNC_E_INVALID, "the queue belongs to another node");
     }
     status = queue_tips(space, token, tips, &wait.count, error);
     if (status != MESHSYNC_OK) {

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reading: snapshots, entries, siblings, scans, on the caller's thread. */
+/* Public functions that read entries, siblings and scans from a snapshot. They run on the caller's
+ * thread. */
 #include "api/read.h"
 
 #include <string.h>
 
 #include "base/path.h"
 
-enum { SCAN_STEPS_PER_LOOK = 64 };
+enum { SCAN_STEPS_PER_CHECK = 64 };
 
 static inline meshsync_status read_enter_own(meshsync_snapshot *snapshot, meshsync_error *error)
 {
@@ -40,16 +41,16 @@ bool msy_read_take_quietly(meshsync_snapshot *snapshot, const char *what)
     meshsync_status status = read_enter_own(snapshot, &error);
     if (status == MESHSYNC_E_STATE) {
         msy_log_write(&snapshot->space->node->log, MSY_LOG_WARN, "read",
-                      "%s was closed while another call used it: it stays until its owner goes",
-                      what);
+                      "%s was closed while in use: it stays open until its owner is closed", what);
     }
     return status == MESHSYNC_OK;
 }
 
-/* NULL when the caller wants no words: making them costs more than a read. */
-static meshsync_error *read_words(meshsync_error *words, const meshsync_error *error)
+/* Returns NULL if the caller wants no error message, because formatting one costs more than a
+ * read. */
+static meshsync_error *read_inner_error(meshsync_error *inner, const meshsync_error *error)
 {
-    return error == NULL ? NULL : msy_check_words(words);
+    return error == NULL ? NULL : msy_check_words(inner);
 }
 
 /* ---- Entries ---- */
@@ -59,7 +60,7 @@ meshsync_status msy_read_enter(meshsync_snapshot *snapshot, const char *collecti
 {
     meshsync_status status = msy_snapshot_check(snapshot, error);
     if (status == MESHSYNC_OK) {
-        status = msy_check_name(collection, "name of the collection", error);
+        status = msy_check_name(collection, "collection name", error);
     }
     if (status == MESHSYNC_OK) {
         *name = (meshsync_bytes){(const uint8_t *)collection, strlen(collection)};
@@ -74,7 +75,7 @@ static meshsync_status read_get(meshsync_snapshot *snapshot, const char *collect
     uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
     meshsync_bytes at;
     meshsync_bytes name;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_read_enter(snapshot, collection, &name, error);
     if (status == MESHSYNC_OK) {
         status = msy_check_path(path, encoded, &at, error);
@@ -83,8 +84,8 @@ static meshsync_status read_get(meshsync_snapshot *snapshot, const char *collect
         status = msy_check_given(entry, "entry", error);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_view_get(&snapshot->view, name, at, entry, read_words(&words, error));
-        status = msy_check_said(status, &words, "get", error);
+        status = msy_view_get(&snapshot->view, name, at, entry, read_inner_error(&inner, error));
+        status = msy_check_said(status, &inner, "get", error);
     }
     return status;
 }
@@ -102,14 +103,14 @@ meshsync_status meshsync_get(meshsync_snapshot *snapshot, const char *collection
 static meshsync_status read_sibling(meshsync_snapshot *snapshot, uint32_t index,
                                     meshsync_sibling *sibling, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_snapshot_check(snapshot, error);
     if (status == MESHSYNC_OK) {
         status = msy_check_given(sibling, "sibling", error);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_view_sibling(&snapshot->view, index, sibling, read_words(&words, error));
-        status = msy_check_said(status, &words, "sibling", error);
+        status = msy_view_sibling(&snapshot->view, index, sibling, read_inner_error(&inner, error));
+        status = msy_check_said(status, &inner, "sibling", error);
     }
     return status;
 }
@@ -147,14 +148,14 @@ static meshsync_status read_contains(meshsync_snapshot *snapshot, const char *co
     uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
     meshsync_bytes at;
     meshsync_bytes name;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_read_enter(snapshot, collection, &name, error);
     if (status == MESHSYNC_OK) {
         status = msy_check_path(&path, encoded, &at, error);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_view_contains(&snapshot->view, name, at, read_words(&words, error));
-        status = msy_check_said(status, &words, "element", error);
+        status = msy_view_contains(&snapshot->view, name, at, read_inner_error(&inner, error));
+        status = msy_check_said(status, &inner, "element", error);
     }
     return status;
 }
@@ -208,7 +209,7 @@ static meshsync_status scan_options(const meshsync_scan_options *given, meshsync
         return status;
     }
     if (full->direction != MESHSYNC_ASCENDING && full->direction != MESHSYNC_DESCENDING) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "scan options: direction %d is neither",
+        return msy_fail(error, MESHSYNC_E_INVALID, "scan options: invalid direction %d",
                         (int)full->direction);
     }
     if (full->deep != 0 && full->deep != 1) {
@@ -235,24 +236,24 @@ static meshsync_status scan_options(const meshsync_scan_options *given, meshsync
     return status;
 }
 
-/* collection NULL: scans all conflicts. */
+/* Opens a scan of a collection, or of all conflicts if collection is NULL. */
 static meshsync_status scan_open(meshsync_snapshot *snapshot, const meshsync_bytes *collection,
                                  const meshsync_scan_options *options, meshsync_scan **scan,
                                  meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_scan *made = msy_scan_new(snapshot);
-    (void)msy_check_words(&words);
+    (void)msy_check_words(&inner);
     if (made == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "scan: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     meshsync_status status =
         collection != NULL
-            ? msy_walk_open(&made->walk, &snapshot->view, *collection, options, &words)
-            : msy_walk_conflicts(&made->walk, &snapshot->view, &words);
+            ? msy_walk_open(&made->walk, &snapshot->view, *collection, options, &inner)
+            : msy_walk_conflicts(&made->walk, &snapshot->view, &inner);
     if (status != MESHSYNC_OK) {
         msy_scan_free(made);
-        return msy_check_said(status, &words, "scan", error);
+        return msy_check_said(status, &inner, "scan", error);
     }
     made->open = true;
     *scan = (meshsync_scan *)made->handle;
@@ -306,7 +307,7 @@ meshsync_status meshsync_conflicts_open(meshsync_snapshot *snapshot, meshsync_sc
 /* Reading the clock costs a fifth of a step, so only some steps check the age of the snapshot. */
 static inline meshsync_status scan_check(meshsync_scan *scan, meshsync_error *error)
 {
-    if (scan->open && scan->snapshot->open && scan->steps++ % SCAN_STEPS_PER_LOOK != 0) {
+    if (scan->open && scan->snapshot->open && scan->steps++ % SCAN_STEPS_PER_CHECK != 0) {
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_snapshot_check(scan->snapshot, error);
@@ -318,7 +319,7 @@ static inline meshsync_status scan_check(meshsync_scan *scan, meshsync_error *er
 meshsync_status meshsync_scan_next(meshsync_scan *scan, meshsync_entry *entry,
                                    meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = MESHSYNC_OK;
     scan = read_scan(scan, &status, error);
     if (status == MESHSYNC_OK) {
@@ -332,8 +333,8 @@ meshsync_status meshsync_scan_next(meshsync_scan *scan, meshsync_entry *entry,
     }
     status = scan_check(scan, error);
     if (status == MESHSYNC_OK) {
-        status = msy_walk_next(&scan->walk, entry, read_words(&words, error));
-        status = msy_check_said(status, &words, "scan", error);
+        status = msy_walk_next(&scan->walk, entry, read_inner_error(&inner, error));
+        status = msy_check_said(status, &inner, "scan", error);
     }
     return msy_read_give(scan->snapshot, status);
 }
@@ -341,7 +342,7 @@ meshsync_status meshsync_scan_next(meshsync_scan *scan, meshsync_entry *entry,
 meshsync_status meshsync_scan_take(meshsync_scan *scan, meshsync_entry *entries, size_t count_max,
                                    size_t *count, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_given(count, "count", error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -362,11 +363,12 @@ meshsync_status meshsync_scan_take(meshsync_scan *scan, meshsync_entry *entries,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    scan->steps = 0; /* A batch is worth a look at the clock. */
+    scan->steps = 0; /* Always check the snapshot's age for a batch. */
     status = scan_check(scan, error);
     if (status == MESHSYNC_OK) {
-        status = msy_walk_take(&scan->walk, entries, count_max, count, read_words(&words, error));
-        status = msy_check_said(status, &words, "scan", error);
+        status =
+            msy_walk_take(&scan->walk, entries, count_max, count, read_inner_error(&inner, error));
+        status = msy_check_said(status, &inner, "scan", error);
     }
     return msy_read_give(scan->snapshot, status);
 }

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How calls on a snapshot begin and end, for the files of this folder that read. */
+/* Helpers that begin and end a public call on a snapshot. */
 #ifndef MSY_API_READ_H
 #define MSY_API_READ_H
 
 #include "api/check.h"
 
-/* Begins every call on a snapshot. E_STATE: another call is using it. */
+/* Resolves a snapshot handle and acquires the snapshot. Returns E_STATE if another call is using
+ * it. */
 meshsync_status msy_read_take(const meshsync_snapshot *handle, meshsync_snapshot **snapshot,
                               meshsync_error *error);
-/* The same for functions that return no error: a refusal goes to the log. */
+/* Acquires a snapshot for a function that cannot return an error. If the snapshot is in use, logs a
+ * warning and returns false. */
 bool msy_read_take_quietly(meshsync_snapshot *snapshot, const char *what);
-/* Ends the call, and returns status. */
+/* Releases the snapshot and returns status. */
 meshsync_status msy_read_give(meshsync_snapshot *snapshot, meshsync_status status);
-/* In a call with a collection: checks its name and the age of the snapshot. */
+/* Checks the snapshot's age and the collection's name, and stores the name in *name. */
 meshsync_status msy_read_enter(meshsync_snapshot *snapshot, const char *collection,
                                meshsync_bytes *name, meshsync_error *error);
 

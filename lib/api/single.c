@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One write in a transaction of its own. */
+/* Public convenience functions that commit a single write in a transaction of its own
+ * (autocommit). */
 #include <meshsync/write.h>
 
-/* Commits the transaction if its only write succeeded, else drops it. */
-static meshsync_status single_end(meshsync_txn *txn, meshsync_status status, meshsync_token *token,
-                                  meshsync_error *error)
+/* Commits the transaction if its only write succeeded, and aborts it otherwise. */
+static meshsync_status autocommit_end(meshsync_txn *txn, meshsync_status status,
+                                      meshsync_token *token, meshsync_error *error)
 {
     if (status == MESHSYNC_OK) {
         return meshsync_txn_commit(txn, NULL, token, error);
@@ -16,16 +17,16 @@ static meshsync_status single_end(meshsync_txn *txn, meshsync_status status, mes
     return status;
 }
 
-static meshsync_status single_put(meshsync_space *space, const char *collection,
-                                  const meshsync_path *path, const meshsync_value *value,
-                                  meshsync_token *token, meshsync_error *error)
+static meshsync_status autocommit_put(meshsync_space *space, const char *collection,
+                                      const meshsync_path *path, const meshsync_value *value,
+                                      meshsync_token *token, meshsync_error *error)
 {
     meshsync_txn *txn = NULL;
     meshsync_status status = meshsync_txn_begin(space, &txn, error);
     if (status == MESHSYNC_OK) {
         status = meshsync_txn_put(txn, collection, path, value, NULL, error);
     }
-    return single_end(txn, status, token, error);
+    return autocommit_end(txn, status, token, error);
 }
 
 meshsync_status meshsync_put(meshsync_space *space, const char *collection, meshsync_bytes key,
@@ -33,7 +34,7 @@ meshsync_status meshsync_put(meshsync_space *space, const char *collection, mesh
                              meshsync_error *error)
 {
     const meshsync_path path = {&key, 1};
-    return single_put(space, collection, &path, value, token, error);
+    return autocommit_put(space, collection, &path, value, token, error);
 }
 
 meshsync_status meshsync_put_field(meshsync_space *space, const char *collection,
@@ -43,7 +44,7 @@ meshsync_status meshsync_put_field(meshsync_space *space, const char *collection
 {
     const meshsync_bytes parts[] = {key, field};
     const meshsync_path path = {parts, 2};
-    return single_put(space, collection, &path, value, token, error);
+    return autocommit_put(space, collection, &path, value, token, error);
 }
 
 meshsync_status meshsync_delete(meshsync_space *space, const char *collection, meshsync_bytes key,
@@ -55,7 +56,7 @@ meshsync_status meshsync_delete(meshsync_space *space, const char *collection, m
     if (status == MESHSYNC_OK) {
         status = meshsync_txn_delete(txn, collection, &path, NULL, error);
     }
-    return single_end(txn, status, token, error);
+    return autocommit_end(txn, status, token, error);
 }
 
 meshsync_status meshsync_add(meshsync_space *space, const char *collection, meshsync_bytes key,
@@ -67,7 +68,7 @@ meshsync_status meshsync_add(meshsync_space *space, const char *collection, mesh
     if (status == MESHSYNC_OK) {
         status = meshsync_txn_add(txn, collection, &path, delta, error);
     }
-    return single_end(txn, status, token, error);
+    return autocommit_end(txn, status, token, error);
 }
 
 meshsync_status meshsync_set_add(meshsync_space *space, const char *collection, meshsync_bytes key,
@@ -79,7 +80,7 @@ meshsync_status meshsync_set_add(meshsync_space *space, const char *collection, 
     if (status == MESHSYNC_OK) {
         status = meshsync_txn_set_add(txn, collection, key, element, error);
     }
-    return single_end(txn, status, token, error);
+    return autocommit_end(txn, status, token, error);
 }
 
 meshsync_status meshsync_set_remove(meshsync_space *space, const char *collection,
@@ -91,5 +92,5 @@ meshsync_status meshsync_set_remove(meshsync_space *space, const char *collectio
     if (status == MESHSYNC_OK) {
         status = meshsync_txn_set_remove(txn, collection, key, element, error);
     }
-    return single_end(txn, status, token, error);
+    return autocommit_end(txn, status, token, error);
 }

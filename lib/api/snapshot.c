@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Snapshots: open, close, and what each is a snapshot of. */
+/* Public functions that open, share, renew and close snapshots, and that report a snapshot's
+ * version, digest and counts. */
 #include <string.h>
 
 #include "api/read.h"
@@ -45,7 +46,7 @@ meshsync_status meshsync_snapshot_share(meshsync_snapshot *snapshot, meshsync_sn
         return status;
     }
     status = snapshot->of_txn
-                 ? msy_fail(error, MESHSYNC_E_INVALID, "the snapshot of a transaction has one user")
+                 ? msy_fail(error, MESHSYNC_E_INVALID, "a transaction's snapshot cannot be shared")
                  : msy_snapshot_check(snapshot, error);
     if (status == MESHSYNC_OK) {
         status = msy_snapshot_new(snapshot->space, snapshot, &made, error);
@@ -70,7 +71,7 @@ meshsync_status meshsync_snapshot_renew(meshsync_snapshot *snapshot, meshsync_er
     }
     status = msy_check_space_here(snapshot->space, error);
     if (status == MESHSYNC_OK && (snapshot->of_txn || snapshot->past)) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "the snapshot of %s stays as it is",
+        status = msy_fail(error, MESHSYNC_E_INVALID, "cannot renew the snapshot of %s",
                           snapshot->past ? "an earlier version" : "a transaction");
     }
     return msy_read_give(snapshot,
@@ -85,7 +86,7 @@ meshsync_status meshsync_snapshot_hold(meshsync_snapshot *snapshot, meshsync_err
     }
     status = msy_snapshot_check(snapshot, error);
     if (status == MESHSYNC_OK && snapshot->of_txn) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "the snapshot of a transaction ends with it");
+        status = msy_fail(error, MESHSYNC_E_INVALID, "a transaction's snapshot cannot be held");
     }
     if (status == MESHSYNC_OK) {
         msy_snapshot_hold(snapshot);
@@ -103,9 +104,10 @@ void meshsync_snapshot_let_go(meshsync_snapshot *snapshot)
     }
 }
 
-/* ---- What it is a snapshot of ---- */
+/* ---- Snapshot information ---- */
 
-/* Digests are kept for the state of now only. */
+/* Fails for a snapshot of an earlier version, because digests are stored only for the current
+ * state. */
 static meshsync_status snapshot_has_digest(meshsync_snapshot *snapshot, const char *instead,
                                            meshsync_error *error)
 {
@@ -134,8 +136,7 @@ static meshsync_status snapshot_info(meshsync_snapshot *snapshot, meshsync_snaps
 {
     meshsync_snapshot_info full;
     meshsync_digest digest = {.size = sizeof digest};
-    meshsync_status status =
-        snapshot_has_digest(snapshot, "meshsync_snapshot_cursor() names it", error);
+    meshsync_status status = snapshot_has_digest(snapshot, "use meshsync_snapshot_cursor()", error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -155,8 +156,8 @@ static meshsync_status snapshot_info(meshsync_snapshot *snapshot, meshsync_snaps
     return written != MESHSYNC_OK || status == MESHSYNC_OK
                ? written
                : msy_fail(error, status,
-                          "the snapshot has %llu concurrent heads, more than a "
-                          "token can name; its digest is valid",
+                          "the snapshot has %llu concurrent heads, too many for a token; its "
+                          "digest is valid",
                           (unsigned long long)full.heads);
 }
 
@@ -177,8 +178,7 @@ static meshsync_status snapshot_collection(meshsync_snapshot *snapshot, const ch
     meshsync_collection_info full;
     meshsync_bytes name;
     struct msy_schema schema;
-    meshsync_status status =
-        snapshot_has_digest(snapshot, "meshsync_collection_find() tells of the collection", error);
+    meshsync_status status = snapshot_has_digest(snapshot, "use meshsync_collection_find()", error);
     if (status == MESHSYNC_OK) {
         status = msy_read_enter(snapshot, collection, &name, error);
     }
@@ -209,8 +209,8 @@ meshsync_status meshsync_snapshot_collection(meshsync_snapshot *snapshot, const 
                : status;
 }
 
-static meshsync_status snapshot_ended(meshsync_snapshot *snapshot, const char *collection,
-                                      uint64_t *values, meshsync_error *error)
+static meshsync_status snapshot_count_expired(meshsync_snapshot *snapshot, const char *collection,
+                                              uint64_t *values, meshsync_error *error)
 {
     meshsync_collection_info info = {.size = sizeof info};
     meshsync_status status = snapshot_collection(snapshot, collection, &info, error);
@@ -233,7 +233,8 @@ meshsync_status meshsync_snapshot_ended(meshsync_snapshot *snapshot, const char 
     *values = 0;
     status = msy_read_take(snapshot, &snapshot, error);
     return status == MESHSYNC_OK
-               ? msy_read_give(snapshot, snapshot_ended(snapshot, collection, values, error))
+               ? msy_read_give(snapshot,
+                               snapshot_count_expired(snapshot, collection, values, error))
                : status;
 }
 
@@ -267,21 +268,21 @@ static meshsync_status snapshot_count(meshsync_snapshot *snapshot, const char *c
                                       uint64_t *keys, meshsync_error *error)
 {
     struct msy_walk walk;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_bytes name;
     meshsync_entry entry;
     meshsync_status status = msy_read_enter(snapshot, collection, &name, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_walk_open(&walk, &snapshot->view, name, NULL, msy_check_words(&words));
+    status = msy_walk_open(&walk, &snapshot->view, name, NULL, msy_check_words(&inner));
     if (status == MESHSYNC_OK) {
         for (; status == MESHSYNC_OK; *keys += status == MESHSYNC_OK ? 1 : 0) {
-            status = msy_walk_next(&walk, &entry, &words);
+            status = msy_walk_next(&walk, &entry, &inner);
         }
         msy_walk_close(&walk);
     }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : msy_check_said(status, &words, "count", error);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : msy_check_said(status, &inner, "count", error);
 }
 
 meshsync_status meshsync_snapshot_count(meshsync_snapshot *snapshot, const char *collection,

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Spaces and collections. */
+/* Public functions that create, join, leave, inspect and verify spaces, and that create and list
+ * collections. */
 #include <string.h>
 
 #include "api/check.h"
 #include "replica/replica.h"
 #include "system/thread.h"
 
-/* The application's handle of a space; NULL for NULL. */
-static meshsync_space *space_give(const meshsync_space *found)
+/* Returns the application's handle for a space, or NULL if found is NULL. */
+static meshsync_space *space_handle(const meshsync_space *found)
 {
     return found == NULL ? NULL : (meshsync_space *)found->handle;
 }
@@ -15,7 +16,7 @@ static meshsync_space *space_give(const meshsync_space *found)
 meshsync_status meshsync_space_create(meshsync_node *node, const char *name, meshsync_space **space,
                                       meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_given(space, "space", error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -23,16 +24,16 @@ meshsync_status meshsync_space_create(meshsync_node *node, const char *name, mes
     *space = NULL;
     status = msy_check_node(node, &node, error);
     if (status == MESHSYNC_OK) {
-        status = msy_check_name(name, "name of the space", error);
+        status = msy_check_name(name, "space name", error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_enter(node, error);
     }
     if (status == MESHSYNC_OK) {
         meshsync_space *made = NULL;
-        status = msy_admin_create(node, name, NULL, NULL, &made, msy_check_words(&words));
-        *space = space_give(made);
-        status = msy_check_said(status, &words, "making the space", error);
+        status = msy_admin_create(node, name, NULL, NULL, &made, msy_check_words(&inner));
+        *space = space_handle(made);
+        status = msy_check_said(status, &inner, "creating the space", error);
         msy_news_leave(&node->news);
     }
     return status;
@@ -48,12 +49,12 @@ meshsync_status meshsync_space_find(meshsync_node *node, const char *name, meshs
     *space = NULL;
     status = msy_check_node(node, &node, error);
     if (status == MESHSYNC_OK) {
-        status = msy_check_name(name, "name of the space", error);
+        status = msy_check_name(name, "space name", error);
     }
     if (status == MESHSYNC_OK) {
         meshsync_space *found = NULL;
         status = msy_spaces_by_name(node, name, &found, error);
-        *space = space_give(found);
+        *space = space_handle(found);
     }
     return status;
 }
@@ -69,7 +70,7 @@ meshsync_status meshsync_space_at(meshsync_node *node, uint32_t index, meshsync_
     if (status == MESHSYNC_OK) {
         meshsync_space *found = NULL;
         status = msy_spaces_at(node, index, &found, NULL);
-        *space = space_give(found);
+        *space = space_handle(found);
     }
     return status;
 }
@@ -84,7 +85,7 @@ const char *meshsync_space_name(const meshsync_space *space)
 meshsync_status meshsync_space_get_info(meshsync_space *space, meshsync_space_info *info,
                                         meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_space_info full;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
@@ -94,8 +95,8 @@ meshsync_status meshsync_space_get_info(meshsync_space *space, meshsync_space_in
         return status;
     }
     memset(&full, 0, sizeof full);
-    status = msy_admin_info(space, &full, msy_check_words(&words));
-    status = msy_check_said(status, &words, "looking at the space", error);
+    status = msy_admin_info(space, &full, msy_check_words(&inner));
+    status = msy_check_said(status, &inner, "reading the space", error);
     return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", error)
                                  : status;
 }
@@ -103,8 +104,8 @@ meshsync_status meshsync_space_get_info(meshsync_space *space, meshsync_space_in
 meshsync_status meshsync_space_invite(meshsync_space *space, uint64_t expires_ms, char *text,
                                       meshsync_error *error)
 {
-    const struct msy_invite_wish wish = {.expires_ms = expires_ms, .actions = MSY_ACTIONS_ALL};
-    meshsync_error words;
+    const struct msy_invite_wish spec = {.expires_ms = expires_ms, .actions = MSY_ACTIONS_ALL};
+    meshsync_error inner;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
         status = msy_check_given(text, "text", error);
@@ -116,8 +117,8 @@ meshsync_status meshsync_space_invite(meshsync_space *space, uint64_t expires_ms
         if (expires_ms != 0 && expires_ms < msy_node_unix_ms(space->node)) {
             msy_check_warn(space->node, MSY_WARN_EXPIRED_TICKET);
         }
-        status = msy_invites_make(space, &wish, text, msy_check_words(&words));
-        status = msy_check_said(status, &words, "inviting", error);
+        status = msy_invites_make(space, &spec, text, msy_check_words(&inner));
+        status = msy_check_said(status, &inner, "inviting", error);
         msy_news_leave(&space->node->news);
     }
     return status;
@@ -126,7 +127,7 @@ meshsync_status meshsync_space_invite(meshsync_space *space, uint64_t expires_ms
 meshsync_status meshsync_space_join(meshsync_node *node, const char *ticket, const char *name,
                                     meshsync_space **space, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_given(space, "space", error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -141,11 +142,11 @@ meshsync_status meshsync_space_join(meshsync_node *node, const char *ticket, con
         return status;
     }
     if (strnlen(ticket, MESHSYNC_TICKET_TEXT_BYTES_MAX) == MESHSYNC_TICKET_TEXT_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "ticket: it has over %d bytes",
+        return msy_fail(error, MESHSYNC_E_INVALID, "the ticket exceeds %d bytes",
                         MESHSYNC_TICKET_TEXT_BYTES_MAX - 1);
     }
     if (name != NULL) {
-        status = msy_check_name(name, "name of the space", error);
+        status = msy_check_name(name, "space name", error);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -157,10 +158,10 @@ meshsync_status meshsync_space_join(meshsync_node *node, const char *ticket, con
     meshsync_space *made = NULL;
     struct msy_thread_guard guard;
     msy_thread_guard_files(&guard);
-    status = msy_admin_join(node, ticket, name == NULL ? "" : name, &made, msy_check_words(&words));
+    status = msy_admin_join(node, ticket, name == NULL ? "" : name, &made, msy_check_words(&inner));
     msy_thread_unguard(&guard);
-    *space = space_give(made);
-    status = msy_check_said(status, &words, "joining", error);
+    *space = space_handle(made);
+    status = msy_check_said(status, &inner, "joining", error);
     msy_news_leave(&node->news);
     return status;
 }
@@ -168,7 +169,7 @@ meshsync_status meshsync_space_join(meshsync_node *node, const char *ticket, con
 meshsync_status meshsync_space_leave(meshsync_space *space, meshsync_leave what,
                                      meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK && what != MESHSYNC_LEAVE_KEEP && what != MESHSYNC_LEAVE_ERASE) {
         status =
@@ -179,8 +180,8 @@ meshsync_status meshsync_space_leave(meshsync_space *space, meshsync_leave what,
     }
     if (status == MESHSYNC_OK) {
         meshsync_node *node = space->node;
-        status = msy_admin_leave(space, what == MESHSYNC_LEAVE_ERASE, msy_check_words(&words));
-        status = msy_check_said(status, &words, "leaving", error);
+        status = msy_admin_leave(space, what == MESHSYNC_LEAVE_ERASE, msy_check_words(&inner));
+        status = msy_check_said(status, &inner, "leaving", error);
         msy_news_leave(&node->news);
     }
     return status;
@@ -188,21 +189,21 @@ meshsync_status meshsync_space_leave(meshsync_space *space, meshsync_leave what,
 
 /* ---- Collections ---- */
 
-static meshsync_status collection_check(const struct msy_collection_wish *wish,
+static meshsync_status collection_check(const struct msy_collection_wish *spec,
                                         meshsync_error *error)
 {
-    int type = wish->type;
-    int view = wish->view;
-    meshsync_status status = msy_check_name(wish->name, "name of the collection", error);
+    int type = spec->type;
+    int view = spec->view;
+    meshsync_status status = msy_check_name(spec->name, "collection name", error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (type < MESHSYNC_REGISTER || type > MESHSYNC_MAP) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "type: %d is not %d to %d", type,
+        return msy_fail(error, MESHSYNC_E_INVALID, "type: %d is outside the range %d to %d", type,
                         (int)MESHSYNC_REGISTER, (int)MESHSYNC_MAP);
     }
     if (view < MESHSYNC_VIEW_LWW || view > MESHSYNC_VIEW_CUSTOM) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "view: %d is not %d to %d", view,
+        return msy_fail(error, MESHSYNC_E_INVALID, "view: %d is outside the range %d to %d", view,
                         (int)MESHSYNC_VIEW_LWW, (int)MESHSYNC_VIEW_CUSTOM);
     }
     if (view != MESHSYNC_VIEW_LWW && type != MESHSYNC_REGISTER && type != MESHSYNC_MAP) {
@@ -210,40 +211,40 @@ static meshsync_status collection_check(const struct msy_collection_wish *wish,
                         "view: %d is for registers and maps, not for type %d", view, type);
     }
     if (view == MESHSYNC_VIEW_CUSTOM) {
-        return msy_check_name(wish->merge_name, "name of the merge function", error);
+        return msy_check_name(spec->merge_name, "merge function name", error);
     }
-    if (wish->merge_name[0] != '\0') {
+    if (spec->merge_name[0] != '\0') {
         return msy_fail(error, MESHSYNC_E_INVALID, "a merge function is named, but the view is %d",
                         view);
     }
     return MESHSYNC_OK;
 }
 
-/* Creates the collection of the wish. */
+/* Validates spec, then creates or updates the collection. */
 static meshsync_status collection_make(meshsync_space *space,
-                                       const struct msy_collection_wish *wish,
+                                       const struct msy_collection_wish *spec,
                                        meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
-        status = collection_check(wish, error);
+        status = collection_check(spec, error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_enter(space->node, error);
     }
     if (status == MESHSYNC_OK) {
-        if (wish->merge_version != 0 && wish->view != MESHSYNC_VIEW_CUSTOM) {
+        if (spec->merge_version != 0 && spec->view != MESHSYNC_VIEW_CUSTOM) {
             msy_check_warn(space->node, MSY_WARN_MERGE_VERSION);
         }
-        status = msy_admin_collection(space, wish, msy_check_words(&words));
-        status = msy_check_said(status, &words, "making the collection", error);
+        status = msy_admin_collection(space, spec, msy_check_words(&inner));
+        status = msy_check_said(status, &inner, "creating the collection", error);
         msy_news_leave(&space->node->news);
     }
     return status;
 }
 
-static struct msy_collection_wish collection_wish(const char *collection,
+static struct msy_collection_wish collection_spec(const char *collection,
                                                   meshsync_collection_type type, meshsync_view view,
                                                   const char *merge_name, uint32_t merge_version)
 {
@@ -260,9 +261,9 @@ meshsync_status meshsync_collection_create(meshsync_space *space, const char *co
                                            const char *merge_name, uint32_t merge_version,
                                            meshsync_error *error)
 {
-    struct msy_collection_wish wish =
-        collection_wish(collection, type, view, merge_name, merge_version);
-    return collection_make(space, &wish, error);
+    struct msy_collection_wish spec =
+        collection_spec(collection, type, view, merge_name, merge_version);
+    return collection_make(space, &spec, error);
 }
 
 meshsync_status meshsync_collection_ensure(meshsync_space *space, const char *collection,
@@ -270,58 +271,59 @@ meshsync_status meshsync_collection_ensure(meshsync_space *space, const char *co
                                            const char *merge_name, uint32_t merge_version,
                                            meshsync_error *error)
 {
-    struct msy_collection_wish wish =
-        collection_wish(collection, type, view, merge_name, merge_version);
-    wish.keep = true;
-    return collection_make(space, &wish, error);
+    struct msy_collection_wish spec =
+        collection_spec(collection, type, view, merge_name, merge_version);
+    spec.keep = true;
+    return collection_make(space, &spec, error);
 }
 
 meshsync_status meshsync_collection_set_priority(meshsync_space *space, const char *collection,
                                                  meshsync_priority priority, meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_check_name(collection, "name of the collection", error);
+    status = msy_check_name(collection, "collection name", error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if ((unsigned)priority > MESHSYNC_PRIORITY_BULK) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "priority: %d is not %d to %d", (int)priority,
-                        (int)MESHSYNC_PRIORITY_NORMAL, (int)MESHSYNC_PRIORITY_BULK);
+        return msy_fail(error, MESHSYNC_E_INVALID, "priority: %d is outside the range %d to %d",
+                        (int)priority, (int)MESHSYNC_PRIORITY_NORMAL, (int)MESHSYNC_PRIORITY_BULK);
     }
     status = msy_check_enter(space->node, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_admin_priority(space, collection, (int32_t)priority, msy_check_words(&words));
-    status = msy_check_said(status, &words, "changing the priority", error);
+    status = msy_admin_priority(space, collection, (int32_t)priority, msy_check_words(&inner));
+    status = msy_check_said(status, &inner, "changing the priority", error);
     msy_news_leave(&space->node->news);
     return status;
 }
 
-/* A number that changes when schemas change; the cursor of the space's handle is valid for one such
- * number. Read it before the store. */
-static meshsync_status collection_moment(const meshsync_space *space, struct msy_store_txn *txn,
-                                         uint64_t *moment)
+/* The space's collection cursor is valid for one generation, a number that changes whenever schemas
+ * change. The caller reads *generation before it reads the store. This function replaces the number
+ * on a read-only node. */
+static meshsync_status collection_generation(const meshsync_space *space, struct msy_store_txn *txn,
+                                             uint64_t *generation)
 {
-    /* A node opened for reading gets no news, but each new schema is a change and raises the last
-     * LSN. */
-    return space->node->read_only ? msy_history_last_lsn(txn, moment) : MESHSYNC_OK;
+    /* A read-only node is not signalled on changes, but every new schema raises the last LSN. */
+    return space->node->read_only ? msy_history_last_lsn(txn, generation) : MESHSYNC_OK;
 }
 
-/* Finds a schema by its index in order of names. Calls for one index after the other continue from
- * the last one. */
+/* Finds a schema by its index in name order. Calls with ascending indexes resume from the cached
+ * cursor. */
 static meshsync_status collection_find(meshsync_space *space, struct msy_store_txn *txn,
-                                       uint32_t index, uint64_t moment, struct msy_schema *schema)
+                                       uint32_t index, uint64_t generation,
+                                       struct msy_schema *schema)
 {
     pthread_mutex_t *lock = &space->node->spaces.lock;
     struct msy_space_cursor at = {.next = 0};
-    meshsync_status status = collection_moment(space, txn, &moment);
+    meshsync_status status = collection_generation(space, txn, &generation);
     (void)pthread_mutex_lock(lock);
-    if (space->cursor.moment == moment && space->cursor.next <= index) {
+    if (space->cursor.moment == generation && space->cursor.next <= index) {
         at = space->cursor;
     }
     (void)pthread_mutex_unlock(lock);
@@ -332,7 +334,7 @@ static meshsync_status collection_find(meshsync_space *space, struct msy_store_t
             at.next += 1;
         }
     }
-    at.moment = moment;
+    at.moment = generation;
     (void)pthread_mutex_lock(lock);
     space->cursor = at;
     (void)pthread_mutex_unlock(lock);
@@ -352,12 +354,12 @@ meshsync_status meshsync_collection_at(meshsync_space *space, uint32_t index,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    uint64_t moment = atomic_load(&space->node->schema_generation);
+    uint64_t generation = atomic_load(&space->node->schema_generation);
     status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = collection_find(space, txn, index, moment, &schema);
+    status = collection_find(space, txn, index, generation, &schema);
     if (status == MESHSYNC_OK) {
         status = msy_collection_tell(txn, space->number, &schema, &full);
     }
@@ -365,7 +367,7 @@ meshsync_status meshsync_collection_at(meshsync_space *space, uint32_t index,
     if (status == MESHSYNC_OK) {
         return msy_check_write_sized(info, &full, sizeof full, "info", error);
     }
-    return status == MESHSYNC_E_END ? msy_fail(error, status, "there are not that many collections")
+    return status == MESHSYNC_E_END ? msy_fail(error, status, "there are no more collections")
                                     : msy_fail(error, status, "collection %u: %s", (unsigned)index,
                                                meshsync_strerror(status));
 }
@@ -380,7 +382,7 @@ meshsync_status meshsync_collection_find(meshsync_space *space, const char *coll
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_check_name(collection, "name of the collection", error);
+    status = msy_check_name(collection, "collection name", error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -443,7 +445,7 @@ meshsync_status meshsync_space_verify_watched(meshsync_space *space, meshsync_pr
                                               meshsync_error *error)
 {
     struct msy_verify_watch watch = {.tell = progress, .user = user};
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_verify_report full;
     struct msy_store_txn *txn = NULL;
     meshsync_status status = msy_check_space(space, &space, error);
@@ -459,8 +461,8 @@ meshsync_status meshsync_space_verify_watched(meshsync_space *space, meshsync_pr
     memset(&full, 0, sizeof full);
     full.size = sizeof full;
     status = msy_verify_watched(&space->node->alloc, txn, space->number, &watch, &full,
-                                msy_check_words(&words));
-    status = msy_check_said(status, &words, "verifying", error);
+                                msy_check_words(&inner));
+    status = msy_check_said(status, &inner, "verifying", error);
     msy_node_end_read(txn);
     meshsync_status copied = msy_check_write_sized(report, &full, sizeof full, "report", error);
     return status == MESHSYNC_OK ? copied : status;

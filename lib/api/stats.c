@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Statistics and versions. */
+/* Public functions that return a node's statistics and the library's version. */
 #include <string.h>
 
 #include "api/check.h"

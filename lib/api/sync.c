@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Peers, versions, waiting. */
+/* Public functions for networking and synchronization: listening, peers, sync rounds, version
+ * tokens, and waiting for replication. */
 #include <meshsync/sync.h>
 
 #include <string.h>
@@ -87,7 +88,7 @@ static meshsync_status sync_refusal_at(meshsync_node *node, const uint8_t *peer,
         status = msy_spaces_by_number(node, number, &space, NULL);
     }
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status; /* Erased meanwhile. */
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status; /* The space was erased. */
     }
     (void)msy_fail(&text, MESHSYNC_E_REFUSED, "%s in \"%s\": %s",
                    refusal->direction == MESHSYNC_REFUSED_HERE ? "this device refuses the peer"
@@ -110,12 +111,13 @@ meshsync_status meshsync_peer_at(meshsync_node *node, uint32_t index, meshsync_p
     status = msy_network_peer_at(node->network, index, &full);
     if (status == MESHSYNC_OK && full.state >= MESHSYNC_PEER_LIVE && full.spaces == 0) {
         meshsync_refusal first = {.message = "no space in common"};
-        (void)sync_refusal_at(node, full.id, 0, &first); /* Without one the message stays. */
+        (void)sync_refusal_at(node, full.id, 0, &first); /* If there is no refusal, the default
+                                                            message stays. */
         full.last_error = MESHSYNC_E_REFUSED;
         memcpy(full.last_error_text, first.message, sizeof full.last_error_text);
         if (full.state == MESHSYNC_PEER_REFUSED &&
             info->size <= offsetof(meshsync_peer_info, refusals)) {
-            full.state = MESHSYNC_PEER_SYNCING; /* The caller may index a table with the state. */
+            full.state = MESHSYNC_PEER_SYNCING; /* An older caller may index a table by state. */
         }
     }
     return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", NULL)
@@ -153,7 +155,7 @@ meshsync_status meshsync_space_refusal(meshsync_space *space, meshsync_refusal *
     status = msy_wait_refusal(space->node, space->number, &full);
     return status == MESHSYNC_OK
                ? msy_check_write_sized(refusal, &full, sizeof full, "refusal", error)
-               : msy_fail(error, status, "the members of \"%s\": %s", space->name,
+               : msy_fail(error, status, "cannot read the members of \"%s\": %s", space->name,
                           meshsync_strerror(status));
 }
 
@@ -182,8 +184,8 @@ meshsync_status meshsync_node_meter(meshsync_node *node, meshsync_metered metere
 {
     meshsync_status status = msy_check_node(node, &node, error);
     if (status == MESHSYNC_OK && (unsigned)metered > MESHSYNC_METERED_NOTES) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "metered: %d is not %d to %d", (int)metered,
-                          (int)MESHSYNC_METERED_NOT, (int)MESHSYNC_METERED_NOTES);
+        status = msy_fail(error, MESHSYNC_E_INVALID, "metered: %d is outside the range %d to %d",
+                          (int)metered, (int)MESHSYNC_METERED_NOT, (int)MESHSYNC_METERED_NOTES);
     }
     if (status == MESHSYNC_OK) {
         status = msy_node_not_simulated(node, "meshsync_sim_meter()", error);
@@ -205,8 +207,8 @@ meshsync_status meshsync_node_sync(meshsync_node *node, uint64_t bytes_max, uint
     if (status == MESHSYNC_OK &&
         (bytes_max > MSY_PACE_ROUND_ALL || timeout_ms > SYNC_ROUND_MS_MAX)) {
         status = msy_fail(error, MESHSYNC_E_INVALID,
-                          bytes_max > MSY_PACE_ROUND_ALL ? "bytes_max: more than 1 TiB"
-                                                         : "timeout_ms: more than a day");
+                          bytes_max > MSY_PACE_ROUND_ALL ? "bytes_max exceeds 1 TiB"
+                                                         : "timeout_ms exceeds one day");
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_result(report, "report", error);
@@ -252,19 +254,19 @@ meshsync_status meshsync_space_version(meshsync_space *space, meshsync_token *to
     status = msy_wait_heads(space, &heads, error);
     if (status == MESHSYNC_OK && heads.count > MSY_TOKEN_TIPS_MAX) {
         status = msy_fail(error, MESHSYNC_E_LIMIT,
-                          "\"%s\" has %u concurrent heads, a token names at most %d", space->name,
+                          "\"%s\" has %u concurrent heads, a token holds at most %d", space->name,
                           (unsigned)heads.count, MSY_TOKEN_TIPS_MAX);
     }
     if (status == MESHSYNC_OK && heads.count > 0 &&
         msy_token_make(heads.tips, heads.count, token) != MESHSYNC_OK) {
-        status = msy_fail(error, MESHSYNC_E_LIMIT, "the heads of \"%s\" do not fit a token",
+        status = msy_fail(error, MESHSYNC_E_LIMIT, "the heads of \"%s\" do not fit in a token",
                           space->name);
     }
     msy_vector_fini(&heads);
     return status;
 }
 
-/* Waits for k peers, or for the one of wait. */
+/* Waits until wait.k peers, or the peer in wait.peer, hold the token's version. */
 static meshsync_status sync_wait(meshsync_space *space, const meshsync_token *token,
                                  struct msy_wait wait, uint64_t timeout_ms, meshsync_error *error)
 {
@@ -273,7 +275,7 @@ static meshsync_status sync_wait(meshsync_space *space, const meshsync_token *to
     if (status == MESHSYNC_OK) {
         status = msy_check_token(token, tips, &wait.count, error);
     }
-    if (status == MESHSYNC_OK && timeout_ms > 0) { /* Else it only looks. */
+    if (status == MESHSYNC_OK && timeout_ms > 0) { /* A timeout of 0 only polls. */
         status = msy_node_may_wait(space->node, true, error);
     }
     wait.tips = tips;
@@ -341,7 +343,7 @@ meshsync_status meshsync_token_parse(const char *text, meshsync_token *token, me
     token->len = good ? (uint32_t)len : 0;
     if (!good || (len > 0 && msy_token_read(token, tips, &count) != MESHSYNC_OK)) {
         memset(token, 0, sizeof *token);
-        return msy_fail(error, MESHSYNC_E_INVALID, "\"%.64s\" is no version token", text);
+        return msy_fail(error, MESHSYNC_E_INVALID, "\"%.64s\" is not a version token", text);
     }
     return MESHSYNC_OK;
 }

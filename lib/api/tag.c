@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tags and aliases: making, moving, listing, deleting and proving them. */
+/* Public functions that create, list, delete and verify tags, and that create and move aliases. */
 #include <meshsync/version.h>
 
 #include <string.h>
@@ -7,20 +7,21 @@
 #include "api/check.h"
 
 enum { TAG_TRIES_MAX = 8, TAG_CONTEXT_BYTES_MAX = 1 << 20 };
-/* The tips of a cut, and what else a record has. */
+/* Maximum size of a tag record: the tips of a cut, plus the other elements. */
 enum { TAG_RECORD_BYTES_MAX = MSY_CUT_TIPS_MAX * 40 + 4096 };
 
 _Static_assert(sizeof(meshsync_tag) == offsetof(meshsync_tag, clash) + sizeof(int32_t),
                "no padding at the end");
 
-/* A record to be written, and what was at its name before. */
+/* A tag record to be written, and the existing record with the same name. */
 struct tag_draft {
     meshsync_space *space;
     const char *name;
-    struct msy_buf array; /* Of the record; empty: delete. */
+    struct msy_buf array; /* The encoded record, or empty to delete the tag. */
     struct msy_buf context;
     bool exists;
-    struct msy_tag old; /* Its texts are valid; what the transaction lent is not. */
+    struct msy_tag old; /* The existing record. Its pointers are valid only during the read
+                           transaction. */
 };
 
 static void draft_init(struct tag_draft *draft, meshsync_space *space, const char *name)
@@ -38,8 +39,8 @@ static void draft_fini(struct tag_draft *draft)
     msy_buf_fini(&draft->context);
 }
 
-/* Looks at what is there now. */
-static meshsync_status draft_look(struct tag_draft *draft, struct msy_store_txn *txn,
+/* Reads the existing record and its causal context. */
+static meshsync_status draft_read(struct tag_draft *draft, struct msy_store_txn *txn,
                                   meshsync_error *error)
 {
     const uint32_t space = draft->space->number;
@@ -49,7 +50,7 @@ static meshsync_status draft_look(struct tag_draft *draft, struct msy_store_txn 
     meshsync_status status = msy_tag_find(txn, space, name, &draft->old);
     draft->exists = status == MESHSYNC_OK;
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
-        /* Also of records that this version cannot read. */
+        /* The context also covers records that this release cannot read. */
         status = msy_tag_context(txn, space, name, &draft->context);
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
@@ -57,7 +58,7 @@ static meshsync_status draft_look(struct tag_draft *draft, struct msy_store_txn 
                : msy_fail(error, status, "the tag \"%s\" cannot be read", draft->name);
 }
 
-/* E_CONFLICT: something else is there by now. */
+/* Commits the draft. Returns E_CONFLICT if the record has changed since draft_read(). */
 static meshsync_status draft_commit(struct tag_draft *draft, meshsync_token *token,
                                     meshsync_error *error)
 {
@@ -71,11 +72,11 @@ static meshsync_status draft_commit(struct tag_draft *draft, meshsync_token *tok
     return msy_admin_write(draft->space, &intent, token, error);
 }
 
-/* Fills in the record, or refuses. */
+/* Callback that encodes the new record into draft->array, or fails to refuse the write. */
 typedef meshsync_status (*draft_fn)(struct tag_draft *draft, struct msy_store_txn *txn,
-                                    const void *wish, meshsync_error *error);
+                                    const void *spec, meshsync_error *error);
 
-static meshsync_status draft_try(struct tag_draft *draft, draft_fn fill, const void *wish,
+static meshsync_status draft_try(struct tag_draft *draft, draft_fn fill, const void *spec,
                                  meshsync_token *token, meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
@@ -83,20 +84,21 @@ static meshsync_status draft_try(struct tag_draft *draft, draft_fn fill, const v
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = draft_look(draft, txn, error);
+    status = draft_read(draft, txn, error);
     if (status == MESHSYNC_OK) {
-        status = fill(draft, txn, wish, error);
+        status = fill(draft, txn, spec, error);
     }
     msy_node_end_read(txn);
     return status == MESHSYNC_OK ? draft_commit(draft, token, error) : status;
 }
 
-/* Tries again when another writer was faster. */
+/* Reads, fills and commits a tag record. Retries if another writer changed the record in the
+ * meantime. */
 static meshsync_status draft_write(meshsync_space *space, const char *name, draft_fn fill,
-                                   const void *wish, meshsync_token *token, meshsync_error *error)
+                                   const void *spec, meshsync_token *token, meshsync_error *error)
 {
     struct tag_draft draft;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_enter(space->node, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -104,22 +106,23 @@ static meshsync_status draft_write(meshsync_space *space, const char *name, draf
     draft_init(&draft, space, name);
     status = MESHSYNC_E_CONFLICT;
     for (int i = 0; i < TAG_TRIES_MAX && status == MESHSYNC_E_CONFLICT; i++) {
-        status = draft_try(&draft, fill, wish, token, msy_check_words(&words));
+        status = draft_try(&draft, fill, spec, token, msy_check_words(&inner));
     }
     draft_fini(&draft);
-    status = msy_check_said(status, &words, "writing the tag", error);
+    status = msy_check_said(status, &inner, "writing the tag", error);
     msy_news_leave(&space->node->news);
     return status;
 }
 
 /* ---- Tags ---- */
 
-struct tag_wish {
-    const char *version; /* NULL: now. */
+struct tag_spec {
+    const char *version; /* NULL selects the current version. */
     const char *note;
 };
 
-/* The cut and its digest, as the record has them. */
+/* Appends the version's cut to out in the record's encoding, and gets the digest at that
+ * version. */
 static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store_txn *txn,
                                        const char *version, struct msy_buf *out,
                                        uint8_t digest[MESHSYNC_DIGEST_BYTES], meshsync_error *error)
@@ -163,74 +166,75 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
 static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *txn,
                                 const void *user, meshsync_error *error)
 {
-    const struct tag_wish *wish = (const struct tag_wish *)user;
+    const struct tag_spec *spec = (const struct tag_spec *)user;
     struct msy_buf *out = &draft->array;
     uint8_t digest[MESHSYNC_DIGEST_BYTES];
     if (draft->context.len > 0) {
-        return msy_fail(error, MESHSYNC_E_EXISTS,
-                        draft->old.of[0] == '\0'
-                            ? "there is a tag \"%s\", and tags never change: take another name, or "
-                              "delete it first"
-                            : "\"%s\" is an alias: take another name for the tag, and move the "
-                              "alias to it",
-                        draft->name);
+        return msy_fail(
+            error, MESHSYNC_E_EXISTS,
+            draft->old.of[0] == '\0'
+                ? "tag \"%s\" exists, and tags never change: use another name or delete it first"
+                : "\"%s\" is an alias: use another name for the tag and move the "
+                  "alias to it",
+            draft->name);
     }
     size_t start = msy_buf_begin(out);
     (void)msy_mp_put_array(out, 4);
     (void)msy_mp_put_uint(out, 1);
     meshsync_status status = msy_buf_end(out, start);
     if (status == MESHSYNC_OK) {
-        status = tag_put_version(draft, txn, wish->version, out, digest, error);
+        status = tag_put_version(draft, txn, spec->version, out, digest, error);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     start = msy_buf_begin(out);
     (void)msy_mp_put_bin(out, msy_bytes(digest, sizeof digest));
-    (void)msy_mp_put_str(out, msy_key_name(wish->note));
+    (void)msy_mp_put_str(out, msy_key_name(spec->note));
     return msy_buf_end(out, start);
 }
 
 static meshsync_status tag_check_name(const char *name, meshsync_error *error)
 {
-    meshsync_status status = msy_check_name(name, "name of the tag", error);
+    meshsync_status status = msy_check_name(name, "tag name", error);
     return status != MESHSYNC_OK || !msy_moment_taken(name)
                ? status
-               : msy_fail(error, MESHSYNC_E_INVALID,
-                          "name of the tag: \"%s\" could be a time or a version token: begin it "
-                          "with a word",
-                          name);
+               : msy_fail(
+                     error, MESHSYNC_E_INVALID,
+                     "tag name \"%s\" could be a time or a version token: begin it with a word",
+                     name);
 }
 
 static meshsync_status tag_check_note(const char *note, meshsync_error *error)
 {
     const size_t len = strnlen(note, MESHSYNC_TAG_NOTE_BYTES_MAX + 1);
     if (len > MESHSYNC_TAG_NOTE_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "note: it has over %d bytes",
+        return msy_fail(error, MESHSYNC_E_INVALID, "the note exceeds %d bytes",
                         MESHSYNC_TAG_NOTE_BYTES_MAX);
     }
     return msy_utf8_valid(msy_bytes(note, len))
                ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_INVALID, "note: it is not UTF-8");
+               : msy_fail(error, MESHSYNC_E_INVALID, "the note is not UTF-8");
 }
 
 meshsync_status meshsync_tag_create(meshsync_space *space, const char *name, const char *version,
                                     const char *note, meshsync_token *token, meshsync_error *error)
 {
-    const struct tag_wish wish = {.version = version, .note = note == NULL ? "" : note};
+    const struct tag_spec spec = {.version = version, .note = note == NULL ? "" : note};
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
         status = tag_check_name(name, error);
     }
     if (status == MESHSYNC_OK) {
-        status = tag_check_note(wish.note, error);
+        status = tag_check_note(spec.note, error);
     }
-    return status == MESHSYNC_OK ? draft_write(space, name, tag_fill, &wish, token, error) : status;
+    return status == MESHSYNC_OK ? draft_write(space, name, tag_fill, &spec, token, error) : status;
 }
 
 /* ---- Aliases ---- */
 
-/* Would the name stand for itself? */
+/* Checks that pointing the alias `name` at `of` creates no cycle, and that `of` resolves to a
+ * tag. */
 static meshsync_status alias_check(struct msy_store_txn *txn, uint32_t space, const char *name,
                                    const char *of, meshsync_error *error)
 {
@@ -239,12 +243,12 @@ static meshsync_status alias_check(struct msy_store_txn *txn, uint32_t space, co
     memcpy(at, of, strlen(of));
     for (int i = 0; i <= MSY_TAG_ALIASES_MAX && at[0] != '\0'; i++) {
         if (strcmp(at, name) == 0) {
-            return msy_fail(error, MESHSYNC_E_INVALID, "the alias \"%s\" would stand for itself",
+            return msy_fail(error, MESHSYNC_E_INVALID, "the alias \"%s\" would refer to itself",
                             name);
         }
         meshsync_status status = msy_tag_find(txn, space, msy_key_name(at), &tag);
         if (status != MESHSYNC_OK) {
-            break; /* Told below. */
+            break; /* msy_tag_resolve() below reports the error. */
         }
         memcpy(at, tag.of, sizeof at);
     }
@@ -258,7 +262,7 @@ static meshsync_status alias_fill(struct tag_draft *draft, struct msy_store_txn 
     const bool alias = draft->exists && draft->old.of[0] != '\0' && !draft->old.clash;
     if (draft->context.len > 0 && !alias) {
         return msy_fail(error, MESHSYNC_E_EXISTS,
-                        "\"%s\" is a tag, and tags never change: take another name, or delete it "
+                        "\"%s\" is a tag, and tags never change: use another name or delete it "
                         "first",
                         draft->name);
     }
@@ -281,7 +285,7 @@ meshsync_status meshsync_tag_alias(meshsync_space *space, const char *name, cons
         status = tag_check_name(name, error);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_check_name(of, "name that the alias stands for", error);
+        status = msy_check_name(of, "alias target", error);
     }
     return status == MESHSYNC_OK ? draft_write(space, name, alias_fill, of, token, error) : status;
 }
@@ -316,7 +320,7 @@ meshsync_status meshsync_tag_delete(meshsync_space *space, const char *name, mes
 {
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
-        status = msy_check_name(name, "name of the tag", error);
+        status = msy_check_name(name, "tag name", error);
     }
     return status == MESHSYNC_OK ? draft_write(space, name, delete_fill, NULL, token, error)
                                  : status;
@@ -324,7 +328,7 @@ meshsync_status meshsync_tag_delete(meshsync_space *space, const char *name, mes
 
 /* ---- Listing ---- */
 
-static meshsync_status list_tell(struct msy_store_txn *txn, uint32_t space,
+static meshsync_status list_fill(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_tag *tag, meshsync_tag *full)
 {
     const struct msy_leaf_entry record = {.lsn = tag->lsn};
@@ -374,7 +378,7 @@ meshsync_status meshsync_tag_next(meshsync_space *space, const char *after, mesh
     memset(&full, 0, sizeof full);
     status = msy_tag_next(txn, space->number, msy_key_name(after), &found);
     if (status == MESHSYNC_OK) {
-        status = list_tell(txn, space->number, &found, &full);
+        status = list_fill(txn, space->number, &found, &full);
     }
     msy_node_end_read(txn);
     if (status == MESHSYNC_OK) {
@@ -385,7 +389,7 @@ meshsync_status meshsync_tag_next(meshsync_space *space, const char *after, mesh
                : msy_fail(error, status, "the tags of \"%s\" cannot be read", space->name);
 }
 
-/* ---- Proving ---- */
+/* ---- Verifying ---- */
 
 static meshsync_status check_read(const meshsync_space *space, struct msy_store_txn *txn,
                                   const char *name, meshsync_tag_report *full,
@@ -414,11 +418,11 @@ meshsync_status meshsync_tag_check(meshsync_space *space, const char *name,
                                    meshsync_tag_report *report, meshsync_error *error)
 {
     meshsync_tag_report full;
-    meshsync_error words;
+    meshsync_error inner;
     struct msy_store_txn *txn = NULL;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
-        status = msy_check_name(name, "name of the tag", error);
+        status = msy_check_name(name, "tag name", error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_given(report, "report", error);
@@ -430,16 +434,16 @@ meshsync_status meshsync_tag_check(meshsync_space *space, const char *name,
         return status;
     }
     memset(&full, 0, sizeof full);
-    status = check_read(space, txn, name, &full, msy_check_words(&words));
+    status = check_read(space, txn, name, &full, msy_check_words(&inner));
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
-        return msy_check_said(status, &words, "checking the tag", error);
+        return msy_check_said(status, &inner, "checking the tag", error);
     }
     status = msy_check_write_sized(report, &full, sizeof full, "report", error);
     return status != MESHSYNC_OK || memcmp(full.digest, full.expected, sizeof full.digest) == 0
                ? status
                : msy_fail(error, MESHSYNC_E_CONFLICT,
-                          "what this node shows at the tag \"%s\" is not what its maker had: "
-                          "values were erased since, or its store is damaged, which 'verify' says",
+                          "the data at tag \"%s\" differs from what was tagged: values were erased "
+                          "since, or the store is damaged; run 'verify'",
                           name);
 }

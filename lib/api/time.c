@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Times and durations as text: checks the arguments; base/ does the work. */
+/* Public functions that parse times and durations. They validate their arguments and call the
+ * parsers in base/. */
 #include "api/check.h"
 #include "base/date.h"
 #include "base/duration.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions: the caller's thread checks and collects the intents; the writer does the rest. */
+/* Public functions for transactions. The caller's thread validates and collects the intents, and
+ * the writer commits them. */
 #include <stdio.h>
 #include <string.h>
 
@@ -7,15 +8,16 @@
 #include "system/clock.h"
 
 enum { TXN_TIMEOUT_MS = 30000 };
-/* A smaller due time is almost certainly in seconds, or a duration. */
+/* An expiry time below this value was almost certainly given in seconds or as a duration. */
 #define TXN_DUE_MS_MIN UINT64_C(100000000000)
 
 /* ---- Beginning ---- */
 
-/* Begins every call on a transaction. txn_give() ends calls that leave the transaction open. An
- * ended transaction stays taken until its object is reused, so that late calls are refused. */
-static meshsync_status txn_take(const meshsync_txn *handle, meshsync_txn **txn,
-                                meshsync_error *error)
+/* Resolves a transaction handle and acquires the transaction. Calls that leave the transaction open
+ * release it with txn_release(). A finished transaction stays acquired until its object is reused,
+ * so that later calls are refused. */
+static meshsync_status txn_acquire(const meshsync_txn *handle, meshsync_txn **txn,
+                                   meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
     *txn = (meshsync_txn *)msy_handle_get(handle, MSY_HANDLE_TXN, &status, error);
@@ -26,7 +28,7 @@ static meshsync_status txn_take(const meshsync_txn *handle, meshsync_txn **txn,
                                  : status;
 }
 
-static meshsync_status txn_give(meshsync_txn *txn, meshsync_status status)
+static meshsync_status txn_release(meshsync_txn *txn, meshsync_status status)
 {
     msy_exclusive_give(&txn->exclusive);
     return status;
@@ -53,7 +55,7 @@ meshsync_status meshsync_txn_begin(meshsync_space *space, meshsync_txn **txn, me
 
 void meshsync_txn_abort(meshsync_txn *txn)
 {
-    if (txn != NULL && txn_take(txn, &txn, NULL) == MESHSYNC_OK) {
+    if (txn != NULL && txn_acquire(txn, &txn, NULL) == MESHSYNC_OK) {
         msy_txn_end(txn);
     }
 }
@@ -61,25 +63,25 @@ void meshsync_txn_abort(meshsync_txn *txn)
 meshsync_status meshsync_txn_snapshot(meshsync_txn *txn, meshsync_snapshot **snapshot,
                                       meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_check_given(snapshot, "snapshot", error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     *snapshot = NULL;
-    status = txn_take(txn, &txn, error);
+    status = txn_acquire(txn, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_txn_pin(txn, msy_check_words(&words));
-    status = msy_check_said(status, &words, "reading own writes", error);
+    status = msy_txn_pin(txn, msy_check_words(&inner));
+    status = msy_check_said(status, &inner, "reading own writes", error);
     if (status == MESHSYNC_OK) {
         status = msy_snapshot_check(&txn->snapshot, error);
     }
     if (status == MESHSYNC_OK) {
         *snapshot = (meshsync_snapshot *)txn->snapshot.handle;
     }
-    return txn_give(txn, status);
+    return txn_release(txn, status);
 }
 
 /* ---- Intents ---- */
@@ -88,7 +90,7 @@ meshsync_status meshsync_txn_snapshot(meshsync_txn *txn, meshsync_snapshot **sna
 static meshsync_status txn_enter(meshsync_txn *txn, const char *collection,
                                  struct msy_intent *intent, int32_t *type, meshsync_error *error)
 {
-    meshsync_status status = msy_check_name(collection, "name of the collection", error);
+    meshsync_status status = msy_check_name(collection, "collection name", error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -100,32 +102,33 @@ static meshsync_status txn_enter(meshsync_txn *txn, const char *collection,
 static meshsync_status txn_add(meshsync_txn *txn, const struct msy_intent *intent,
                                meshsync_error *error)
 {
-    meshsync_error words;
-    meshsync_status status = msy_txn_add(txn, intent, msy_check_words(&words));
+    meshsync_error inner;
+    meshsync_status status = msy_txn_add(txn, intent, msy_check_words(&inner));
     if (status == MESHSYNC_OK &&
         (txn->due_ms != 0 || (txn->ttl_ms != 0 && txn->ttl_ms != MESHSYNC_TTL_NONE))) {
         txn->ttl_applied |= intent->type == MSY_INTENT_PUT;
         txn->ttl_missed |= intent->type == MSY_INTENT_ADD || intent->type == MSY_INTENT_SET_ADD;
     }
-    return msy_check_said(status, &words, "transaction", error);
+    return msy_check_said(status, &inner, "transaction", error);
 }
 
 static meshsync_status txn_encode(meshsync_txn *txn, const meshsync_value *value,
                                   meshsync_bytes *payload, meshsync_error *error)
 {
-    meshsync_error words;
-    meshsync_status status = msy_txn_encode(txn, value, payload, msy_check_words(&words));
-    return msy_check_said(status, &words, "value", error);
+    meshsync_error inner;
+    meshsync_status status = msy_txn_encode(txn, value, payload, msy_check_words(&inner));
+    return msy_check_said(status, &inner, "value", error);
 }
 
-static meshsync_status txn_time(meshsync_txn *txn, meshsync_bytes *payload, meshsync_error *error)
+static meshsync_status txn_add_expiry(meshsync_txn *txn, meshsync_bytes *payload,
+                                      meshsync_error *error)
 {
-    meshsync_error words;
+    meshsync_error inner;
     if ((txn->policy_ttl_ms | txn->ttl_ms | txn->due_ms) == 0) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_txn_time(txn, payload, msy_check_words(&words));
-    return msy_check_said(status, &words, "value", error);
+    meshsync_status status = msy_txn_time(txn, payload, msy_check_words(&inner));
+    return msy_check_said(status, &inner, "value", error);
 }
 
 static meshsync_status txn_wrong_type(const char *collection, int32_t type, const char *what,
@@ -142,8 +145,9 @@ static meshsync_status txn_condition(meshsync_txn *txn, const meshsync_condition
         return MESHSYNC_OK;
     }
     if (condition->kind < MESHSYNC_IF_ANY || condition->kind > MESHSYNC_WITH_CONTEXT) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "condition: kind %d is not %d to %d",
-                        (int)condition->kind, (int)MESHSYNC_IF_ANY, (int)MESHSYNC_WITH_CONTEXT);
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "condition: kind %d is outside the range %d to %d", (int)condition->kind,
+                        (int)MESHSYNC_IF_ANY, (int)MESHSYNC_WITH_CONTEXT);
     }
     if (condition->reserved != 0) {
         return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "condition: reserved is %d, not 0",
@@ -164,21 +168,20 @@ static meshsync_status txn_condition(meshsync_txn *txn, const meshsync_condition
     return MESHSYNC_OK;
 }
 
-/* Paths of registers and counters have only a key. */
+/* Checks that the path has exactly one part, unless the collection is a map. */
 static meshsync_status txn_check_depth(const char *collection, int32_t type,
                                        const meshsync_path *path, meshsync_error *error)
 {
     if ((type == MESHSYNC_REGISTER || type == MESHSYNC_COUNTER || type == MESHSYNC_SET) &&
         path->parts_count != 1) {
-        char words[64];
-        (void)snprintf(words, sizeof words, "its paths have one part, this has %zu",
-                       path->parts_count);
-        return txn_wrong_type(collection, type, words, error);
+        char text[64];
+        (void)snprintf(text, sizeof text, "paths must have one part, not %zu", path->parts_count);
+        return txn_wrong_type(collection, type, text, error);
     }
     return MESHSYNC_OK;
 }
 
-/* Encodes a path, if it can be one of the collection. */
+/* Encodes a path and checks that its depth suits the collection's type. */
 static meshsync_status txn_check_path(const char *collection, int32_t type,
                                       const meshsync_path *path, uint8_t *encoded,
                                       meshsync_bytes *key, meshsync_error *error)
@@ -199,7 +202,7 @@ static meshsync_status txn_put(meshsync_txn *txn, const char *collection, const 
         return status;
     }
     if (type != MESHSYNC_REGISTER && type != MESHSYNC_MAP) {
-        return txn_wrong_type(collection, type, "values are put into registers and maps", error);
+        return txn_wrong_type(collection, type, "put needs a register or a map", error);
     }
     status = txn_check_path(collection, type, path, encoded, &intent.path, error);
     if (status != MESHSYNC_OK) {
@@ -226,7 +229,7 @@ static meshsync_status txn_put(meshsync_txn *txn, const char *collection, const 
     }
     status = txn_encode(txn, value, &intent.payload, error);
     if (status == MESHSYNC_OK) {
-        status = txn_time(txn, &intent.payload, error);
+        status = txn_add_expiry(txn, &intent.payload, error);
     }
     return status == MESHSYNC_OK ? txn_add(txn, &intent, error) : status;
 }
@@ -235,9 +238,9 @@ meshsync_status meshsync_txn_put(meshsync_txn *txn, const char *collection,
                                  const meshsync_path *path, const meshsync_value *value,
                                  const meshsync_condition *condition, meshsync_error *error)
 {
-    meshsync_status status = txn_take(txn, &txn, error);
+    meshsync_status status = txn_acquire(txn, &txn, error);
     return status == MESHSYNC_OK
-               ? txn_give(txn, txn_put(txn, collection, path, value, condition, error))
+               ? txn_release(txn, txn_put(txn, collection, path, value, condition, error))
                : status;
 }
 
@@ -267,9 +270,9 @@ meshsync_status meshsync_txn_delete(meshsync_txn *txn, const char *collection,
                                     const meshsync_path *path, const meshsync_condition *condition,
                                     meshsync_error *error)
 {
-    meshsync_status status = txn_take(txn, &txn, error);
+    meshsync_status status = txn_acquire(txn, &txn, error);
     return status == MESHSYNC_OK
-               ? txn_give(txn, txn_delete(txn, collection, path, condition, error))
+               ? txn_release(txn, txn_delete(txn, collection, path, condition, error))
                : status;
 }
 
@@ -285,7 +288,7 @@ static meshsync_status txn_add_number(meshsync_txn *txn, const char *collection,
         return status;
     }
     if (type != MESHSYNC_COUNTER && type != MESHSYNC_MAP) {
-        return txn_wrong_type(collection, type, "numbers are added to counters and maps", error);
+        return txn_wrong_type(collection, type, "add needs a counter or a map", error);
     }
     status = txn_check_path(collection, type, path, encoded, &intent.path, error);
     if (status != MESHSYNC_OK) {
@@ -305,9 +308,9 @@ static meshsync_status txn_add_number(meshsync_txn *txn, const char *collection,
 meshsync_status meshsync_txn_add(meshsync_txn *txn, const char *collection,
                                  const meshsync_path *path, int64_t delta, meshsync_error *error)
 {
-    meshsync_status status = txn_take(txn, &txn, error);
+    meshsync_status status = txn_acquire(txn, &txn, error);
     return status == MESHSYNC_OK
-               ? txn_give(txn, txn_add_number(txn, collection, path, delta, error))
+               ? txn_release(txn, txn_add_number(txn, collection, path, delta, error))
                : status;
 }
 
@@ -319,13 +322,13 @@ static meshsync_status txn_element(meshsync_txn *txn, enum msy_intent_type what,
     const meshsync_path path = {parts, 2};
     uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
     int32_t type = 0;
-    meshsync_status status = txn_take(txn, &txn, error);
+    meshsync_status status = txn_acquire(txn, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = txn_enter(txn, collection, &intent, &type, error);
     if (status == MESHSYNC_OK && type != MESHSYNC_SET) {
-        status = txn_wrong_type(collection, type, "elements are in sets", error);
+        status = txn_wrong_type(collection, type, "only sets have elements", error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_path(&path, encoded, &intent.path, error);
@@ -333,7 +336,7 @@ static meshsync_status txn_element(meshsync_txn *txn, enum msy_intent_type what,
     if (status == MESHSYNC_OK) {
         status = txn_add(txn, &intent, error);
     }
-    return txn_give(txn, status);
+    return txn_release(txn, status);
 }
 
 meshsync_status meshsync_txn_set_add(meshsync_txn *txn, const char *collection, meshsync_bytes key,
@@ -362,7 +365,7 @@ static meshsync_status txn_touch(meshsync_txn *txn, const char *collection,
         return status;
     }
     if (type != MESHSYNC_SET && type != MESHSYNC_MAP) {
-        return txn_wrong_type(collection, type, "only sets and maps exist while empty", error);
+        return txn_wrong_type(collection, type, "touch needs a set or a map", error);
     }
     status = txn_check_path(collection, type, path, encoded, &intent.path, error);
     if (status != MESHSYNC_OK) {
@@ -374,16 +377,17 @@ static meshsync_status txn_touch(meshsync_txn *txn, const char *collection,
 meshsync_status meshsync_txn_touch(meshsync_txn *txn, const char *collection,
                                    const meshsync_path *path, meshsync_error *error)
 {
-    meshsync_status status = txn_take(txn, &txn, error);
-    return status == MESHSYNC_OK ? txn_give(txn, txn_touch(txn, collection, path, error)) : status;
+    meshsync_status status = txn_acquire(txn, &txn, error);
+    return status == MESHSYNC_OK ? txn_release(txn, txn_touch(txn, collection, path, error))
+                                 : status;
 }
 
 /* ---- Time to live ---- */
 
-static meshsync_status txn_set_end(meshsync_txn *txn, uint64_t ttl_ms, uint64_t due_ms,
-                                   meshsync_error *error)
+static meshsync_status txn_set_expiry(meshsync_txn *txn, uint64_t ttl_ms, uint64_t due_ms,
+                                      meshsync_error *error)
 {
-    meshsync_status status = txn_take(txn, &txn, error);
+    meshsync_status status = txn_acquire(txn, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -392,17 +396,17 @@ static meshsync_status txn_set_end(meshsync_txn *txn, uint64_t ttl_ms, uint64_t 
     }
     txn->ttl_ms = ttl_ms;
     txn->due_ms = due_ms;
-    return txn_give(txn, MESHSYNC_OK);
+    return txn_release(txn, MESHSYNC_OK);
 }
 
 meshsync_status meshsync_txn_set_ttl(meshsync_txn *txn, uint64_t ttl_ms, meshsync_error *error)
 {
-    return txn_set_end(txn, ttl_ms, 0, error);
+    return txn_set_expiry(txn, ttl_ms, 0, error);
 }
 
 meshsync_status meshsync_txn_set_due(meshsync_txn *txn, uint64_t due_ms, meshsync_error *error)
 {
-    return txn_set_end(txn, 0, due_ms, error);
+    return txn_set_expiry(txn, 0, due_ms, error);
 }
 
 /* ---- Committing ---- */
@@ -420,8 +424,8 @@ static meshsync_status txn_explain(meshsync_txn *txn, const meshsync_lineage *li
 meshsync_status meshsync_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage,
                                      meshsync_error *error)
 {
-    meshsync_status status = txn_take(txn, &txn, error);
-    return status == MESHSYNC_OK ? txn_give(txn, txn_explain(txn, lineage, error)) : status;
+    meshsync_status status = txn_acquire(txn, &txn, error);
+    return status == MESHSYNC_OK ? txn_release(txn, txn_explain(txn, lineage, error)) : status;
 }
 
 static meshsync_status txn_options(const meshsync_txn *txn, const meshsync_commit_options *given,
@@ -456,7 +460,7 @@ static meshsync_status txn_options(const meshsync_txn *txn, const meshsync_commi
     }
     if (full->ack >= 1 && !msy_network_started(node->network)) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE,
-                        "%d peers were asked for, and the node is not started", (int)full->ack);
+                        "%d peers were asked for, but the node is not started", (int)full->ack);
     }
     if (full->timeout_ms == 0) {
         full->timeout_ms = TXN_TIMEOUT_MS;
@@ -466,8 +470,8 @@ static meshsync_status txn_options(const meshsync_txn *txn, const meshsync_commi
     }
     if (txn->ttl_missed && !txn->ttl_applied) {
         return msy_fail(error, MESHSYNC_E_TYPE,
-                        "counters and set elements cannot expire, and the transaction's time to "
-                        "live applies to nothing else: remove it, or put values instead");
+                        "counters and set elements cannot expire: remove the transaction's time to "
+                        "live, or put values instead");
     }
     if (txn->ttl_missed) {
         msy_check_warn(node, MSY_WARN_TTL);
@@ -475,7 +479,8 @@ static meshsync_status txn_options(const meshsync_txn *txn, const meshsync_commi
     return MESHSYNC_OK;
 }
 
-/* Gives the transaction to the writer and waits for the answer. The transaction has ended then. */
+/* Submits the transaction to the writer and waits for the result, and for peers if options ask for
+ * them. The transaction ends in any case. */
 static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options *options,
                                 meshsync_token *token, meshsync_error *error)
 {
@@ -509,7 +514,7 @@ meshsync_status meshsync_txn_commit(meshsync_txn *txn, const meshsync_commit_opt
                                     meshsync_token *token, meshsync_error *error)
 {
     meshsync_commit_options full;
-    meshsync_status status = txn_take(txn, &txn, error);
+    meshsync_status status = txn_acquire(txn, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -542,7 +547,7 @@ meshsync_status meshsync_txn_commit_async(meshsync_txn *txn, const meshsync_comm
                                           meshsync_error *error)
 {
     meshsync_commit_options full;
-    meshsync_status status = txn_take(txn, &txn, error);
+    meshsync_status status = txn_acquire(txn, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -563,12 +568,11 @@ meshsync_status meshsync_txn_commit_async(meshsync_txn *txn, const meshsync_comm
     txn->work.user = user;
     txn->work.deadline_ms = msy_clock_after(msy_clock_mono_ms(), full.timeout_ms);
     msy_txn_prepare(txn);
-    /* Also used when there is nothing to write: the callback must always run later, on another
-     * thread. */
+    /* Submit even an empty transaction: the callback must always run later, on another thread. */
     status = msy_writer_put(&node->writer, &txn->work, MSY_WRITER_TRY);
     if (status != MESHSYNC_OK) {
         msy_txn_end(txn);
-        (void)msy_fail(error, status, "the writer: %s", meshsync_strerror(status));
+        (void)msy_fail(error, status, "cannot write: %s", meshsync_strerror(status));
     }
     return status;
 }

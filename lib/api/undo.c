@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Taking changes back, step by step: each is an ordinary commit. */
+/* The public undo function. It selects the changes to undo, and reverts them in one or more
+ * ordinary commits. */
 #include <meshsync/sync.h>
 #include <meshsync/undo.h>
 #include <meshsync/write.h>
@@ -10,54 +11,55 @@
 #include "api/check.h"
 #include "undo/undo.h"
 
-/* Steps in a row that other writers may overtake, and bytes of the note in the lineage. */
+/* Maximum number of consecutive retries after conflicts with other writers, and maximum size of the
+ * lineage note. */
 enum { UNDO_TRIES_MAX = 64, UNDO_NOTE_BYTES_MAX = 2048 };
 
 struct undo_run {
     meshsync_space *space;
     meshsync_undo_selection selection;
     struct msy_undo_choice choice;
-    struct msy_cut cut; /* What `to` names. */
+    struct msy_cut cut; /* The version that selection.to resolves to. */
     struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
     struct msy_undo undo;
     meshsync_undo_report report;
     char note[UNDO_NOTE_BYTES_MAX];
     size_t note_len;
     bool guarded;            /* The space has a delete guard, and mass is not set. */
-    bool counting;           /* The steps are worked out, but not committed. */
-    struct msy_buf removals; /* Those of the counting pass. */
+    bool counting;           /* Steps are computed but not committed. */
+    struct msy_buf removals; /* The deletions found by the counting pass. */
 };
 
 /* ---- The selection ---- */
 
-/* Appends a word and its text to the note, as much as fits. */
-static void undo_say(struct undo_run *run, const char *word, const char *text)
+/* Appends a keyword and its text to the note. Skips a text that is NULL, too long or not UTF-8. */
+static void undo_note_add(struct undo_run *run, const char *word, const char *text)
 {
-    const size_t room = sizeof run->note - run->note_len;
+    const size_t capacity = sizeof run->note - run->note_len;
     if (text != NULL) {
-        const int len = snprintf(run->note + run->note_len, room, "%s%s %s",
+        const int len = snprintf(run->note + run->note_len, capacity, "%s%s %s",
                                  run->note_len > 0 ? " " : "", word, text);
-        if (len > 0 && (size_t)len < room && msy_utf8_valid(msy_key_name(text))) {
+        if (len > 0 && (size_t)len < capacity && msy_utf8_valid(msy_key_name(text))) {
             run->note_len += (size_t)len;
         }
         run->note[run->note_len] = '\0';
     }
 }
 
-static void undo_say_all(struct undo_run *run)
+static void undo_note_selection(struct undo_run *run)
 {
     const meshsync_undo_selection *selection = &run->selection;
     char device[2 * MESHSYNC_NODE_ID_BYTES + 1];
     char prefix[2 * MESHSYNC_PATH_BYTES_MAX + 1];
-    undo_say(run, "commit", selection->commit);
-    undo_say(run, "to", selection->to);
+    undo_note_add(run, "commit", selection->commit);
+    undo_note_add(run, "to", selection->to);
     if (selection->device != NULL) {
         meshsync_hex_format(selection->device, MESHSYNC_NODE_ID_BYTES, device);
-        undo_say(run, "by", device);
+        undo_note_add(run, "by", device);
     }
-    undo_say(run, "since", selection->since);
-    undo_say(run, "until", selection->until);
-    undo_say(run, "collection", selection->collection);
+    undo_note_add(run, "since", selection->since);
+    undo_note_add(run, "until", selection->until);
+    undo_note_add(run, "collection", selection->collection);
     if (selection->prefix.len > 0 && selection->prefix.len <= MESHSYNC_PATH_BYTES_MAX) {
         const bool text = msy_utf8_valid(selection->prefix) &&
                           memchr(selection->prefix.data, '\0', selection->prefix.len) == NULL;
@@ -67,7 +69,7 @@ static void undo_say_all(struct undo_run *run)
         } else {
             meshsync_hex_format(selection->prefix.data, selection->prefix.len, prefix);
         }
-        undo_say(run, text ? "prefix" : "prefix-hex", prefix);
+        undo_note_add(run, text ? "prefix" : "prefix-hex", prefix);
     }
 }
 
@@ -77,22 +79,22 @@ static meshsync_status undo_time(const char *text, const char *what, uint64_t *m
     return text == NULL || msy_moment_time(text, ms)
                ? MESHSYNC_OK
                : msy_fail(error, MESHSYNC_E_INVALID,
-                          "%s: \"%.64s\" is no time such as 2026-07-01T12:00Z", what, text);
+                          "%s: \"%.64s\" is not a time such as 2026-07-01T12:00Z", what, text);
 }
 
-static meshsync_status undo_commit(struct undo_run *run, meshsync_error *error)
+static meshsync_status undo_parse_commit(struct undo_run *run, meshsync_error *error)
 {
     const meshsync_undo_selection *selection = &run->selection;
     meshsync_token token;
     if (selection->to != NULL || selection->device != NULL || selection->since != NULL ||
         selection->until != NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "a commit is one change: to, device, since and until select others");
+                        "commit cannot be combined with to, device, since or until");
     }
     if (meshsync_token_parse(selection->commit, &token, NULL) != MESHSYNC_OK || token.len == 0) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "\"%.64s\" is not the version token of a commit; to go back to a version "
-                        "or a time, give it as \"to\"",
+                        "\"%.64s\" is not the version token of a commit; to revert to a version or "
+                        "a time, pass it as \"to\"",
                         selection->commit);
     }
     run->choice.commits = run->tips;
@@ -115,13 +117,13 @@ static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
     if (selection->commit == NULL && selection->to == NULL && selection->device == NULL &&
         selection->since == NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "nothing is selected: give a commit, a version to go back to, a device or "
+                        "nothing is selected: give a commit, a version to revert to, a device or "
                         "a time");
     }
     choice->until_ms = UINT64_MAX;
     choice->device = selection->device;
     if (selection->collection != NULL) {
-        status = msy_check_name(selection->collection, "name of the collection", error);
+        status = msy_check_name(selection->collection, "collection name", error);
         choice->collection = msy_key_name(selection->collection);
     }
     if (status == MESHSYNC_OK) {
@@ -137,7 +139,8 @@ static meshsync_status undo_check(struct undo_run *run, meshsync_error *error)
     if (status == MESHSYNC_OK && choice->since_ms > choice->until_ms) {
         return msy_fail(error, MESHSYNC_E_INVALID, "since is later than until: swap them");
     }
-    return status == MESHSYNC_OK && selection->commit != NULL ? undo_commit(run, error) : status;
+    return status == MESHSYNC_OK && selection->commit != NULL ? undo_parse_commit(run, error)
+                                                              : status;
 }
 
 static meshsync_status undo_find_guard(struct undo_run *run, struct msy_store_txn *txn)
@@ -157,31 +160,31 @@ static meshsync_status undo_choose(struct undo_run *run, meshsync_error *error)
 {
     meshsync_space *space = run->space;
     struct msy_store_txn *txn = NULL;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    (void)msy_check_words(&words);
+    (void)msy_check_words(&inner);
     if (run->selection.since != NULL) {
         status = msy_moment_check_bound(txn, space->number, run->choice.since_ms,
-                                        run->selection.device == NULL, &words);
+                                        run->selection.device == NULL, &inner);
     }
     if (status == MESHSYNC_OK && run->selection.until != NULL) {
-        status = msy_moment_check_bound(txn, space->number, run->choice.until_ms, true, &words);
+        status = msy_moment_check_bound(txn, space->number, run->choice.until_ms, true, &inner);
     }
     if (status == MESHSYNC_OK && run->selection.to != NULL) {
         run->choice.cut = &run->cut;
-        status = msy_moment_find(txn, space->number, run->selection.to, &run->cut, &words);
+        status = msy_moment_find(txn, space->number, run->selection.to, &run->cut, &inner);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_undo_choose(&run->undo, txn, &run->choice, &words);
+        status = msy_undo_choose(&run->undo, txn, &run->choice, &inner);
     }
     if (status == MESHSYNC_OK) {
         status = undo_find_guard(run, txn);
     }
     msy_node_end_read(txn);
-    return msy_check_said(status, &words, "selecting changes", error);
+    return msy_check_said(status, &inner, "selecting changes", error);
 }
 
 /* ---- Steps ---- */
@@ -189,14 +192,14 @@ static meshsync_status undo_choose(struct undo_run *run, meshsync_error *error)
 static meshsync_status undo_fill(struct undo_run *run, meshsync_txn *txn, meshsync_error *error)
 {
     struct msy_store_txn *read = NULL;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_node_begin_read(run->space->node, &read, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_undo_step(&run->undo, read, &txn->work.request);
     msy_node_end_read(read);
-    return msy_check_said(status, msy_check_words(&words), "working out what to undo", error);
+    return msy_check_said(status, msy_check_words(&inner), "computing the undo", error);
 }
 
 static meshsync_status undo_explain(const struct undo_run *run, meshsync_txn *txn,
@@ -208,7 +211,8 @@ static meshsync_status undo_explain(const struct undo_run *run, meshsync_txn *tx
     return msy_txn_explain(txn, &lineage, error);
 }
 
-/* One commit. *more: there may be more to do. E_CONFLICT: another writer was faster. */
+/* Computes and commits one step. Sets *more if there may be more to do. Returns E_CONFLICT if
+ * another writer got in between. */
 static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_error *error)
 {
     meshsync_txn *txn = NULL;
@@ -225,7 +229,7 @@ static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_erro
     if (status != MESHSYNC_OK || !*more || run->counting) {
         msy_txn_end(txn);
     } else {
-        if (run->report.commits == 0) { /* The guard judges the whole undo at its first commit. */
+        if (run->report.commits == 0) { /* The guard checks the whole undo at its first commit. */
             txn->work.request.removals = msy_buf_bytes(&run->removals);
         }
         status =
@@ -249,7 +253,8 @@ static meshsync_status undo_steps(struct undo_run *run, meshsync_error *error)
             msy_undo_again(&run->undo);
             more = true;
         } else if (status == MESHSYNC_E_REFUSED && run->undo.path_len > 0) {
-            run->undo.path_len = 0; /* The record needs the delete right; the data may not. */
+            run->undo.path_len = 0; /* Retry without the undo record, which needs the delete
+                                       right. */
             msy_undo_again(&run->undo);
             more = true;
         } else if (status != MESHSYNC_OK) {
@@ -259,8 +264,8 @@ static meshsync_status undo_steps(struct undo_run *run, meshsync_error *error)
     return MESHSYNC_OK;
 }
 
-/* Asks the guards without writing. */
-static meshsync_status undo_ask_guard(struct undo_run *run, meshsync_error *error)
+/* Checks the deletions against the delete guards without writing. */
+static meshsync_status undo_check_guard(struct undo_run *run, meshsync_error *error)
 {
     struct msy_answer answer;
     meshsync_txn *txn = NULL;
@@ -273,7 +278,7 @@ static meshsync_status undo_ask_guard(struct undo_run *run, meshsync_error *erro
     txn->work.request.removals = msy_buf_bytes(&run->removals);
     msy_txn_prepare(txn);
     status = msy_writer_call(&run->space->node->writer, &txn->work, &answer);
-    return msy_check_said(status, &answer.error, "asking the delete guard", error);
+    return msy_check_said(status, &answer.error, "the delete guard", error);
 }
 
 static meshsync_status undo_passes(struct undo_run *run, meshsync_error *error)
@@ -286,10 +291,10 @@ static meshsync_status undo_passes(struct undo_run *run, meshsync_error *error)
     }
     status = msy_buf_append(&run->removals, run->undo.removals.data, run->undo.removals.len);
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "undo: no memory");
+        return msy_fail(error, status, "out of memory");
     }
     if (dry_run) {
-        return run->removals.len > 0 ? undo_ask_guard(run, error) : MESHSYNC_OK;
+        return run->removals.len > 0 ? undo_check_guard(run, error) : MESHSYNC_OK;
     }
     run->counting = false;
     msy_undo_rewind(&run->undo);
@@ -301,7 +306,7 @@ static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)
     const struct msy_undo_told *told = &run->undo.told;
     meshsync_status status = undo_choose(run, error);
     if (status == MESHSYNC_OK) {
-        undo_say_all(run);
+        undo_note_selection(run);
         status = undo_passes(run, error);
     }
     run->report.changes = told->changes;
@@ -354,7 +359,7 @@ meshsync_status meshsync_undo(meshsync_space *space, const meshsync_undo_selecti
     }
     struct undo_run *run = (struct undo_run *)msy_new(&space->node->alloc, sizeof *run);
     if (run == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "undo: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     run->space = space;
     run->selection.size = sizeof run->selection;

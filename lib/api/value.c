@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Values from C's types, and the text forms of ids, digests and cursors. */
+/* Public functions that build values from C types, and that convert ids, digests and cursors to and
+ * from text. */
 #include <string.h>
 
 #include <meshsync/watch.h>
@@ -58,7 +59,7 @@ meshsync_value meshsync_value_msgpack(const void *data, size_t len)
 meshsync_status meshsync_value_pack(const void *data, size_t len, uint8_t *out,
                                     meshsync_value *value, meshsync_error *error)
 {
-    struct msy_alloc alloc; /* There is no node whose allocator could be used. */
+    struct msy_alloc alloc; /* There is no node to supply an allocator. */
     struct msy_buf packed;
     meshsync_status status = msy_check_given(data, "data", error);
     if (status != MESHSYNC_OK) {
@@ -96,7 +97,7 @@ void meshsync_hex_format(const uint8_t *data, size_t len, char *out)
     }
 }
 
-/* The four bits of a digit; 16 for other characters. */
+/* Returns the value of a hex digit, or 16 for any other character. */
 static unsigned hex_bits(char digit)
 {
     if (digit >= '0' && digit <= '9') {
@@ -118,7 +119,7 @@ meshsync_status meshsync_hex_parse(const char *text, uint8_t *data, size_t len,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    size_t good = 0; /* Digits before the first other character, which may be the final zero. */
+    size_t good = 0; /* Number of valid digits read so far. */
     while (good < 2 * len && hex_bits(text[good]) < 16) {
         unsigned high = good % 2 == 0 ? 0 : (unsigned)data[good / 2] << 4;
         data[good / 2] = (uint8_t)(high | hex_bits(text[good]));
@@ -126,8 +127,7 @@ meshsync_status meshsync_hex_parse(const char *text, uint8_t *data, size_t len,
     }
     if (good < 2 * len || text[good] != '\0') {
         memset(data, 0, len);
-        return msy_fail(error, MESHSYNC_E_INVALID, "\"%.64s\" is not the hex text of %zu bytes",
-                        text, len);
+        return msy_fail(error, MESHSYNC_E_INVALID, "\"%.64s\" is not %zu bytes in hex", text, len);
     }
     return MESHSYNC_OK;
 }
@@ -156,7 +156,7 @@ meshsync_status meshsync_cursor_parse(const char *text, meshsync_cursor *cursor,
     if (!msy_base64url_decode(text, text_len, cursor->bytes, sizeof cursor->bytes, &len) ||
         (len != 0 && len != MSY_CURSOR_BYTES && len != MSY_CURSOR_MARKED_BYTES)) {
         memset(cursor, 0, sizeof *cursor);
-        return msy_fail(error, MESHSYNC_E_INVALID, "\"%.64s\" is no cursor", text);
+        return msy_fail(error, MESHSYNC_E_INVALID, "\"%.64s\" is not a cursor", text);
     }
     cursor->len = (uint32_t)len;
     return MESHSYNC_OK;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Looking back: snapshots of earlier versions, and the history of a path. */
+/* Public functions that read the past: snapshots of earlier versions, and the change history of a
+ * path. */
 #include <meshsync/version.h>
 
 #include <string.h>
@@ -12,11 +13,11 @@ static meshsync_status version_find(meshsync_space *space, const char *version, 
                                     meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status == MESHSYNC_OK) {
-        status = msy_moment_find(txn, space->number, version, cut, msy_check_words(&words));
-        status = msy_check_said(status, &words, "finding the version", error);
+        status = msy_moment_find(txn, space->number, version, cut, msy_check_words(&inner));
+        status = msy_check_said(status, &inner, "finding the version", error);
         msy_node_end_read(txn);
     }
     return status;
@@ -27,7 +28,7 @@ static meshsync_status version_open(meshsync_space *space, const char *version, 
 {
     meshsync_status status = version_find(space, version, cut, error);
     if (status == MESHSYNC_OK) {
-        /* It has at least what the transaction above had. */
+        /* The snapshot is opened after the lookup, so its log contains the cut. */
         status = msy_snapshot_new(space, NULL, made, error);
     }
     if (status != MESHSYNC_OK) {
@@ -70,7 +71,7 @@ meshsync_status meshsync_snapshot_open_at(meshsync_space *space, const char *ver
 
 struct meshsync_history {
     struct msy_owned owned; /* Must be the first member. */
-    void *handle;           /* The handle that the application has. */
+    void *handle;           /* The application's handle. */
     meshsync_space *space;
     struct msy_exclusive exclusive;
     struct msy_trace trace;
@@ -91,19 +92,19 @@ static meshsync_status history_start(meshsync_history *history, const char *coll
     meshsync_space *space = history->space;
     const meshsync_bytes name = {(const uint8_t *)collection, strlen(collection)};
     struct msy_store_txn *txn = NULL;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     const struct msy_trace_of of = {
         .txn = txn, .space = space->number, .collection = name, .path = path};
-    status = msy_trace_init(&history->trace, &space->node->alloc, &of, msy_check_words(&words));
+    status = msy_trace_init(&history->trace, &space->node->alloc, &of, msy_check_words(&inner));
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         msy_trace_fini(&history->trace);
     }
-    return msy_check_said(status, &words, "opening the history", error);
+    return msy_check_said(status, &inner, "opening the history", error);
 }
 
 meshsync_status meshsync_history_open(meshsync_space *space, const char *collection,
@@ -119,7 +120,7 @@ meshsync_status meshsync_history_open(meshsync_space *space, const char *collect
     *history = NULL;
     status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
-        status = msy_check_name(collection, "name of the collection", error);
+        status = msy_check_name(collection, "collection name", error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_path(path, encoded, &at, error);
@@ -129,13 +130,13 @@ meshsync_status meshsync_history_open(meshsync_space *space, const char *collect
     }
     meshsync_history *made = (meshsync_history *)msy_new(&space->node->alloc, sizeof *made);
     if (made == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "history: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     made->space = space;
     made->owned.release = history_release;
     made->handle = msy_handle_new(MSY_HANDLE_HISTORY, made);
     status = made->handle != NULL ? history_start(made, collection, at, error)
-                                  : msy_fail(error, MESHSYNC_E_NO_MEMORY, "history: no memory");
+                                  : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     if (status != MESHSYNC_OK) {
         msy_handle_end(made->handle, false);
         msy_free(&space->node->alloc, made, sizeof *made);
@@ -152,16 +153,16 @@ static meshsync_status history_step(meshsync_history *history, meshsync_history_
     meshsync_node *node = history->space->node;
     struct msy_store_txn *txn = NULL;
     meshsync_history_change full;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_node_begin_read(node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_trace_next(&history->trace, txn, &full, msy_check_words(&words));
-    msy_node_end_read(txn); /* The change lends from the trace. */
+    status = msy_trace_next(&history->trace, txn, &full, msy_check_words(&inner));
+    msy_node_end_read(txn); /* The change points into history->trace, not into the store. */
     return status == MESHSYNC_OK
                ? msy_check_write_sized(change, &full, sizeof full, "change", error)
-               : msy_check_said(status, &words, "history", error);
+               : msy_check_said(status, &inner, "history", error);
 }
 
 meshsync_status meshsync_history_next(meshsync_history *history, meshsync_history_change *change,

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The change feed: the caller pulls events, or the network thread passes them to a callback. */
+/* Public functions for the change feed. With a feed the application pulls events; with a watch the
+ * network thread passes them to a callback. */
 #include <string.h>
 
 #include "api/check.h"
@@ -22,11 +23,11 @@ meshsync_status msy_feed_options(const meshsync_feed_options *given, meshsync_fe
         return status;
     }
     if (full->from.len > MESHSYNC_CURSOR_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "feed options: a cursor of %u bytes",
+        return msy_fail(error, MESHSYNC_E_INVALID, "feed options: invalid cursor length %u",
                         (unsigned)full->from.len);
     }
     if (full->collection != NULL) {
-        status = msy_check_name(full->collection, "name of the collection", error);
+        status = msy_check_name(full->collection, "collection name", error);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -48,8 +49,7 @@ meshsync_status msy_feed_options(const meshsync_feed_options *given, meshsync_fe
                         (int)full->must_exist);
     }
     if (full->must_exist == 1 && full->collection == NULL) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "feed options: must_exist is set, but no collection");
+        return msy_fail(error, MESHSYNC_E_INVALID, "feed options: must_exist needs a collection");
     }
     return msy_check_bytes(full->prefix, "feed options: prefix", error);
 }
@@ -59,7 +59,7 @@ meshsync_status msy_feed_start(struct msy_feed_reader *reader, meshsync_space *s
 {
     meshsync_feed_options full;
     struct msy_store_txn *txn = NULL;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_feed_options(options, &full, error);
     if (status == MESHSYNC_OK) {
         status = msy_node_begin_read(space->node, &txn, error);
@@ -71,12 +71,12 @@ meshsync_status msy_feed_start(struct msy_feed_reader *reader, meshsync_space *s
         msy_check_warn(space->node, MSY_WARN_FROM_NOW);
     }
     status = msy_feed_init(reader, &space->node->alloc, txn, space->number, &full,
-                           msy_check_words(&words));
+                           msy_check_words(&inner));
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
-        msy_feed_fini(reader); /* Also frees a reader that was opened only in part. */
+        msy_feed_fini(reader); /* Also frees a partly opened reader. */
     }
-    return msy_check_said(status, &words, "opening the feed", error);
+    return msy_check_said(status, &inner, "opening the feed", error);
 }
 
 /* Starts the reader of a feed or a watch, neither of which delivers log messages. */
@@ -94,13 +94,13 @@ meshsync_status msy_feed_step(struct msy_feed_reader *reader, meshsync_space *sp
                               meshsync_event *event, meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
-    meshsync_error words;
+    meshsync_error inner;
     meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status == MESHSYNC_OK) {
         memset(event, 0, sizeof *event);
         event->size = sizeof *event;
-        status = msy_feed_read(reader, txn, event, msy_check_words(&words));
-        status = msy_check_said(status, &words, "reading the feed", error);
+        status = msy_feed_read(reader, txn, event, msy_check_words(&inner));
+        status = msy_check_said(status, &inner, "reading the feed", error);
         /* The event points into the reader's own copy, not into the store. */
         msy_node_end_read(txn);
         event->space = (meshsync_space *)space->handle;
@@ -153,7 +153,7 @@ meshsync_status meshsync_snapshot_cursor(meshsync_snapshot *snapshot, meshsync_c
 
 struct meshsync_feed {
     struct msy_owned owned; /* Must be the first member. */
-    void *handle;           /* The handle that the application has. */
+    void *handle;           /* The application's handle. */
     meshsync_space *space;
     struct msy_exclusive exclusive;
     struct msy_feed_reader reader;
@@ -182,13 +182,13 @@ meshsync_status meshsync_feed_open(meshsync_space *space, const meshsync_feed_op
     }
     meshsync_feed *made = (meshsync_feed *)msy_new(&space->node->alloc, sizeof *made);
     if (made == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "feed: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     made->space = space;
     made->owned.release = feed_release;
     made->handle = msy_handle_new(MSY_HANDLE_FEED, made);
     status = made->handle != NULL ? feed_start(&made->reader, space, options, error)
-                                  : msy_fail(error, MESHSYNC_E_NO_MEMORY, "feed: no memory");
+                                  : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     if (status != MESHSYNC_OK) {
         msy_handle_end(made->handle, false);
         msy_free(&space->node->alloc, made, sizeof *made);
@@ -199,7 +199,7 @@ meshsync_status meshsync_feed_open(meshsync_space *space, const meshsync_feed_op
     return MESHSYNC_OK;
 }
 
-/* Gets the next event. Waits for one until the deadline. */
+/* Gets the next event, waiting for one until the deadline. */
 static meshsync_status feed_wait(meshsync_feed *feed, uint64_t deadline_ms, meshsync_event *event,
                                  meshsync_error *error)
 {
@@ -213,7 +213,7 @@ static meshsync_status feed_wait(meshsync_feed *feed, uint64_t deadline_ms, mesh
         status = msy_wait_news(node, MSY_NEWS_COMMITS, version, deadline_ms);
         if (status != MESHSYNC_OK) {
             return msy_fail(error, status,
-                            status == MESHSYNC_E_TIMEOUT ? "no event came in time"
+                            status == MESHSYNC_E_TIMEOUT ? "no event before the timeout"
                                                          : "the node is closing");
         }
     }
@@ -226,12 +226,12 @@ static meshsync_status feed_now(meshsync_feed *feed, meshsync_event *event, mesh
         status = msy_feed_step(&feed->reader, feed->space, event, error);
         msy_exclusive_give(&feed->exclusive);
     }
-    return status == MESHSYNC_E_END ? msy_fail(error, MESHSYNC_E_TIMEOUT, "there is no event now")
+    return status == MESHSYNC_E_END ? msy_fail(error, MESHSYNC_E_TIMEOUT, "no event is pending")
                                     : status;
 }
 
-/* A closing node waits until this call has left, and then frees the feed. So the feed is given back
- * before that. */
+/* Waits up to timeout_ms for an event. A closing node frees the feed as soon as this call leaves
+ * the progress monitor, so the feed is released first. */
 static meshsync_status feed_within(meshsync_feed *feed, uint64_t timeout_ms, meshsync_event *event,
                                    meshsync_error *error)
 {
@@ -303,21 +303,21 @@ meshsync_status meshsync_watch_start(meshsync_space *space, const meshsync_feed_
     }
     if (status == MESHSYNC_OK && space->node->read_only) {
         status = msy_fail(error, MESHSYNC_E_READ_ONLY,
-                          "a node for reading has no thread for callbacks: use a feed");
+                          "a read-only node has no thread for callbacks: use a feed");
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     meshsync_watch *made = (meshsync_watch *)msy_new(&space->node->alloc, sizeof *made);
     if (made == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "watch: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     made->space = space;
     made->callback = callback;
     made->user = user;
     made->handle = msy_handle_new(MSY_HANDLE_WATCH, made);
     status = made->handle != NULL ? feed_start(&made->reader, space, options, error)
-                                  : msy_fail(error, MESHSYNC_E_NO_MEMORY, "watch: no memory");
+                                  : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     if (status != MESHSYNC_OK) {
         msy_handle_end(made->handle, false);
         msy_free(&space->node->alloc, made, sizeof *made);
