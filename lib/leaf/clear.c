@@ -1,55 +1,57 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which dots a CLEAR op supersedes, following the causal history of its change where an
+ * actor has forked. */
 #include "leaf/clear.h"
 
 #include "leaf/control.h"
 #include "wire/msgpack_check.h"
 
-enum { PAST_BYTES_MAX = 1 << 30 };
+enum { CLEAR_BYTES_MAX = 1 << 30 };
 
-void msy_past_init(struct msy_past *past, struct msy_alloc *alloc)
+void msy_past_init(struct msy_past *clear, struct msy_alloc *alloc)
 {
-    past->looked = past->lsn;
-    past->begun = false;
-    past->before = 0;
-    msy_buf_init(&past->marks, alloc, PAST_BYTES_MAX);
+    clear->looked = clear->lsn;
+    clear->begun = false;
+    clear->before = 0;
+    msy_buf_init(&clear->marks, alloc, CLEAR_BYTES_MAX);
 }
 
-void msy_past_fini(struct msy_past *past)
+void msy_past_fini(struct msy_past *clear)
 {
-    msy_buf_fini(&past->marks);
+    msy_buf_fini(&clear->marks);
 }
 
-static bool past_has(const struct msy_past *past, uint64_t lsn)
+static bool clear_has(const struct msy_past *clear, uint64_t lsn)
 {
-    uint64_t at = past->lsn - 1 - lsn;
-    return at / 8 < past->marks.len && (past->marks.data[at / 8] >> (at % 8) & 1) != 0;
+    uint64_t at = clear->lsn - 1 - lsn;
+    return at / 8 < clear->marks.len && (clear->marks.data[at / 8] >> (at % 8) & 1) != 0;
 }
 
-static meshsync_status past_mark(struct msy_past *past, const struct msy_tip *cause)
+static meshsync_status clear_mark(struct msy_past *clear, const struct msy_tip *cause)
 {
     uint64_t lsn = 0;
     meshsync_status status =
-        msy_history_find(past->txn, past->space, &cause->actor, cause->seq, cause->hash, &lsn);
-    if (status != MESHSYNC_OK || lsn >= past->lsn) {
+        msy_history_find(clear->txn, clear->space, &cause->actor, cause->seq, cause->hash, &lsn);
+    if (status != MESHSYNC_OK || lsn >= clear->lsn) {
         return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT
                                                                        : status;
     }
-    uint64_t at = past->lsn - 1 - lsn;
-    if (at / 8 >= past->marks.len) {
-        size_t more = (size_t)(at / 8 + 1) - past->marks.len;
-        status = msy_buf_reserve(&past->marks, more);
+    uint64_t at = clear->lsn - 1 - lsn;
+    if (at / 8 >= clear->marks.len) {
+        size_t more = (size_t)(at / 8 + 1) - clear->marks.len;
+        status = msy_buf_reserve(&clear->marks, more);
         if (status != MESHSYNC_OK) {
             return status;
         }
-        memset(past->marks.data + past->marks.len, 0, more);
-        past->marks.len += more;
+        memset(clear->marks.data + clear->marks.len, 0, more);
+        clear->marks.len += more;
     }
-    past->marks.data[at / 8] |= (uint8_t)(1u << at % 8);
+    clear->marks.data[at / 8] |= (uint8_t)(1u << at % 8);
     return MESHSYNC_OK;
 }
 
-static meshsync_status past_mark_causes(struct msy_past *past,
-                                        const struct msy_change_header *header)
+static meshsync_status clear_mark_causes(struct msy_past *clear,
+                                         const struct msy_change_header *header)
 {
     meshsync_status status = MESHSYNC_OK;
     struct msy_tip before = header->predecessor;
@@ -59,67 +61,70 @@ static meshsync_status past_mark_causes(struct msy_past *past,
         memcpy(before.hash, header->prev, sizeof before.hash);
     }
     if (header->seq > 1 || header->has_predecessor) {
-        status = past_mark(past, &before);
+        status = clear_mark(clear, &before);
     }
     for (uint32_t i = 0; i < header->heads_count && status == MESHSYNC_OK; i++) {
-        status = past_mark(past, &header->heads[i]);
+        status = clear_mark(clear, &header->heads[i]);
     }
     return status;
 }
 
-/* Is the change at lsn among what the change builds on? The log is in causal order, so that one
- * walk back through it, over what is marked, finds all causes. What a forgotten change built on is
- * not known any more. It is old, so its author is taken to have seen all that was older here. */
-static meshsync_status past_reaches(struct msy_past *past, uint64_t lsn, bool *reaches)
+/*
+ * Sets *reaches if the change at lsn is a causal ancestor of clear->header. The log is in causal
+ * order, so one backward pass over the marked changes finds all ancestors. The dependencies of a
+ * compacted change are no longer known. Because such a change is old, its author is assumed to have
+ * seen every earlier change in this log.
+ */
+static meshsync_status clear_reaches(struct msy_past *clear, uint64_t lsn, bool *reaches)
 {
     meshsync_status status = MESHSYNC_OK;
-    if (!past->begun) {
-        past->begun = true;
-        status = past_mark_causes(past, past->header);
+    if (!clear->begun) {
+        clear->begun = true;
+        status = clear_mark_causes(clear, clear->header);
     }
-    while (status == MESHSYNC_OK && past->looked > lsn + 1 && past->before <= lsn) {
+    while (status == MESHSYNC_OK && clear->looked > lsn + 1 && clear->before <= lsn) {
         struct msy_record record;
-        past->looked -= 1;
-        if (!past_has(past, past->looked)) {
+        clear->looked -= 1;
+        if (!clear_has(clear, clear->looked)) {
             continue;
         }
-        status = msy_history_record(past->txn, past->looked, &record);
+        status = msy_history_record(clear->txn, clear->looked, &record);
         if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
-            past->before = past->looked;
+            clear->before = clear->looked;
             continue;
         }
         if (status == MESHSYNC_OK) {
-            status = msy_control_header(&record, past->scratch);
+            status = msy_control_header(&record, clear->scratch);
         }
         if (status == MESHSYNC_OK) {
-            status = past_mark_causes(past, past->scratch);
+            status = clear_mark_causes(clear, clear->scratch);
         }
     }
-    *reaches = status == MESHSYNC_OK && (past->before > lsn || past_has(past, lsn));
+    *reaches = status == MESHSYNC_OK && (clear->before > lsn || clear_has(clear, lsn));
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-meshsync_status msy_past_clears(struct msy_past *past, const struct msy_vector *vector,
+meshsync_status msy_past_clears(struct msy_past *clear, const struct msy_vector *vector,
                                 const struct msy_tip *tip, uint64_t lsn, bool *clears)
 {
     struct msy_tip named = *tip;
-    meshsync_status status = msy_history_name(past->txn, past->space, &named);
+    meshsync_status status = msy_history_name(clear->txn, clear->space, &named);
     if (status == MESHSYNC_OK && !msy_actor_equal(&named.actor, &tip->actor)) {
-        return past_reaches(past, lsn, clears);
+        return clear_reaches(clear, lsn, clears);
     }
-    /* Before all forks: whatever of the actor was seen implies it. */
-    return status == MESHSYNC_OK
-               ? msy_history_includes(past->txn, past->space, vector, &tip->actor, tip->seq, clears)
-               : status;
+    /* The change precedes every fork of its actor, so the sequence number identifies it. */
+    return status == MESHSYNC_OK ? msy_history_includes(clear->txn, clear->space, vector,
+                                                        &tip->actor, tip->seq, clears)
+                                 : status;
 }
 
-meshsync_status msy_past_knew(struct msy_past *past, const struct msy_tip *tip, uint64_t lsn,
+meshsync_status msy_past_knew(struct msy_past *clear, const struct msy_tip *tip, uint64_t lsn,
                               bool *knew)
 {
     struct msy_tip named = *tip;
-    meshsync_status status = msy_history_name(past->txn, past->space, &named);
-    *knew = status == MESHSYNC_OK && lsn < past->lsn;
-    return *knew && !msy_actor_equal(&named.actor, &tip->actor) ? past_reaches(past, lsn, knew)
+    meshsync_status status = msy_history_name(clear->txn, clear->space, &named);
+    *knew = status == MESHSYNC_OK && lsn < clear->lsn;
+    return *knew && !msy_actor_equal(&named.actor, &tip->actor) ? clear_reaches(clear, lsn, knew)
                                                                 : status;
 }
 

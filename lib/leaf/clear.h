@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a CLEAR kills. Its vector names actors and numbers (docs/internals/format.md, section 5).
- * Where an actor forked that is not enough: which of its fork lines was meant is seen by what the
- * change builds on. */
+/* Determines which dots a CLEAR op (a range delete) supersedes. The op's version vector lists
+ * actors and sequence numbers (docs/internals/format.md, section 5). These are ambiguous if an
+ * actor has forked; the causal ancestors of the op's change then identify the fork line. */
 #ifndef MSY_LEAF_CLEAR_H
 #define MSY_LEAF_CLEAR_H
 
@@ -13,29 +13,34 @@
 struct msy_past {
     struct msy_store_txn *txn;
     uint32_t space;
-    const struct msy_change_header *header; /* Of the change. Lent. */
-    uint64_t lsn;                           /* Its own, also when it is not in the log yet. */
-    struct msy_change_header *scratch;      /* Lent: too large for a stack frame. */
-    uint64_t looked; /* All causes of what is marked from here on are marked. */
-    uint64_t before; /* All changes before this LSN are causes: a forgotten one says no more. */
-    struct msy_buf marks; /* A bit for each LSN before lsn, backwards. */
-    bool begun;           /* Marks are made when they are needed first. */
+    const struct msy_change_header *header; /* Header of the change. Borrowed. */
+    uint64_t lsn;                           /* LSN of the change, even if it is not in the log
+                                               yet. */
+    struct msy_change_header *scratch;      /* Borrowed; too large for a stack frame. */
+    uint64_t looked;      /* The dependencies of all marked changes from this LSN on are marked. */
+    uint64_t before;      /* LSN of a stub that was reached. All earlier changes are treated as
+                        ancestors. */
+    struct msy_buf marks; /* Ancestor bitmap: one bit per LSN below lsn, descending. */
+    bool begun;           /* The bitmap has been started; it is built on demand. */
 };
 
-/* The caller has set all up to scratch. */
-void msy_past_init(struct msy_past *past, struct msy_alloc *alloc);
-void msy_past_fini(struct msy_past *past);
-/* Does a CLEAR of the change with this vector kill the dots of the change at lsn, named by tip
- * (actor, seq, 8 bytes of its hash)? */
-meshsync_status msy_past_clears(struct msy_past *past, const struct msy_vector *vector,
+/* The caller must first set the members from txn to scratch. */
+void msy_past_init(struct msy_past *clear, struct msy_alloc *alloc);
+void msy_past_fini(struct msy_past *clear);
+/* Sets *clears if a CLEAR op with this vector, in the change that `clear` describes, supersedes the
+ * dots of the change at lsn. tip identifies the change at lsn by actor, seq and 8 bytes of its
+ * hash. */
+meshsync_status msy_past_clears(struct msy_past *clear, const struct msy_vector *vector,
                                 const struct msy_tip *tip, uint64_t lsn, bool *clears);
 
-/* Does the change follow from the one at lsn, named as above, whose actor and number it knew? That
- * is another question only where the actor forked. */
-meshsync_status msy_past_knew(struct msy_past *past, const struct msy_tip *tip, uint64_t lsn,
+/* Sets *knew if the change at lsn, identified by tip, is a causal ancestor of the change that
+ * `clear` describes. The caller must have checked that the latter change covers tip's actor and
+ * seq. That check alone is insufficient only if the actor has forked. */
+meshsync_status msy_past_knew(struct msy_past *clear, const struct msy_tip *tip, uint64_t lsn,
                               bool *knew);
 
-/* Replaces vector by that of a CLEAR, whose tips have no hashes. E_PROTOCOL: it is malformed. */
+/* Parses the payload of a CLEAR op into vector, replacing its contents. The tips have no hashes.
+ * Returns E_PROTOCOL if the payload is malformed. */
 meshsync_status msy_past_read_clear(meshsync_bytes payload, struct msy_vector *vector);
 
 #endif

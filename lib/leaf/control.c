@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Low-level readers for control records, collection names, and the log records that leaf entries
+ * reference. */
 #include "leaf/control.h"
 
 #include "base/path.h"
@@ -159,8 +161,9 @@ meshsync_status msy_control_header(const struct msy_record *record,
     return memcmp(hash, record->hash, sizeof hash) == 0 ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
 }
 
-/* A walk over the state meets a large change for each of its values, so its checksum would make the
- * walk quadratic. There the header proves the hash, and the index the record's place. */
+/* A scan of the state visits a large change once for each of its values, so verifying the record's
+ * checksum every time would make the scan quadratic. For a large record, the header is checked
+ * against the hash and the LSN against the index instead. */
 meshsync_status msy_control_named(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                   struct msy_record *record, struct msy_change_header *scratch)
 {
@@ -186,7 +189,7 @@ meshsync_status msy_control_stamp(struct msy_store_txn *txn, uint64_t lsn, uint6
     struct msy_record record;
     struct msy_change_header header;
     meshsync_status status = msy_history_record(txn, lsn, &record);
-    header.hlc = 0; /* Nobody knows that of a forgotten change. */
+    header.hlc = 0; /* The timestamp of a compacted change is unknown. */
     if (status == MESHSYNC_OK && !msy_record_forgotten(&record)) {
         status = msy_store_suspect(txn, lsn, msy_control_header(&record, &header));
     }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Small functions that read control records and names of collections. */
+/* Helpers that read control records, map collection names to local numbers, and look up the change
+ * behind a leaf entry. */
 #ifndef MSY_LEAF_CONTROL_H
 #define MSY_LEAF_CONTROL_H
 
@@ -10,44 +11,53 @@
 
 enum { MSY_CONTROL_KIND_VALUE = 1 };
 
-/* NAMES: be32 space, 0, name -> be32 number; be32 space, 1, be32 number -> name. */
+/*
+ * Build the keys of the NAMES table, which holds both directions of the mapping:
+ *   be32 space, 0, name        -> be32 number
+ *   be32 space, 1, be32 number -> name
+ */
 meshsync_bytes msy_key_collection(uint8_t key[5 + MESHSYNC_NAME_BYTES_MAX], uint32_t space,
                                   meshsync_bytes name);
 meshsync_bytes msy_key_collection_number(uint8_t key[9], uint32_t space, uint32_t number);
-/* Gets the local number of a collection. The control collection has the name "". E_NOT_FOUND. */
+/* Gets the local number of a collection, or returns E_NOT_FOUND. The control collection has the
+ * name "". */
 meshsync_status msy_control_number(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
                                    uint32_t *number);
 /* Gets the name of a collection by its number. The name points into the store. */
 meshsync_status msy_control_name(struct msy_store_txn *txn, uint32_t space, uint32_t number,
                                  meshsync_bytes *name);
-/* Reads what lives at a control path; it points into the store. E_NOT_FOUND: nothing ever did. */
+/* Reads the leaf at a control path. The leaf points into the store. Returns E_NOT_FOUND if the path
+ * has no leaf. */
 meshsync_status msy_control_leaf(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,
                                  struct msy_leaf *leaf);
-/* Gets the payload of an entry: from the leaf, or from the log after checking its checksum. It
- * points into the leaf or the store. */
+/* Gets the payload of an entry. A payload that is not inline is read from the log and verified
+ * against its checksum. The result points into the leaf or the store. */
 meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
                                     meshsync_bytes *payload);
-/* Gets the array inside a MSGPACK value. */
+/* Gets the array inside a MSGPACK value. Returns false for a value of another type. */
 bool msy_control_array(meshsync_bytes payload, meshsync_bytes *array);
-/* Is this word the first part of a control record's path? */
+/* Returns true if word is the first component of a control record's path. */
 bool msy_control_is(meshsync_bytes path, const char *word);
-/* Does a record of the control collection count whoever wrote it? What decides about rights is
- * judged by the rules of rights alone, and some records only say which changes are taken in. */
+/* Returns true for control records that take effect even if their change is excluded. Records that
+ * define permissions are evaluated by the permission rules alone, and the others only determine
+ * which changes are accepted. */
 bool msy_control_always(meshsync_bytes collection, meshsync_bytes path);
-/* Is it a record that version 1 would misread: "access", "upgrade", or an invitation of version
- * 2? payload: a value, as in an op. */
+/* Returns true for a record that format version 1 would misread: "access", "upgrade", or a version
+ * 2 invitation. payload is the encoded value of the op. */
 bool msy_control_second(meshsync_bytes path, meshsync_bytes payload);
-/* Reads the header of a record of the log. E_STORE_CORRUPT if it does not match its hash. */
+/* Parses the change header of a log record. Returns E_STORE_CORRUPT if it does not match the
+ * record's hash. */
 meshsync_status msy_control_header(const struct msy_record *record,
                                    struct msy_change_header *header);
-/* Reads a record that a leaf names, at a cost that does not grow with its size. Only its hash and
- * header may be believed. scratch is written to. E_STORE_CORRUPT. */
+/* Reads the log record that a leaf entry references, at a cost independent of the record's size.
+ * Only the record's hash and header are verified. Overwrites scratch. Returns E_STORE_CORRUPT if
+ * the record is missing or damaged. */
 meshsync_status msy_control_named(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                   struct msy_record *record, struct msy_change_header *scratch);
-/* Gets the stamp of the change at an LSN. */
+/* Gets the HLC timestamp of the change at an LSN, or 0 if the change was compacted. */
 meshsync_status msy_control_stamp(struct msy_store_txn *txn, uint64_t lsn, uint64_t *hlc);
 
-/* Where the writer of an entry stands among concurrent ones. */
+/* Gets the sort key that orders an entry among its concurrent siblings. */
 meshsync_status msy_control_order(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
                                   struct msy_sibling_order *order);
 

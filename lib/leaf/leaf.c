@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes, decodes and updates leaves. The stored format is described in
+ * docs/internals/storage.md. */
 #include "leaf/leaf.h"
 
 #include <string.h>
@@ -31,7 +33,7 @@ void msy_leaf_reset(struct msy_leaf *leaf)
     leaf->has_counter = false;
 }
 
-static meshsync_status leaf_room_entries(struct msy_leaf *leaf, uint32_t count)
+static meshsync_status leaf_reserve_entries(struct msy_leaf *leaf, uint32_t count)
 {
     if (!msy_array_grow(leaf->alloc, &leaf->entries, &leaf->entries_cap, count,
                         sizeof *leaf->entries)) {
@@ -40,7 +42,7 @@ static meshsync_status leaf_room_entries(struct msy_leaf *leaf, uint32_t count)
     return MESHSYNC_OK;
 }
 
-static meshsync_status leaf_room_resets(struct msy_leaf *leaf, uint32_t count)
+static meshsync_status leaf_reserve_resets(struct msy_leaf *leaf, uint32_t count)
 {
     if (!msy_array_grow(leaf->alloc, &leaf->resets, &leaf->resets_cap, count,
                         sizeof *leaf->resets)) {
@@ -55,12 +57,12 @@ static meshsync_status leaf_read_entries(struct msy_leaf *leaf, struct msy_curso
     if (!msy_cursor_varint(cursor, &count) || count > msy_cursor_left(cursor)) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
-    meshsync_status status = leaf_room_entries(leaf, (uint32_t)count);
+    meshsync_status status = leaf_reserve_entries(leaf, (uint32_t)count);
     for (uint64_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         struct msy_leaf_entry *entry = &leaf->entries[i];
         uint64_t index = 0;
         uint64_t kind = 0;
-        uint64_t tagged = 0; /* Length of the payload times two, plus one when it is inline. */
+        uint64_t tagged = 0; /* Twice the payload length, plus 1 if the payload is inline. */
         (void)msy_cursor_varint(cursor, &entry->lsn);
         (void)msy_cursor_varint(cursor, &index);
         (void)msy_cursor_varint(cursor, &kind);
@@ -92,7 +94,7 @@ static meshsync_status leaf_read_counter(struct msy_leaf *leaf, struct msy_curso
     if (!msy_cursor_varint(cursor, &count) || count > msy_cursor_left(cursor)) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
-    meshsync_status status = leaf_room_resets(leaf, (uint32_t)count);
+    meshsync_status status = leaf_reserve_resets(leaf, (uint32_t)count);
     for (uint64_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         struct msy_leaf_reset *reset = &leaf->resets[i];
         (void)msy_cursor_copy(cursor, reset->actor.id, sizeof reset->actor.id);
@@ -117,16 +119,16 @@ bool msy_leaf_intact(meshsync_bytes key, meshsync_bytes value)
                leaf_crc(key, value.data + LEAF_CRC_BYTES, value.len - LEAF_CRC_BYTES);
 }
 
-/* Reads a number and moves *at. False if the number has more than four bytes, or fewer than four
- * bytes are left. */
-static inline bool leaf_number(const uint8_t **at, const uint8_t *end, uint64_t *out)
+/* Reads a varint and advances *at. Returns false if the varint is longer than four bytes or not in
+ * its shortest form, or if fewer than four bytes remain. */
+static inline bool leaf_read_varint(const uint8_t **at, const uint8_t *end, uint64_t *out)
 {
     const uint8_t *byte = *at;
     if (end - byte < 4) {
         return false;
     }
     uint32_t value = byte[0];
-    uint32_t last = 1; /* Last byte of a longer form, which must not be zero. */
+    uint32_t last = 1; /* Last byte of a multi-byte varint, which must not be zero. */
     if (value >= 0x80u) {
         last = *++byte;
         value = (value & 0x7Fu) | last << 7;
@@ -144,20 +146,21 @@ static inline bool leaf_number(const uint8_t **at, const uint8_t *end, uint64_t 
     return last != 0 && value < 0x80u << 21;
 }
 
-/* Reads a leaf that has only one entry with its payload, as almost all leaves do. Scans spend most
- * of their time here. False: another or a malformed leaf, which the slower function must read. */
+/* Fast path for a leaf with a single entry and an inline payload. Almost all leaves have this form,
+ * and scans spend most of their time here. Returns false for any other leaf, including a malformed
+ * one; the caller then uses the general parser. */
 static bool leaf_read_only_entry(struct msy_leaf *leaf, const uint8_t *at, const uint8_t *end)
 {
     uint64_t last_lsn = 0, lsn = 0, index = 0, kind = 0, tagged = 0;
     if (leaf->entries_cap == 0 || at == end || *at++ != LEAF_VERSION ||
-        !leaf_number(&at, end, &last_lsn) || at == end || *at++ != 1 ||
-        !leaf_number(&at, end, &lsn) || !leaf_number(&at, end, &index) ||
-        !leaf_number(&at, end, &kind) || end - at <= MSY_LEAF_HASH_BYTES) {
+        !leaf_read_varint(&at, end, &last_lsn) || at == end || *at++ != 1 ||
+        !leaf_read_varint(&at, end, &lsn) || !leaf_read_varint(&at, end, &index) ||
+        !leaf_read_varint(&at, end, &kind) || end - at <= MSY_LEAF_HASH_BYTES) {
         return false;
     }
     const uint8_t *hash = at;
     at += MSY_LEAF_HASH_BYTES;
-    if (!leaf_number(&at, end, &tagged) || (tagged & 1) == 0 ||
+    if (!leaf_read_varint(&at, end, &tagged) || (tagged & 1) == 0 ||
         tagged >> 1 != (uint64_t)(end - at)) {
         return false;
     }
@@ -263,7 +266,7 @@ meshsync_status msy_leaf_write(const struct msy_leaf *leaf, meshsync_bytes key, 
     return MESHSYNC_OK;
 }
 
-/* Finds the first entry that is not before (lsn, index). */
+/* Returns the position of the first entry at or after (lsn, index). */
 static uint32_t leaf_lower(const struct msy_leaf *leaf, uint64_t lsn, uint32_t index)
 {
     uint32_t at = 0;
@@ -287,7 +290,7 @@ int64_t msy_leaf_find(const struct msy_leaf *leaf, uint64_t lsn, uint32_t index)
 
 meshsync_status msy_leaf_add(struct msy_leaf *leaf, const struct msy_leaf_entry *entry)
 {
-    meshsync_status status = leaf_room_entries(leaf, leaf->entries_count + 1);
+    meshsync_status status = leaf_reserve_entries(leaf, leaf->entries_count + 1);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -308,8 +311,8 @@ void msy_leaf_remove(struct msy_leaf *leaf, uint32_t at)
     leaf->entries_count -= 1;
 }
 
-/* True if reset a replaces reset b of the same actor. The greater one wins, so that the order of
- * arrival does not matter, even if a faulty author states different sums for one seq. */
+/* Returns true if reset a replaces reset b of the same actor. The greater reset wins, so the order
+ * of arrival does not matter, even if a faulty author states different sums for one seq. */
 static bool leaf_reset_wins(const struct msy_leaf_reset *a, const struct msy_leaf_reset *b)
 {
     if (a->seq != b->seq) {
@@ -336,7 +339,7 @@ meshsync_status msy_leaf_add_reset(struct msy_leaf *leaf, const struct msy_leaf_
         }
         return MESHSYNC_OK;
     }
-    meshsync_status status = leaf_room_resets(leaf, leaf->resets_count + 1);
+    meshsync_status status = leaf_reserve_resets(leaf, leaf->resets_count + 1);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -399,7 +402,7 @@ bool msy_leaf_empty(const struct msy_leaf *leaf)
     if (!leaf->has_counter) {
         return true;
     }
-    /* The counter is empty if resets have removed all that was added. */
+    /* The counter is empty if resets have cancelled all increments. */
     uint64_t plus = leaf->plus;
     uint64_t minus = leaf->minus;
     for (uint32_t i = 0; i < leaf->resets_count; i++) {

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * A leaf holds the data of one path: a small set of values with their dots, and the sums of a
- * counter. A leaf stores dots as (LSN, index); the log has their actor, seq and stamp. Pure
- * functions of bytes.
- */
+/* A leaf is the stored CRDT state of one path: a small set of values with their dots, and the sums
+ * of a counter. A leaf stores each dot as (LSN, index); the actor, seq and timestamp are in the
+ * log. These functions do not access the store. */
 #ifndef MSY_LEAF_LEAF_H
 #define MSY_LEAF_LEAF_H
 
@@ -17,15 +15,17 @@ enum { MSY_LEAF_HASH_BYTES = 16 };
 struct msy_leaf_entry {
     uint64_t lsn;
     uint32_t index;
-    uint32_t kind;                        /* enum msy_op_kind, or a kind of a later version. */
+    uint32_t kind;                        /* enum msy_op_kind, or a kind from a later release. */
     uint8_t op_hash[MSY_LEAF_HASH_BYTES]; /* First bytes of the op hash, for the digest. */
-    meshsync_bytes payload; /* Raw msgpack, not owned; data NULL: only the log has it. */
+    meshsync_bytes payload; /* Borrowed raw msgpack. data is NULL if the payload is only in the
+                               log. */
     uint32_t payload_len;
-    uint32_t payload_at;  /* For payloads in the log: offset in the change's bytes, */
-    uint32_t payload_crc; /* and its CRC32C. */
+    uint32_t payload_at;  /* Offset in the change of a payload that is not inline. */
+    uint32_t payload_crc; /* CRC32C of a payload that is not inline. */
 };
 
-/* The sums that resets have removed from one actor's total. Only the greatest counts. */
+/* The sums that a reset subtracts from one actor's increments. A leaf keeps only the greatest reset
+ * for each actor. */
 struct msy_leaf_reset {
     struct msy_actor actor;
     uint64_t seq;
@@ -34,7 +34,7 @@ struct msy_leaf_reset {
 };
 
 struct msy_leaf {
-    uint64_t last_lsn;              /* The last change that touched the path; 0: none. */
+    uint64_t last_lsn;              /* Last change that wrote the path, or 0 if there is none. */
     struct msy_leaf_entry *entries; /* Ascending by (lsn, index). */
     uint32_t entries_count, entries_cap;
     struct msy_leaf_reset *resets; /* Ascending by actor. */
@@ -47,26 +47,26 @@ struct msy_leaf {
 void msy_leaf_init(struct msy_leaf *leaf, struct msy_alloc *alloc);
 void msy_leaf_fini(struct msy_leaf *leaf);
 void msy_leaf_reset(struct msy_leaf *leaf);
-/* Reads a stored leaf. Its entries point into value. E_STORE_CORRUPT when the checksum over key and
- * content is wrong. */
+/* Decodes a stored leaf. The entries point into value. Returns E_STORE_CORRUPT if the leaf is
+ * malformed or its checksum, which covers key and content, is wrong. */
 meshsync_status msy_leaf_read(struct msy_leaf *leaf, meshsync_bytes key, meshsync_bytes value);
 /* Checks only the checksum of a stored leaf. */
 bool msy_leaf_intact(meshsync_bytes key, meshsync_bytes value);
 /* Appends the stored form of a leaf to out. */
 meshsync_status msy_leaf_write(const struct msy_leaf *leaf, meshsync_bytes key,
                                struct msy_buf *out);
-/* Finds the index of the entry with this dot, or -1. */
+/* Returns the position of the entry with this dot, or -1. */
 int64_t msy_leaf_find(const struct msy_leaf *leaf, uint64_t lsn, uint32_t index);
-/* Adds an entry at its place in the order. The payload is not copied. */
+/* Inserts an entry in sort order. The payload is not copied. */
 meshsync_status msy_leaf_add(struct msy_leaf *leaf, const struct msy_leaf_entry *entry);
 void msy_leaf_remove(struct msy_leaf *leaf, uint32_t at);
 meshsync_status msy_leaf_add_reset(struct msy_leaf *leaf, const struct msy_leaf_reset *reset);
 void msy_leaf_add_delta(struct msy_leaf *leaf, int64_t delta);
 void msy_leaf_take_delta(struct msy_leaf *leaf, int64_t delta);
-/* Does a reset take away what the actor added with this number? */
+/* Returns true if a reset in the leaf covers the actor's increments with this seq. */
 bool msy_leaf_resets(const struct msy_leaf *leaf, const struct msy_actor *actor, uint64_t seq);
 int64_t msy_leaf_sum(const struct msy_leaf *leaf);
-/* True if the leaf has no data: no entry, and no counter or one that was completely reset. */
+/* Returns true if the leaf has no entries, and its counter is absent or completely reset. */
 bool msy_leaf_empty(const struct msy_leaf *leaf);
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Deterministic comparison of concurrent siblings and of values. */
 #include "leaf/order.h"
 
 #include "base/buf.h"
@@ -41,8 +42,8 @@ static int order_class(int32_t type)
 
 /* A number as sign, exponent and 64-bit mantissa, so that integers and doubles compare exactly. */
 struct order_number {
-    int sign;      /* -1, 0, 1; -2 for NaN, which comes before all numbers. */
-    int exponent;  /* Of the highest bit; INT32_MAX / 2 for infinity. */
+    int sign;      /* -1, 0 or 1; -2 for NaN, which sorts before all numbers. */
+    int exponent;  /* Exponent of the highest set bit; ORDER_INFINITE for infinity. */
     uint64_t bits; /* Mantissa with its highest bit at 63. */
 };
 
@@ -116,8 +117,8 @@ static int order_numbers(const meshsync_value *a, const meshsync_value *b)
     return a->type == MESHSYNC_VALUE_INT ? -1 : 1;
 }
 
-/* Versions that do not know ARRAY and ROW compare them as OPAQUE, by their stored bytes. All nodes
- * must show the same winner. */
+/* Releases that do not know ARRAY and ROW compare them as OPAQUE, by their stored bytes. This
+ * release does the same, because all nodes must choose the same winner. */
 static int order_stored(const meshsync_value *a, const meshsync_value *b)
 {
     uint8_t fronts[2][MSY_VALUE_FRONT_BYTES];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Orders of siblings and of values, which are equal at all replicas (docs/internals/format.md,
- * 6). */
+/* The total orders of siblings and of values. They are the same on every replica
+ * (docs/internals/format.md, section 6). */
 #ifndef MSY_LEAF_ORDER_H
 #define MSY_LEAF_ORDER_H
 
@@ -15,9 +15,11 @@ struct msy_sibling_order {
     uint64_t hash_prefix; /* First bytes of the change's hash. */
 };
 
-/* Compares by (hlc, actor, seq, index), and by hash if an actor forked. Below 0: a comes first. */
+/* Compares by (hlc, actor, seq, index), then by hash in case an actor forked. Returns a negative
+ * number if a sorts first. */
 int msy_sibling_compare(const struct msy_sibling_order *a, const struct msy_sibling_order *b);
-/* Compares values for the max and min views: a total order, without floating-point arithmetic. */
+/* Compares values for the max and min views. The order is total and uses no floating-point
+ * arithmetic. */
 int msy_value_compare(const meshsync_value *a, const meshsync_value *b);
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Loads changes from the log into a cache that is indexed by path, and reads their ops. */
 #include "leaf/path_history.h"
 
 #include <stdlib.h>
@@ -8,8 +9,8 @@
 #include "secure/crypto.h"
 #include "wire/msgpack_check.h"
 
-/* Lists of ops that are kept, at 32 bytes an op, before all are forgotten. */
-enum { BACK_BYTES_MAX = 64 << 20, BACK_SLOTS = 4096 };
+/* The cache takes 32 bytes per op and is emptied when it reaches this size. */
+enum { PATHLOG_BYTES_MAX = 64 << 20, PATHLOG_SLOTS = 4096 };
 
 struct msy_back_sorted {
     struct msy_back_op op;
@@ -29,7 +30,7 @@ void msy_back_init(struct msy_back *back, struct msy_alloc *alloc, struct msy_st
 
 void msy_back_reset(struct msy_back *back)
 {
-    for (uint32_t i = 0; i < BACK_SLOTS && back->bytes_kept > 0; i++) {
+    for (uint32_t i = 0; i < PATHLOG_SLOTS && back->bytes_kept > 0; i++) {
         while (back->slots[i] != NULL) {
             struct msy_back_change *change = back->slots[i];
             back->slots[i] = change->older;
@@ -55,7 +56,7 @@ void msy_back_fini(struct msy_back *back)
         msy_free(back->alloc, back->parsed, sizeof *back->parsed);
         back->parsed = NULL;
     }
-    msy_free(back->alloc, back->slots, BACK_SLOTS * sizeof *back->slots);
+    msy_free(back->alloc, back->slots, PATHLOG_SLOTS * sizeof *back->slots);
     back->slots = NULL;
     msy_free(back->alloc, back->sorted, back->sorted_cap * sizeof *back->sorted);
     back->sorted = NULL;
@@ -66,7 +67,7 @@ void msy_back_fini(struct msy_back *back)
 
 /* ---- Loading ---- */
 
-static uint64_t back_first(meshsync_bytes path)
+static uint64_t pathlog_prefix(meshsync_bytes path)
 {
     uint8_t bytes[8] = {0};
     if (path.len >= sizeof bytes) {
@@ -76,7 +77,7 @@ static uint64_t back_first(meshsync_bytes path)
     return msy_get_be64(bytes);
 }
 
-static int back_order(const void *a, const void *b)
+static int pathlog_order(const void *a, const void *b)
 {
     const struct msy_back_sorted *left = (const struct msy_back_sorted *)a;
     const struct msy_back_sorted *right = (const struct msy_back_sorted *)b;
@@ -90,9 +91,9 @@ static int back_order(const void *a, const void *b)
     return order != 0 ? order : (left->op.index < right->op.index ? -1 : 1);
 }
 
-/* The ops of the parsed change into back->sorted, but for those that are gone: its number of ops
- * is lowered by these. */
-static meshsync_status back_sort(struct msy_back *back, uint64_t lsn, meshsync_bytes trailer)
+/* Sorts the ops of the parsed change into back->sorted. Ops that were trimmed away are skipped and
+ * subtracted from the parsed change's ops_count. */
+static meshsync_status pathlog_sort(struct msy_back *back, uint64_t lsn, meshsync_bytes trailer)
 {
     struct msy_cursor cursor;
     const uint32_t count = back->parsed->ops_count;
@@ -118,26 +119,26 @@ static meshsync_status back_sort(struct msy_back *back, uint64_t lsn, meshsync_b
         if (op->form == MSY_OP_GONE) {
             continue;
         }
-        back->sorted[kept] = (struct msy_back_sorted){.op = {.first = back_first(op->path),
+        back->sorted[kept] = (struct msy_back_sorted){.op = {.first = pathlog_prefix(op->path),
                                                              .before = before < lsn ? before : 0,
                                                              .collection = op->collection,
                                                              .index = index,
                                                              .at = op->at,
                                                              .blank = op->form == MSY_OP_BLANK},
                                                       .path = op->path};
-        sorted =
-            sorted && (kept == 0 || back_order(&back->sorted[kept - 1], &back->sorted[kept]) < 0);
+        sorted = sorted &&
+                 (kept == 0 || pathlog_order(&back->sorted[kept - 1], &back->sorted[kept]) < 0);
         kept += 1;
     }
     back->parsed->ops_count = kept;
     if (!sorted) {
-        qsort(back->sorted, kept, sizeof *back->sorted, back_order);
+        qsort(back->sorted, kept, sizeof *back->sorted, pathlog_order);
     }
     return MESHSYNC_OK;
 }
 
-/* One object for the change and its arrays: there are many of a single op. */
-static struct msy_back_change *back_keep(struct msy_back *back)
+/* Allocates the cache entry and its arrays as one block, because many changes have a single op. */
+static struct msy_back_change *pathlog_cache_entry(struct msy_back *back)
 {
     const struct msy_change *parsed = back->parsed;
     const size_t ops_bytes = parsed->ops_count * sizeof(struct msy_back_op);
@@ -148,7 +149,7 @@ static struct msy_back_change *back_keep(struct msy_back *back)
     if (change == NULL) {
         return NULL;
     }
-    uint8_t *at = (uint8_t *)(change + 1); /* All members have the alignment of a pointer. */
+    uint8_t *at = (uint8_t *)(change + 1); /* All the arrays have pointer alignment. */
     struct msy_back_op *ops = (struct msy_back_op *)(void *)at;
     for (uint32_t i = 0; i < parsed->ops_count; i++) {
         ops[i] = back->sorted[i].op;
@@ -171,8 +172,8 @@ static struct msy_back_change *back_keep(struct msy_back *back)
     return change;
 }
 
-/* As if the change had done nothing. */
-static void back_take_name(struct msy_back *back, const struct msy_record *record)
+/* Represents a stub as a change without ops. */
+static void pathlog_load_stub(struct msy_back *back, const struct msy_record *record)
 {
     struct msy_change *parsed = back->parsed;
     struct msy_tip name;
@@ -185,7 +186,7 @@ static void back_take_name(struct msy_back *back, const struct msy_record *recor
     parsed->collections_count = 0;
 }
 
-static meshsync_status back_parse(struct msy_back *back, const struct msy_record *record)
+static meshsync_status pathlog_parse(struct msy_back *back, const struct msy_record *record)
 {
     meshsync_bytes bytes = record->change;
     if (back->parsed == NULL) {
@@ -196,7 +197,7 @@ static meshsync_status back_parse(struct msy_back *back, const struct msy_record
         msy_change_init(back->parsed, back->alloc);
     }
     if (msy_record_forgotten(record)) {
-        back_take_name(back, record);
+        pathlog_load_stub(back, record);
         return MESHSYNC_OK;
     }
     if (back->copy != NULL) {
@@ -228,13 +229,13 @@ meshsync_status msy_back_change(struct msy_back *back, uint64_t lsn, struct msy_
 {
     struct msy_record record;
     if (back->slots == NULL) {
-        back->slots =
-            (struct msy_back_change **)msy_new_array(back->alloc, BACK_SLOTS, sizeof *back->slots);
+        back->slots = (struct msy_back_change **)msy_new_array(back->alloc, PATHLOG_SLOTS,
+                                                               sizeof *back->slots);
         if (back->slots == NULL) {
             return MESHSYNC_E_NO_MEMORY;
         }
     }
-    struct msy_back_change **slot = &back->slots[lsn % BACK_SLOTS];
+    struct msy_back_change **slot = &back->slots[lsn % PATHLOG_SLOTS];
     struct msy_back_change *change = *slot;
     while (change != NULL && change->lsn != lsn) {
         change = change->older;
@@ -243,16 +244,16 @@ meshsync_status msy_back_change(struct msy_back *back, uint64_t lsn, struct msy_
     if (change != NULL) {
         return MESHSYNC_OK;
     }
-    if (back->bytes_kept >= BACK_BYTES_MAX || back->copy != NULL) {
+    if (back->bytes_kept >= PATHLOG_BYTES_MAX || back->copy != NULL) {
         msy_back_reset(back);
     }
     meshsync_status status = msy_history_record(back->txn, lsn, &record);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    status = back_parse(back, &record);
+    status = pathlog_parse(back, &record);
     if (status == MESHSYNC_OK) {
-        status = back_sort(back, lsn, record.trailer);
+        status = pathlog_sort(back, lsn, record.trailer);
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NO_MEMORY
@@ -264,7 +265,7 @@ meshsync_status msy_back_change(struct msy_back *back, uint64_t lsn, struct msy_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    change = back_keep(back);
+    change = pathlog_cache_entry(back);
     if (change == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -280,20 +281,22 @@ meshsync_status msy_back_change(struct msy_back *back, uint64_t lsn, struct msy_
     return MESHSYNC_OK;
 }
 
-/* ---- Looking up ---- */
+/* ---- Lookup ---- */
 
-static meshsync_bytes back_path(const struct msy_back_change *change, const struct msy_back_op *op)
+static meshsync_bytes pathlog_path(const struct msy_back_change *change,
+                                   const struct msy_back_op *op)
 {
-    struct msy_back_said said;
-    msy_back_read(change, op, &said);
-    return said.path;
+    struct msy_back_said decoded;
+    msy_back_read(change, op, &decoded);
+    return decoded.path;
 }
 
-/* First op that is not before the path, in this order; behind: nor below it. */
-static uint32_t back_seek(const struct msy_back_change *change, uint32_t collection,
-                          meshsync_bytes path, bool behind)
+/* Returns the position of the first op that sorts at or after path. If skip_subtree is set, also
+ * skips the ops at path and its descendants. */
+static uint32_t pathlog_seek(const struct msy_back_change *change, uint32_t collection,
+                             meshsync_bytes path, bool skip_subtree)
 {
-    const uint64_t first = back_first(path);
+    const uint64_t first = pathlog_prefix(path);
     uint32_t low = 0;
     uint32_t high = change->ops_count;
     while (low < high) {
@@ -303,9 +306,9 @@ static uint32_t back_seek(const struct msy_back_change *change, uint32_t collect
         if (op->collection == collection && path.len >= sizeof first && op->first != first) {
             before = op->first < first;
         } else if (op->collection == collection) {
-            const meshsync_bytes its = back_path(change, op);
-            bool below = its.len >= path.len && memcmp(its.data, path.data, path.len) == 0;
-            before = below ? behind : msy_bytes_compare(its, path) < 0;
+            const meshsync_bytes op_path = pathlog_path(change, op);
+            bool below = op_path.len >= path.len && memcmp(op_path.data, path.data, path.len) == 0;
+            before = below ? skip_subtree : msy_bytes_compare(op_path, path) < 0;
         }
         if (before) {
             low = middle + 1;
@@ -316,8 +319,8 @@ static uint32_t back_seek(const struct msy_back_change *change, uint32_t collect
     return low;
 }
 
-static bool back_collection(const struct msy_back_change *change, meshsync_bytes collection,
-                            uint32_t *number)
+static bool pathlog_collection(const struct msy_back_change *change, meshsync_bytes collection,
+                               uint32_t *number)
 {
     for (*number = 0; *number < change->collections_count; *number += 1) {
         if (msy_bytes_equal(change->collections[*number], collection)) {
@@ -333,62 +336,62 @@ void msy_back_below(const struct msy_back_change *change, meshsync_bytes collect
     uint32_t number = 0;
     *ops = change->ops;
     *count = 0;
-    if (back_collection(change, collection, &number)) {
-        uint32_t first = back_seek(change, number, path, false);
+    if (pathlog_collection(change, collection, &number)) {
+        uint32_t first = pathlog_seek(change, number, path, false);
         *ops = &change->ops[first];
-        *count = back_seek(change, number, path, true) - first;
+        *count = pathlog_seek(change, number, path, true) - first;
     }
 }
 
 void msy_back_ops(const struct msy_back_change *change, meshsync_bytes collection,
                   meshsync_bytes path, const struct msy_back_op **ops, uint32_t *count)
 {
-    const uint64_t first_bytes = back_first(path);
+    const uint64_t first_bytes = pathlog_prefix(path);
     uint32_t number = 0;
     *ops = change->ops;
     *count = 0;
-    if (!back_collection(change, collection, &number)) {
+    if (!pathlog_collection(change, collection, &number)) {
         return;
     }
-    /* The path itself stands before what is below it. */
-    uint32_t first = back_seek(change, number, path, false);
+    /* A path sorts before its descendants. */
+    uint32_t first = pathlog_seek(change, number, path, false);
     *ops = &change->ops[first];
     while (first + *count < change->ops_count && (*ops)[*count].collection == number &&
            (*ops)[*count].first == first_bytes &&
-           msy_bytes_equal(back_path(change, &(*ops)[*count]), path)) {
+           msy_bytes_equal(pathlog_path(change, &(*ops)[*count]), path)) {
         *count += 1;
     }
 }
 
-/* ---- Reading: the change was parsed before, so that all of it is in order ---- */
+/* ---- Reading ops (the change was validated when it was loaded) ---- */
 
 void msy_back_read(const struct msy_back_change *change, const struct msy_back_op *op,
-                   struct msy_back_said *said)
+                   struct msy_back_said *decoded)
 {
     uint32_t parts = 0;
     uint64_t number = 0;
     uint32_t kills = 0;
-    struct msy_cursor *cursor = &said->kills;
+    struct msy_cursor *cursor = &decoded->kills;
     msy_cursor_init(cursor, msy_bytes(change->bytes.data + op->at, change->bytes.len - op->at));
-    said->path = msy_bytes(NULL, 0);
-    said->payload = msy_bytes(NULL, 0);
+    decoded->path = msy_bytes(NULL, 0);
+    decoded->payload = msy_bytes(NULL, 0);
     (void)msy_mp_array(cursor, &parts);
     (void)msy_mp_uint(cursor, &number); /* The collection. */
     (void)msy_mp_uint(cursor, &number);
-    said->kind = (uint32_t)number;
-    (void)msy_mp_bin(cursor, &said->path);
-    (void)msy_mp_raw(cursor, &said->payload);
+    decoded->kind = (uint32_t)number;
+    (void)msy_mp_bin(cursor, &decoded->path);
+    (void)msy_mp_raw(cursor, &decoded->payload);
     (void)msy_mp_array(cursor, &kills);
-    said->kills_count = kills / 2;
+    decoded->kills_count = kills / 2;
 }
 
-void msy_back_kill(const struct msy_back_change *change, struct msy_back_said *said,
+void msy_back_kill(const struct msy_back_change *change, struct msy_back_said *decoded,
                    struct msy_ref *ref, uint32_t *index)
 {
     uint64_t number = 0;
     uint64_t at = 0;
-    (void)msy_mp_uint(&said->kills, &number);
-    (void)msy_mp_uint(&said->kills, &at);
+    (void)msy_mp_uint(&decoded->kills, &number);
+    (void)msy_mp_uint(&decoded->kills, &at);
     *ref = number == 0 ? msy_back_ref(change) : change->refs[number - 1];
     *index = (uint32_t)at;
 }

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads back what changes did at a path. The log keeps for each op the LSN that wrote its path
- * before, so the changes of a path are a list, and reading it costs nothing for other paths. Many
- * paths of one change are often read one after another, in any order, so a list of the ops of each
- * change that was read is kept for a while.
+ * Reads the history of a path from the log.
+ *
+ * For each op, the log stores the LSN of the previous write to the same path. The changes of a path
+ * therefore form a linked list, which can be followed without reading unrelated changes. Callers
+ * often look up many paths of one change in arbitrary order, so a sorted index of the ops of each
+ * loaded change is cached.
  */
 #ifndef MSY_LEAF_PATH_HISTORY_H
 #define MSY_LEAF_PATH_HISTORY_H
@@ -11,27 +13,27 @@
 #include "log/log.h"
 #include "wire/change.h"
 
-/* Where an op is, in the order of collection, path and index. */
+/* Index entry for one op. Entries are sorted by collection, path and op index. */
 struct msy_back_op {
-    uint64_t first;  /* The first bytes of the path, big endian: most searches look no further. */
-    uint64_t before; /* LSN that wrote the path before; 0: none, or this change's own. */
+    uint64_t first;      /* First 8 bytes of the path, big endian. Decides most comparisons. */
+    uint64_t before;     /* LSN of the previous write to the path; 0 if none or in this change. */
     uint32_t collection; /* Index into the change's collections. */
     uint32_t index;
     uint32_t at; /* Offset in the change. */
-    bool blank;  /* It reads as a delete, and had put a value that was erased. */
+    bool blank;  /* Redacted: the op wrote a value that was erased, and now reads as a delete. */
 };
 
 struct msy_back_change {
-    struct msy_back_change *older; /* In its slot. */
-    size_t size;                   /* Of this object with its arrays. */
+    struct msy_back_change *older; /* Next change in the same hash slot. */
+    size_t size;                   /* Bytes of this object and its arrays. */
     uint64_t lsn;
     struct msy_actor actor;
     uint64_t seq;
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
     bool local;
-    bool counts;          /* msy_history_counts(). */
-    bool forgotten;       /* Only its name is left: it has no ops, and the way back ends. */
-    meshsync_bytes bytes; /* Lent by the store's transaction, or by copy. */
+    bool counts;          /* The change is authorized (msy_history_counts()). */
+    bool forgotten;       /* The change is a stub. It has no ops, so a path's history ends here. */
+    meshsync_bytes bytes; /* Borrowed from the store transaction or from the `copy` buffer. */
     const struct msy_back_op *ops;
     const struct msy_ref *refs;
     const meshsync_bytes *collections;
@@ -39,42 +41,44 @@ struct msy_back_change {
 };
 
 struct msy_back {
-    struct msy_store_txn *txn; /* Lent; the caller may set it anew after msy_back_reset(). */
+    struct msy_store_txn *txn; /* Borrowed. The caller may replace it after msy_back_reset(). */
     uint32_t space;
     struct msy_alloc *alloc;
-    struct msy_back_change **slots; /* By LSN; owned. */
+    struct msy_back_change **slots; /* Hash table of cached changes by LSN. Owned. */
     size_t bytes_kept;
-    uint32_t generation;            /* Raised when kept changes are forgotten. */
-    struct msy_change *parsed;      /* Scratch, owned: too large for a stack frame. */
+    uint32_t generation;            /* Incremented whenever the cache is emptied. */
+    struct msy_change *parsed;      /* Scratch, owned; too large for a stack frame. */
     struct msy_back_sorted *sorted; /* Scratch. */
     uint32_t sorted_cap;
     struct msy_buf hashes;     /* Scratch. */
-    msy_change_wants_fn wants; /* NULL: all ops are kept. */
+    msy_change_wants_fn wants; /* Filter on the paths to index, or NULL for all. */
     const void *wants_user;
-    struct msy_buf places; /* Scratch: of the ops that are wanted. */
-    struct msy_buf *copy;  /* Lent; NULL: none. Else it holds the bytes of the one change that is
-                              kept, which then outlives the transaction. */
+    struct msy_buf places; /* Scratch: positions of the ops that pass the filter. */
+    struct msy_buf *copy;  /* Borrowed, may be NULL. If set, only one change is cached, and its
+                              bytes are copied here so that they outlive the transaction. */
 };
 
 void msy_back_init(struct msy_back *back, struct msy_alloc *alloc, struct msy_store_txn *txn,
                    uint32_t space);
 void msy_back_reset(struct msy_back *back);
-/* From now on only ops at some paths are found, which takes a tenth of the time in large changes.
- * wants NULL: all. user is lent until the next call. */
+/* Empties the cache and from now on indexes only the ops whose paths pass the filter `wants` (NULL
+ * for all). A filter makes large changes load about ten times faster. user is borrowed until the
+ * next call. */
 void msy_back_want(struct msy_back *back, msy_change_wants_fn wants, const void *user);
 void msy_back_fini(struct msy_back *back);
-/* The change at an LSN, valid until back->generation is another one. E_STORE_CORRUPT, also when
- * there is none. One of which only the name is left has no ops. */
+/* Loads the change at an LSN. The result is valid until back->generation changes. A stub yields a
+ * change without ops. Returns E_STORE_CORRUPT if the record is damaged or missing. */
 meshsync_status msy_back_change(struct msy_back *back, uint64_t lsn,
                                 struct msy_back_change **change);
-/* The ops of a change at exactly this path: *count of them at *ops, ascending by index. */
+/* Finds the ops of a change at exactly this path. Returns *count entries at *ops, ascending by op
+ * index. */
 void msy_back_ops(const struct msy_back_change *change, meshsync_bytes collection,
                   meshsync_bytes path, const struct msy_back_op **ops, uint32_t *count);
-/* The same for the paths at and below. */
+/* Like msy_back_ops(), but also finds the ops at descendant paths. */
 void msy_back_below(const struct msy_back_change *change, meshsync_bytes collection,
                     meshsync_bytes path, const struct msy_back_op **ops, uint32_t *count);
 
-/* What an op says. Lends like the change. */
+/* A decoded op. It points into the bytes of its change. */
 struct msy_back_said {
     uint32_t kind;
     meshsync_bytes path;
@@ -83,11 +87,11 @@ struct msy_back_said {
     struct msy_cursor kills; /* For msy_back_kill(). */
 };
 void msy_back_read(const struct msy_back_change *change, const struct msy_back_op *op,
-                   struct msy_back_said *said);
-/* The next dot that the op kills: *ref and its index. */
-void msy_back_kill(const struct msy_back_change *change, struct msy_back_said *said,
+                   struct msy_back_said *decoded);
+/* Reads the next dot that the op supersedes into *ref and *index. */
+void msy_back_kill(const struct msy_back_change *change, struct msy_back_said *decoded,
                    struct msy_ref *ref, uint32_t *index);
-/* The change as kills name it. */
+/* Returns the reference by which other ops identify this change. */
 struct msy_ref msy_back_ref(const struct msy_back_change *change);
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds and searches an in-memory index of the writes that precede the compaction watermark. */
 #include "leaf/path_writers.h"
 
 #include <stdlib.h>
@@ -8,58 +9,58 @@
 #include "secure/crypto.h"
 #include "wire/change.h"
 
-enum { REMAINS_LSN_BITS = 38 };
+enum { WRITERS_LSN_BITS = 38 };
 
-#define REMAINS_LSN_MASK ((UINT64_C(1) << REMAINS_LSN_BITS) - 1)
+#define WRITERS_LSN_MASK ((UINT64_C(1) << WRITERS_LSN_BITS) - 1)
 
-void msy_remains_init(struct msy_remains *remains, struct msy_alloc *alloc)
+void msy_remains_init(struct msy_remains *writers, struct msy_alloc *alloc)
 {
-    *remains = (struct msy_remains){.alloc = alloc, .ops_max = MSY_REMAINS_OPS_MAX};
+    *writers = (struct msy_remains){.alloc = alloc, .ops_max = MSY_REMAINS_OPS_MAX};
 }
 
-void msy_remains_fini(struct msy_remains *remains)
+void msy_remains_fini(struct msy_remains *writers)
 {
-    msy_free(remains->alloc, remains->ops, remains->ops_cap * sizeof *remains->ops);
-    remains->ops = NULL;
-    remains->ops_cap = 0;
-    remains->ops_count = 0;
-    remains->past = 0;
+    msy_free(writers->alloc, writers->ops, writers->ops_cap * sizeof *writers->ops);
+    writers->ops = NULL;
+    writers->ops_cap = 0;
+    writers->ops_count = 0;
+    writers->past = 0;
 }
 
-static uint32_t remains_hash(meshsync_bytes collection, meshsync_bytes path)
+static uint32_t writers_hash(meshsync_bytes collection, meshsync_bytes path)
 {
     static const uint8_t seed[16] = "paths behind it";
     const uint64_t hash = msy_hash_short(seed, path) + 3 * msy_hash_short(seed, collection);
-    return (uint32_t)(hash >> REMAINS_LSN_BITS);
+    return (uint32_t)(hash >> WRITERS_LSN_BITS);
 }
 
-static int remains_order(const void *a, const void *b)
+static int writers_order(const void *a, const void *b)
 {
     const uint64_t left = *(const uint64_t *)a;
     const uint64_t right = *(const uint64_t *)b;
     return (left > right) - (left < right);
 }
 
-static bool remains_lists(const struct msy_remains *remains, uint32_t hash)
+static bool writers_in_partition(const struct msy_remains *writers, uint32_t hash)
 {
-    return (hash & (remains->parts - 1)) == remains->part;
+    return (hash & (writers->parts - 1)) == writers->part;
 }
 
-/* Only every second hash stays in the list, and that which is wanted is among these. */
-static void remains_halve(struct msy_remains *remains, uint32_t wanted)
+/* Halves the indexed share of the hash space, keeping the half that contains `wanted`. */
+static void writers_halve(struct msy_remains *writers, uint32_t wanted)
 {
     uint32_t kept = 0;
-    remains->parts *= 2;
-    remains->part = wanted & (remains->parts - 1);
-    for (uint32_t i = 0; i < remains->ops_count; i++) {
-        if (remains_lists(remains, (uint32_t)(remains->ops[i] >> REMAINS_LSN_BITS))) {
-            remains->ops[kept++] = remains->ops[i];
+    writers->parts *= 2;
+    writers->part = wanted & (writers->parts - 1);
+    for (uint32_t i = 0; i < writers->ops_count; i++) {
+        if (writers_in_partition(writers, (uint32_t)(writers->ops[i] >> WRITERS_LSN_BITS))) {
+            writers->ops[kept++] = writers->ops[i];
         }
     }
-    remains->ops_count = kept;
+    writers->ops_count = kept;
 }
 
-static meshsync_status remains_change(struct msy_remains *remains, const struct msy_remains_of *of,
+static meshsync_status writers_change(struct msy_remains *writers, const struct msy_remains_of *of,
                                       uint64_t lsn, const struct msy_change *change,
                                       uint32_t wanted)
 {
@@ -67,9 +68,9 @@ static meshsync_status remains_change(struct msy_remains *remains, const struct 
     meshsync_status status = msy_history_dead_count(of->txn, of->space, lsn, &dead_count);
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
         const struct msy_op *op = &change->ops[i];
-        const uint32_t hash = remains_hash(change->collections[op->collection], op->path);
+        const uint32_t hash = writers_hash(change->collections[op->collection], op->path);
         bool dead = false;
-        if (op->form == MSY_OP_GONE || !remains_lists(remains, hash)) {
+        if (op->form == MSY_OP_GONE || !writers_in_partition(writers, hash)) {
             continue;
         }
         if (dead_count > 0 && !of->dead_too) {
@@ -78,34 +79,34 @@ static meshsync_status remains_change(struct msy_remains *remains, const struct 
         if (status != MESHSYNC_OK || dead) {
             continue;
         }
-        while (remains->ops_count >= remains->ops_max && remains->parts <= UINT16_MAX) {
-            remains_halve(remains, wanted);
+        while (writers->ops_count >= writers->ops_max && writers->parts <= UINT16_MAX) {
+            writers_halve(writers, wanted);
         }
-        if (!remains_lists(remains, hash)) {
+        if (!writers_in_partition(writers, hash)) {
             continue;
         }
-        if (!msy_array_grow(remains->alloc, &remains->ops, &remains->ops_cap,
-                            remains->ops_count + 1, sizeof *remains->ops)) {
+        if (!msy_array_grow(writers->alloc, &writers->ops, &writers->ops_cap,
+                            writers->ops_count + 1, sizeof *writers->ops)) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        remains->ops[remains->ops_count] = (uint64_t)hash << REMAINS_LSN_BITS | lsn;
-        remains->ops_count += 1;
+        writers->ops[writers->ops_count] = (uint64_t)hash << WRITERS_LSN_BITS | lsn;
+        writers->ops_count += 1;
     }
     return status;
 }
 
-static meshsync_status remains_read(struct msy_remains *remains, const struct msy_remains_of *of,
+static meshsync_status writers_read(struct msy_remains *writers, const struct msy_remains_of *of,
                                     uint64_t past, uint32_t wanted)
 {
-    struct msy_change *change = (struct msy_change *)msy_new(remains->alloc, sizeof *change);
+    struct msy_change *change = (struct msy_change *)msy_new(writers->alloc, sizeof *change);
     meshsync_status status = change == NULL            ? MESHSYNC_E_NO_MEMORY
-                             : past > REMAINS_LSN_MASK ? MESHSYNC_E_LIMIT
+                             : past > WRITERS_LSN_MASK ? MESHSYNC_E_LIMIT
                                                        : MESHSYNC_OK;
     if (change != NULL) {
-        msy_change_init(change, remains->alloc);
+        msy_change_init(change, writers->alloc);
     }
-    remains->ops_count = 0;
-    remains->dead_too = of->dead_too;
+    writers->ops_count = 0;
+    writers->dead_too = of->dead_too;
     for (uint64_t lsn = 1; status == MESHSYNC_OK; lsn++) {
         struct msy_record record;
         status = msy_history_record_from(of->txn, &lsn, &record);
@@ -121,45 +122,45 @@ static meshsync_status remains_read(struct msy_remains *remains, const struct ms
                      ? status
                      : msy_store_suspect(of->txn, lsn, MESHSYNC_E_STORE_CORRUPT);
         if (status == MESHSYNC_OK) {
-            status = remains_change(remains, of, lsn, change, wanted);
+            status = writers_change(writers, of, lsn, change, wanted);
         }
     }
     if (change != NULL) {
         msy_change_fini(change);
-        msy_free(remains->alloc, change, sizeof *change);
+        msy_free(writers->alloc, change, sizeof *change);
     }
-    if (status == MESHSYNC_OK && remains->ops_count > 1) {
-        qsort(remains->ops, remains->ops_count, sizeof *remains->ops, remains_order);
+    if (status == MESHSYNC_OK && writers->ops_count > 1) {
+        qsort(writers->ops, writers->ops_count, sizeof *writers->ops, writers_order);
     }
-    remains->past = status == MESHSYNC_OK ? past : 0;
+    writers->past = status == MESHSYNC_OK ? past : 0;
     return status;
 }
 
-meshsync_status msy_remains_before(struct msy_remains *remains, const struct msy_remains_of *of,
+meshsync_status msy_remains_before(struct msy_remains *writers, const struct msy_remains_of *of,
                                    uint64_t lsn, uint64_t *before)
 {
-    const uint32_t hash = remains_hash(of->collection, of->path);
+    const uint32_t hash = writers_hash(of->collection, of->path);
     uint32_t at = 0;
     *before = 0;
-    if (remains->past == 0 || !remains_lists(remains, hash) ||
-        (of->dead_too && !remains->dead_too)) {
-        struct msy_floor floor;
-        meshsync_status status = msy_floor_read(of->txn, of->space, &floor);
-        if (status != MESHSYNC_OK || floor.past == 0) {
+    if (writers->past == 0 || !writers_in_partition(writers, hash) ||
+        (of->dead_too && !writers->dead_too)) {
+        struct msy_floor watermark;
+        meshsync_status status = msy_floor_read(of->txn, of->space, &watermark);
+        if (status != MESHSYNC_OK || watermark.past == 0) {
             return status;
         }
-        remains->parts = remains->past == 0 ? 1 : remains->parts;
-        remains->part = hash & (remains->parts - 1);
-        status = remains_read(remains, of, floor.past, hash);
+        writers->parts = writers->past == 0 ? 1 : writers->parts;
+        writers->part = hash & (writers->parts - 1);
+        status = writers_read(writers, of, watermark.past, hash);
         if (status != MESHSYNC_OK) {
             return status;
         }
     }
-    const uint64_t sought = (uint64_t)hash << REMAINS_LSN_BITS | (lsn & REMAINS_LSN_MASK);
-    (void)msy_array_find(remains->ops, remains->ops_count, sizeof *remains->ops, &sought,
-                         remains_order, &at);
-    if (at > 0 && remains->ops[at - 1] >> REMAINS_LSN_BITS == hash) {
-        *before = remains->ops[at - 1] & REMAINS_LSN_MASK;
+    const uint64_t sought = (uint64_t)hash << WRITERS_LSN_BITS | (lsn & WRITERS_LSN_MASK);
+    (void)msy_array_find(writers->ops, writers->ops_count, sizeof *writers->ops, &sought,
+                         writers_order, &at);
+    if (at > 0 && writers->ops[at - 1] >> WRITERS_LSN_BITS == hash) {
+        *before = writers->ops[at - 1] & WRITERS_LSN_MASK;
     }
     return MESHSYNC_OK;
 }

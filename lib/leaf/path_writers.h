@@ -1,44 +1,47 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who wrote a path where its history is broken. The log keeps for each op who wrote the path
- * before, and a change of which only the name is left says that no more (log/compact_watermark.h);
- * nor does one that found the path's emptied leaf gone. Behind that may stand a value that still
- * lived then, when it was written at the same time elsewhere, or the removal of a whole set or map.
+ * Finds the previous write to a path when compaction has broken the path's history.
  *
- * Only readers of the past need that, and few of them. So nothing is kept on disk for it: the first
- * who asks reads all whole changes from before the floor once, and lists their ops, at 8 bytes
- * each.
+ * The log links each op to the previous write to its path. A stub has no such link
+ * (log/compact_watermark.h), and neither has an op that was applied after the path's empty leaf was
+ * removed. The changes before such a break can still matter: they may hold a concurrent value that
+ * was still live, or a CLEAR of a whole set or map.
+ *
+ * Only a few historical reads need these changes, so nothing is stored on disk. The first lookup
+ * reads all full changes before the watermark once and indexes their ops, at 8 bytes each.
  */
 #ifndef MSY_LEAF_PATH_WRITERS_H
 #define MSY_LEAF_PATH_WRITERS_H
 
 #include "log/log.h"
 
-/* Ops in memory at once. Of more only a part is listed, and the log is read again for another. */
+/* Maximum number of ops in the index. If there are more, the index covers one partition of the
+ * paths, and the log is read again for each other partition. */
 enum { MSY_REMAINS_OPS_MAX = 8 << 20 };
 
 struct msy_remains {
     struct msy_alloc *alloc;
-    uint64_t *ops; /* Owned: some bits of the path's hash, then the LSN; ascending. */
+    uint64_t *ops; /* Owned, ascending. Each item holds bits of the path's hash, then the LSN. */
     uint32_t ops_count, ops_cap, ops_max;
-    uint64_t past;        /* All before it was read; 0: nothing was. */
-    bool dead_too;        /* As it was asked for then. */
-    uint32_t part, parts; /* Only every parts-th hash is listed; a power of two. */
+    uint64_t past;        /* The index covers the log before this LSN; 0 if it is not built. */
+    bool dead_too;        /* The index includes dead ops. */
+    uint32_t part, parts; /* Indexed partition: hash % parts == part. parts is a power of two. */
 };
 
-void msy_remains_init(struct msy_remains *remains, struct msy_alloc *alloc);
-void msy_remains_fini(struct msy_remains *remains);
+void msy_remains_init(struct msy_remains *writers, struct msy_alloc *alloc);
+void msy_remains_fini(struct msy_remains *writers);
 
-/* A path, and who wants to know. */
+/* The path to look up. */
 struct msy_remains_of {
     struct msy_store_txn *txn;
     uint32_t space;
-    meshsync_bytes collection; /* Name. */
+    meshsync_bytes collection; /* Collection name. */
     meshsync_bytes path;
-    bool dead_too; /* Else values that are noted as dead are left out. */
+    bool dead_too; /* Include ops that are marked dead. */
 };
-/* The last whole change before an LSN that wrote a path, or perhaps another one; 0: none. */
-meshsync_status msy_remains_before(struct msy_remains *remains, const struct msy_remains_of *of,
+/* Sets *before to the last full change before lsn that wrote the path, or to 0 if there is none.
+ * After a hash collision the result may be a change that wrote another path. */
+meshsync_status msy_remains_before(struct msy_remains *writers, const struct msy_remains_of *of,
                                    uint64_t lsn, uint64_t *before);
 
 #endif

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and decodes the intents of a commit request, and the contexts that they carry. */
 #include "leaf/request.h"
 
 #include <string.h>
 
-/* In the byte of the condition. */
+/* An intent starts with a type byte and a condition byte. INTENT_EXACT is a flag in the latter. */
 enum { INTENT_HEAD_BYTES = 2, INTENT_EXACT = 0x80 };
 
 void msy_request_init(struct msy_request *request, struct msy_alloc *alloc)

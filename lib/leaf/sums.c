@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes the rows of the DIGEST table: each collection's LtHash sum and its pending
+ * deltas. */
 #include "leaf/sums.h"
 
-enum { SUMS_KEY_BYTES = 8, SUMS_NOTES_ROW = 1, SUMS_COUNT_BYTES = 8 };
-enum { SUMS_NOTES_BYTES_MAX = SUMS_COUNT_BYTES + MSY_SUMS_NOTES_MAX * MSY_SUMS_NOTE_BYTES };
+enum { SUMS_KEY_BYTES = 8, SUMS_DELTAS_ROW = 1, SUMS_COUNT_BYTES = 8 };
+enum { SUMS_DELTAS_BYTES_MAX = SUMS_COUNT_BYTES + MSY_SUMS_NOTES_MAX * MSY_SUMS_NOTE_BYTES };
 
 void msy_sums_counter_key(meshsync_bytes state, const struct msy_leaf *leaf, uint8_t key[32])
 {
@@ -35,31 +37,31 @@ void msy_sums_add_counter(struct msy_lthash *sum, meshsync_bytes state, const st
     msy_lthash_add(sum, key, nonce);
 }
 
-static meshsync_bytes sums_notes_key(uint8_t key[SUMS_KEY_BYTES + 1], uint32_t space,
-                                     uint32_t collection)
+static meshsync_bytes sums_deltas_key(uint8_t key[SUMS_KEY_BYTES + 1], uint32_t space,
+                                      uint32_t collection)
 {
     (void)msy_key_digest(key, space, collection);
-    key[SUMS_KEY_BYTES] = SUMS_NOTES_ROW;
+    key[SUMS_KEY_BYTES] = SUMS_DELTAS_ROW;
     return msy_bytes(key, SUMS_KEY_BYTES + 1);
 }
 
-/* Reads the row of notes and checks its form. */
-static meshsync_status sums_get_notes(struct msy_store_txn *txn, uint32_t space,
-                                      uint32_t collection, meshsync_bytes *value)
+/* Reads the row of pending deltas and validates its length. */
+static meshsync_status sums_get_deltas(struct msy_store_txn *txn, uint32_t space,
+                                       uint32_t collection, meshsync_bytes *value)
 {
     uint8_t key[SUMS_KEY_BYTES + 1];
     meshsync_status status =
-        msy_store_get(txn, MSY_TABLE_DIGEST, sums_notes_key(key, space, collection), value);
+        msy_store_get(txn, MSY_TABLE_DIGEST, sums_deltas_key(key, space, collection), value);
     if (status == MESHSYNC_OK &&
-        (value->len <= SUMS_COUNT_BYTES || value->len > SUMS_NOTES_BYTES_MAX ||
+        (value->len <= SUMS_COUNT_BYTES || value->len > SUMS_DELTAS_BYTES_MAX ||
          (value->len - SUMS_COUNT_BYTES) % MSY_SUMS_NOTE_BYTES != 0)) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
     return status;
 }
 
-static meshsync_status sums_get_whole(struct msy_store_txn *txn, uint32_t space,
-                                      uint32_t collection, meshsync_bytes *value)
+static meshsync_status sums_get_base(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
+                                     meshsync_bytes *value)
 {
     uint8_t key[SUMS_KEY_BYTES];
     meshsync_status status =
@@ -70,16 +72,16 @@ static meshsync_status sums_get_whole(struct msy_store_txn *txn, uint32_t space,
 }
 
 meshsync_status msy_sums_count(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                               uint64_t *entries, uint32_t *notes_count)
+                               uint64_t *entries, uint32_t *deltas_count)
 {
     meshsync_bytes value;
     *entries = 0;
-    *notes_count = 0;
-    meshsync_status status = sums_get_notes(txn, space, collection, &value);
+    *deltas_count = 0;
+    meshsync_status status = sums_get_deltas(txn, space, collection, &value);
     if (status == MESHSYNC_OK) {
-        *notes_count = (uint32_t)((value.len - SUMS_COUNT_BYTES) / MSY_SUMS_NOTE_BYTES);
+        *deltas_count = (uint32_t)((value.len - SUMS_COUNT_BYTES) / MSY_SUMS_NOTE_BYTES);
     } else if (status == MESHSYNC_E_NOT_FOUND) {
-        status = sums_get_whole(txn, space, collection, &value);
+        status = sums_get_base(txn, space, collection, &value);
     }
     if (status == MESHSYNC_OK) {
         *entries = msy_get_be64(value.data);
@@ -93,24 +95,24 @@ meshsync_status msy_sums_read(struct msy_store_txn *txn, uint32_t space, uint32_
     meshsync_bytes value;
     *entries = 0;
     memset(sum, 0, sizeof *sum);
-    meshsync_status whole = sums_get_whole(txn, space, collection, &value);
+    meshsync_status whole = sums_get_base(txn, space, collection, &value);
     if (whole == MESHSYNC_OK) {
         *entries = msy_get_be64(value.data);
         memcpy(sum->sums, value.data + SUMS_COUNT_BYTES, MSY_LTHASH_BYTES);
     } else if (whole != MESHSYNC_E_NOT_FOUND) {
         return whole;
     }
-    meshsync_status status = sums_get_notes(txn, space, collection, &value);
+    meshsync_status status = sums_get_deltas(txn, space, collection, &value);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? whole : status;
     }
     *entries = msy_get_be64(value.data);
     for (size_t at = SUMS_COUNT_BYTES; at < value.len; at += MSY_SUMS_NOTE_BYTES) {
-        const uint8_t *note = value.data + at;
-        if (note[44] != 0) {
-            msy_lthash_add(sum, note, note + 32);
+        const uint8_t *delta = value.data + at;
+        if (delta[44] != 0) {
+            msy_lthash_add(sum, delta, delta + 32);
         } else {
-            msy_lthash_remove(sum, note, note + 32);
+            msy_lthash_remove(sum, delta, delta + 32);
         }
     }
     return MESHSYNC_OK;
@@ -127,30 +129,30 @@ meshsync_status msy_sums_write(struct msy_store_txn *txn, uint32_t space, uint32
         msy_store_put(txn, MSY_TABLE_DIGEST, msy_key_digest(key, space, collection),
                       msy_bytes(value, sizeof value), MSY_PUT_ANY);
     if (status == MESHSYNC_OK) {
-        status = msy_store_del(txn, MSY_TABLE_DIGEST, sums_notes_key(key, space, collection));
+        status = msy_store_del(txn, MSY_TABLE_DIGEST, sums_deltas_key(key, space, collection));
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_sums_note(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                              uint64_t entries, meshsync_bytes notes)
+                              uint64_t entries, meshsync_bytes deltas)
 {
     uint8_t key[SUMS_KEY_BYTES + 1];
-    uint8_t row[SUMS_NOTES_BYTES_MAX];
+    uint8_t row[SUMS_DELTAS_BYTES_MAX];
     meshsync_bytes value;
     size_t len = SUMS_COUNT_BYTES;
-    meshsync_status status = sums_get_notes(txn, space, collection, &value);
+    meshsync_status status = sums_get_deltas(txn, space, collection, &value);
     if (status == MESHSYNC_OK) {
         len = value.len;
         memcpy(row, value.data, len);
     } else if (status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
-    if (notes.len > sizeof row - len) {
+    if (deltas.len > sizeof row - len) {
         return MESHSYNC_E_INTERNAL;
     }
     msy_put_be64(row, entries);
-    memcpy(row + len, notes.data, notes.len);
-    return msy_store_put(txn, MSY_TABLE_DIGEST, sums_notes_key(key, space, collection),
-                         msy_bytes(row, len + notes.len), MSY_PUT_ANY);
+    memcpy(row + len, deltas.data, deltas.len);
+    return msy_store_put(txn, MSY_TABLE_DIGEST, sums_deltas_key(key, space, collection),
+                         msy_bytes(row, len + deltas.len), MSY_PUT_ANY);
 }
