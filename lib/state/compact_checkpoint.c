@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes checkpoint records, and derives from them which changes are stable. */
 #include "state/compact_checkpoint.h"
 
 #include "access/query.h"
@@ -19,7 +20,7 @@ meshsync_status msy_checkpoint_allowed(struct msy_store_txn *txn, uint32_t space
     return status;
 }
 
-/* ---- The records ---- */
+/* ---- Checkpoint records ---- */
 
 bool msy_checkpoint_is(meshsync_bytes path)
 {
@@ -47,20 +48,22 @@ bool msy_checkpoint_read(meshsync_bytes array, struct msy_decision_list *tips)
            msy_cut_take(&cursor, tips);
 }
 
-/* The leaf at the path of a word and a device; empty where nothing was ever written. */
+/* Reads the leaf at the control path (word, device). The leaf is empty if the path was never
+ * written. */
 static meshsync_status checkpoint_leaf(const struct msy_checkpoints *in, const char *word,
                                        const uint8_t device[32], struct msy_leaf *leaf)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name(word)); /* Both have room. */
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(word)); /* Both parts always fit. */
     (void)msy_path_append(path, &len, sizeof path, msy_bytes(device, 32));
     msy_leaf_reset(leaf);
     meshsync_status status = msy_control_leaf(in->txn, in->space, msy_bytes(path, len), leaf);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* The first LSN that a record does not name; 0: it is none, or another device wrote it. */
+/* Sets *until to the first LSN that the record does not cover, or to 0 if the entry is not a valid
+ * record written by this device. */
 static meshsync_status checkpoint_entry(const struct msy_checkpoints *in,
                                         const struct msy_leaf_entry *entry,
                                         const uint8_t device[32], uint64_t *until)
@@ -83,7 +86,7 @@ static meshsync_status checkpoint_entry(const struct msy_checkpoints *in,
     return msy_cut_first_beyond(in->txn, in->alloc, in->space, &tips, until);
 }
 
-/* Where copies of a device have each signed, the one counts that holds the least. */
+/* If clones of a device wrote concurrent records, uses the record that covers the least. */
 static meshsync_status checkpoint_record(const struct msy_checkpoints *in, const char *word,
                                          const uint8_t device[32], uint64_t *until)
 {
@@ -92,9 +95,9 @@ static meshsync_status checkpoint_record(const struct msy_checkpoints *in, const
     msy_leaf_init(&leaf, in->alloc);
     meshsync_status status = checkpoint_leaf(in, word, device, &leaf);
     for (uint32_t i = 0; i < leaf.entries_count && status == MESHSYNC_OK; i++) {
-        uint64_t its = 0;
-        status = checkpoint_entry(in, &leaf.entries[i], device, &its);
-        *until = its != 0 && (*until == 0 || its < *until) ? its : *until;
+        uint64_t entry_until = 0;
+        status = checkpoint_entry(in, &leaf.entries[i], device, &entry_until);
+        *until = entry_until != 0 && (*until == 0 || entry_until < *until) ? entry_until : *until;
     }
     msy_leaf_fini(&leaf);
     return status;
@@ -112,14 +115,16 @@ meshsync_status msy_checkpoint_signed(const struct msy_checkpoints *in, const ui
     return status;
 }
 
-/* ---- What is final ---- */
+/* ---- Stability ---- */
 
 /*
- * An administrator who lacks a decision may still cancel it, by removing its author. Then changes
- * that count by it cease to, or somebody is an administrator again who has signed for nothing. So
- * *until becomes 0 if a decision lies beyond it, unless its device joined beyond it, too.
+ * An administrator who has not seen an access decision can still invalidate it by revoking its
+ * author. Changes that the decision authorized would then be excluded, or a device that has
+ * acknowledged nothing could become an administrator again. Therefore *until is set to 0 if any
+ * decision lies at or after it, unless the decision's subject also joined at or after it.
  */
-static meshsync_status checkpoint_heed_decisions(const struct msy_checkpoints *in, uint64_t *until)
+static meshsync_status checkpoint_limit_by_decisions(const struct msy_checkpoints *in,
+                                                     uint64_t *until)
 {
     struct msy_leaf leaf;
     uint8_t device[32] = {0};
@@ -164,36 +169,36 @@ meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in, uint64_t *
         return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
     status = checkpoint_record(in, "checkpoint", last, until);
-    return status == MESHSYNC_OK ? checkpoint_heed_decisions(in, until) : status;
+    return status == MESHSYNC_OK ? checkpoint_limit_by_decisions(in, until) : status;
 }
 
-/* The recovery key is no node, and signs for nothing. */
+/* The recovery key (level 0) is not a node and acknowledges nothing, so it is skipped. */
 meshsync_status msy_checkpoint_final(const struct msy_checkpoints *in,
-                                     const struct msy_judge *judge, const uint8_t *except,
-                                     struct msy_final *final)
+                                     const struct msy_judge *perms, const uint8_t *except,
+                                     struct msy_final *stable)
 {
     const uint8_t *device = NULL;
     meshsync_status status = MESHSYNC_OK;
-    *final = (struct msy_final){.until = UINT64_MAX};
-    for (uint32_t i = 0; status == MESHSYNC_OK && (device = msy_judge_device(judge, i)) != NULL;
+    *stable = (struct msy_final){.until = UINT64_MAX};
+    for (uint32_t i = 0; status == MESHSYNC_OK && (device = msy_judge_device(perms, i)) != NULL;
          i++) {
-        const uint32_t level = msy_judge_now(judge, device).level;
+        const uint32_t level = msy_judge_now(perms, device).level;
         uint64_t until = UINT64_MAX;
         if (level > 0 && level < MSY_FOLD_LEVELS &&
-            (except == NULL || memcmp(device, except, sizeof final->device) != 0)) {
+            (except == NULL || memcmp(device, except, sizeof stable->device) != 0)) {
             status = msy_checkpoint_signed(in, device, &until);
         }
-        if (until < final->until) {
-            final->until = until;
-            memcpy(final->device, device, sizeof final->device);
+        if (until < stable->until) {
+            stable->until = until;
+            memcpy(stable->device, device, sizeof stable->device);
         }
     }
-    return status == MESHSYNC_OK && final->until != UINT64_MAX
-               ? checkpoint_heed_decisions(in, &final->until)
+    return status == MESHSYNC_OK && stable->until != UINT64_MAX
+               ? checkpoint_limit_by_decisions(in, &stable->until)
                : status;
 }
 
-/* ---- What is worth a checkpoint ---- */
+/* ---- When a checkpoint is worthwhile ---- */
 
 meshsync_status msy_checkpoint_weigh(const struct msy_checkpoints *in, uint64_t until,
                                      uint64_t bytes, uint64_t *lsn)

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which changes of a space of version 2 are final: no decision takes them out any more, so what
- * they killed may be forgotten (docs/internals/format.md, section 7).
+ * Determines which changes of a version 2 space are stable. No access decision can exclude a stable
+ * change, so the values that it superseded may be compacted (docs/internals/format.md, section 7).
  *
- * A decision leaves all that its author holds as it was. So a change is final when each
- * administrator has signed that it holds the change, and all decisions that are known here. A
- * member asks for that by a record "checkpoint", and administrators answer by a record "seen". Both
- * name all that their author holds. Pure functions of a store transaction.
+ * An access decision never affects the changes that its author already holds. A change is therefore
+ * stable once every administrator has acknowledged that change and all access decisions known to
+ * this node. A member requests acknowledgements by writing a "checkpoint" record, and
+ * administrators reply with a "seen" record. Each record covers all changes that its author holds.
+ * These functions only read a store transaction.
  */
 #ifndef MSY_STATE_COMPACT_CHECKPOINT_H
 #define MSY_STATE_COMPACT_CHECKPOINT_H
@@ -15,46 +16,51 @@
 #include "access/permissions.h"
 #include "base/buf.h"
 
-/* Where the functions below look. */
+/* The transaction and space that the functions below operate on. */
 struct msy_checkpoints {
     struct msy_store_txn *txn;
     struct msy_alloc *alloc;
     uint32_t space;
 };
 
-/* Whether nodes may forget changes of the space, and take names of others: it began with version 1,
- * or its terms say so. *known is false at a newcomer that lacks the record which tells. */
+/* Sets *allowed if nodes may compact the space and accept stubs from peers. This is the case if the
+ * space was created as version 1 or its terms permit it. *known is false on a new node that has not
+ * received the genesis record yet. */
 meshsync_status msy_checkpoint_allowed(struct msy_store_txn *txn, uint32_t space, bool *known,
                                        bool *allowed);
 
-/* Is it the path of one of the two records? */
+/* Returns true for the path of a "checkpoint" or "seen" record. */
 bool msy_checkpoint_is(meshsync_bytes path);
-/* Appends the array of either record: all that the log has up to an LSN. */
+/* Appends the array of a "checkpoint" or "seen" record that covers the log up to LSN `last`. */
 meshsync_status msy_checkpoint_write(const struct msy_checkpoints *in, uint64_t last,
                                      struct msy_buf *array);
-/* Reads such an array; the tips point into it. False: it is none. */
+/* Parses the array of a "checkpoint" or "seen" record. The tips point into the array. Returns false
+ * if it is malformed. */
 bool msy_checkpoint_read(meshsync_bytes array, struct msy_decision_list *tips);
 
-/* The first LSN that a device has not signed for; 0: it has signed nothing. */
+/* Gets the first LSN that a device has not acknowledged, or 0 if it has acknowledged nothing. */
 meshsync_status msy_checkpoint_signed(const struct msy_checkpoints *in, const uint8_t device[32],
                                       uint64_t *until);
 
-/* Finds the checkpoint that came last, of whichever member; *lsn is 0 when there is none. until:
- * NULL, or gets the first LSN that it does not name, and 0 if it lacks a decision. */
+/* Sets *lsn to the most recent checkpoint record of any member, or to 0 if there is none. If until
+ * is not NULL, it receives the first LSN that the checkpoint does not cover, or 0 if the checkpoint
+ * misses an access decision. */
 meshsync_status msy_checkpoint_last(const struct msy_checkpoints *in, uint64_t *lsn,
                                     uint64_t *until);
 
 struct msy_final {
-    uint64_t until;     /* Changes before this LSN are final; UINT64_MAX: nobody is waited for. */
-    uint8_t device[32]; /* The administrator who has signed for the least. */
+    uint64_t until;     /* Changes before this LSN are stable; UINT64_MAX if no acknowledgement is
+                           awaited. */
+    uint8_t device[32]; /* The administrator who has acknowledged the least. */
 };
-/* except: NULL, or a device that counts as having signed for all. */
+/* Computes how much of the log is stable. If except is not NULL, that device is assumed to have
+ * acknowledged everything. */
 meshsync_status msy_checkpoint_final(const struct msy_checkpoints *in,
-                                     const struct msy_judge *judge, const uint8_t *except,
-                                     struct msy_final *final);
+                                     const struct msy_judge *perms, const uint8_t *except,
+                                     struct msy_final *stable);
 
-/* Finds the first change of data from *lsn on, and before `until`, with which these changes take
- * so many bytes. *lsn is 0 when they take less. */
+/* Adds up the sizes of the data changes in [*lsn, until) and sets *lsn to the change at which the
+ * total reaches `bytes`. Sets *lsn to 0 if the total stays below that. */
 meshsync_status msy_checkpoint_weigh(const struct msy_checkpoints *in, uint64_t until,
                                      uint64_t bytes, uint64_t *lsn);
 

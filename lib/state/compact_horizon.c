@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Rejects operations that need history which this node has compacted. */
 #include "state/compact_horizon.h"
 
 #include "base/date.h"
 #include "base/error.h"
 #include "log/log.h"
 
-enum { SINCE_HLC_COUNTER_BITS = 16 };
+enum { HORIZON_HLC_COUNTER_BITS = 16 };
 
 meshsync_status msy_since_check(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
                                 uint64_t lsn, meshsync_error *error)
 {
-    struct msy_floor floor;
-    meshsync_status status = msy_floors_read(txn, space, collection, &floor);
-    if (status == MESHSYNC_OK && lsn >= floor.past) {
+    struct msy_floor watermark;
+    meshsync_status status = msy_floors_read(txn, space, collection, &watermark);
+    if (status == MESHSYNC_OK && lsn >= watermark.past) {
         return MESHSYNC_OK;
     }
     if (status != MESHSYNC_OK) {
@@ -20,9 +21,9 @@ meshsync_status msy_since_check(struct msy_store_txn *txn, uint32_t space, uint3
     }
     char from[MSY_DATE_TEXT_BYTES];
     return msy_fail(error, MESHSYNC_E_FORGOTTEN,
-                    "this node keeps the history only from %s on, and this needs more: choose a "
-                    "later time, or do it at a node that keeps more",
-                    msy_date_format((floor.hlc >> SINCE_HLC_COUNTER_BITS) + 1, from));
+                    "this node keeps history only from %s on; choose a later time or use a node "
+                    "with longer retention",
+                    msy_date_format((watermark.hlc >> HORIZON_HLC_COUNTER_BITS) + 1, from));
 }
 
 meshsync_status msy_since_check_cut(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
@@ -30,7 +31,7 @@ meshsync_status msy_since_check_cut(struct msy_store_txn *txn, uint32_t space, u
 {
     meshsync_status status = msy_cut_kept(cut, txn, space, collection);
     if (status == MESHSYNC_E_FORGOTTEN) {
-        return msy_since_check(txn, space, collection, 0, error); /* For its words. */
+        return msy_since_check(txn, space, collection, 0, error); /* Sets the error message. */
     }
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From when on a node has all of a space's history (log/compact_watermark.h), and what to tell who
- * asks for more. */
+/* Checks requests against the history horizon, the point from which this node has the complete
+ * history of a space (log/compact_watermark.h). */
 #ifndef MSY_STATE_COMPACT_HORIZON_H
 #define MSY_STATE_COMPACT_HORIZON_H
 
@@ -8,11 +8,12 @@
 
 #include "state/cut.h"
 
-/* For what needs all changes of a collection (log/compact_collections.h) from an LSN on, and what
- * was there before it. E_FORGOTTEN and others, with words. */
+/* Checks that a collection's changes from an LSN on, and its state just before that LSN, are still
+ * available (log/compact_collections.h). Returns E_FORGOTTEN if not. Every failure sets an error
+ * message. */
 meshsync_status msy_since_check(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
                                 uint64_t lsn, meshsync_error *error);
-/* The same for reading at a cut. */
+/* Like msy_since_check(), for a read at a cut. */
 meshsync_status msy_since_check_cut(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
                                     const struct msy_cut *cut, meshsync_error *error);
 

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Converts between the two forms of a cut: a list of tips, which is valid on every node, and a set
+ * of LSNs in this node's log. */
 #include "state/cut.h"
 
 #include <stdlib.h>
@@ -12,7 +14,7 @@
 #include "wire/msgpack_check.h"
 
 enum { CUT_GAPS_BYTES_MAX = 1 << 30, CUT_PREFIX_BYTES = 8 };
-/* Ops that a cut lacks whose paths are remembered, and bytes for their bits: 32 for each op. */
+/* The `touched` filter covers at most this many ops outside the cut, with 32 bits per op. */
 enum { CUT_TOUCHED_OPS_MAX = 16384, CUT_TOUCHED_BYTES = CUT_TOUCHED_OPS_MAX * 4 };
 
 void msy_cut_init(struct msy_cut *cut, struct msy_alloc *alloc)
@@ -57,7 +59,7 @@ bool msy_cut_has(const struct msy_cut *cut, uint64_t lsn)
     return at / 8 >= cut->gaps.len || (cut->gaps.data[at / 8] >> (at % 8) & 1) == 0;
 }
 
-static bool cut_counts(const void *user, uint64_t lsn, bool holds)
+static bool cut_includes(const void *user, uint64_t lsn, bool holds)
 {
     return holds && msy_cut_has((const struct msy_cut *)user, lsn);
 }
@@ -65,14 +67,14 @@ static bool cut_counts(const void *user, uint64_t lsn, bool holds)
 meshsync_status msy_cut_kept(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                              uint32_t collection)
 {
-    struct msy_floor floor;
+    struct msy_floor watermark;
     struct msy_marked marked = {.at = 0};
-    meshsync_status status = msy_floors_read(txn, space, collection, &floor);
+    meshsync_status status = msy_floors_read(txn, space, collection, &watermark);
     if (status == MESHSYNC_OK && cut->proven != 0) {
         status = msy_history_marked(txn, space, &marked);
     }
-    const bool kept =
-        cut->from >= floor.lsn && (cut->last + 1 >= floor.past || cut->proven == marked.at + 1);
+    const bool kept = cut->from >= watermark.lsn &&
+                      (cut->last + 1 >= watermark.past || cut->proven == marked.at + 1);
     return status == MESHSYNC_OK && !kept ? MESHSYNC_E_FORGOTTEN : status;
 }
 
@@ -84,16 +86,16 @@ meshsync_status msy_cut_trust(struct msy_cut *cut, struct msy_store_txn *txn, ui
     return status;
 }
 
-void msy_cut_apply(const struct msy_cut *cut, struct msy_without *without)
+void msy_cut_apply(const struct msy_cut *cut, struct msy_without *rewind)
 {
-    without->from = cut->from;
-    without->until = cut->last + 1;
-    without->counts = cut->gaps.len > 0 ? cut_counts : NULL;
-    without->absent = cut->gaps.len > 0;
-    without->user = cut;
+    rewind->from = cut->from;
+    rewind->until = cut->last + 1;
+    rewind->counts = cut->gaps.len > 0 ? cut_includes : NULL;
+    rewind->absent = cut->gaps.len > 0;
+    rewind->user = cut;
 }
 
-/* ---- Which paths the missing changes wrote ---- */
+/* ---- Paths written by changes outside the cut ---- */
 
 static uint8_t *cut_bit(const struct msy_cut *cut, meshsync_bytes key, uint8_t *bit)
 {
@@ -103,19 +105,19 @@ static uint8_t *cut_bit(const struct msy_cut *cut, meshsync_bytes key, uint8_t *
     return &cut->touched.data[(hash >> 3) % CUT_TOUCHED_BYTES];
 }
 
-void msy_cut_enter(const struct msy_cut *cut, meshsync_bytes key, struct msy_without *without)
+void msy_cut_enter(const struct msy_cut *cut, meshsync_bytes key, struct msy_without *rewind)
 {
     bool touched = cut->touched.len == 0;
-    /* What was removed above a path is gone there, too. */
+    /* Check the ancestor paths too, because a CLEAR there also affects this path. */
     for (size_t len = MSY_STATE_PREFIX_BYTES; len < key.len && !touched;) {
         uint8_t bit = 0;
         len += msy_path_first_bytes(msy_bytes(key.data + len, key.len - len));
         touched = (*cut_bit(cut, msy_bytes(key.data, len), &bit) & bit) != 0;
     }
-    without->from = touched ? cut->from : cut->last + 1;
+    rewind->from = touched ? cut->from : cut->last + 1;
 }
 
-/* *left: of the ops that are remembered. */
+/* Adds the paths of one change to the filter. *left is the filter's remaining capacity in ops. */
 static meshsync_status cut_touch_change(struct msy_cut *cut, struct msy_store_txn *txn,
                                         uint32_t space, uint64_t lsn, struct msy_change *change,
                                         uint32_t *left)
@@ -169,7 +171,7 @@ static meshsync_status cut_touch(struct msy_cut *cut, struct msy_store_txn *txn,
     return status;
 }
 
-/* ---- From tips to the log ---- */
+/* ---- From tips to LSNs ---- */
 
 bool msy_cut_take(struct msy_cursor *cursor, struct msy_decision_list *tips)
 {
@@ -198,7 +200,7 @@ static meshsync_status cut_mark(struct msy_cut *cut, struct msy_store_txn *txn, 
     if (msy_store_forgot(txn)) {
         meshsync_status status = msy_history_record_raw(txn, lsn, &record);
         if (status != MESHSYNC_OK || msy_record_lacks_ops(&record)) {
-            /* What it had killed is dead here, and not in the cut. */
+            /* The change is outside the cut, but the values it superseded cannot be restored. */
             return status == MESHSYNC_OK ? MESHSYNC_E_FORGOTTEN : status;
         }
     }
@@ -216,8 +218,8 @@ static meshsync_status cut_mark(struct msy_cut *cut, struct msy_store_txn *txn, 
     return MESHSYNC_OK;
 }
 
-/* Marks what the log has beside the cut up to its last change. A stream to a peer that had exactly
- * the cut would have these changes first. */
+/* Marks the changes up to cut->last that are not in the cut. They are the first changes that would
+ * be streamed to a peer holding exactly the cut. */
 static meshsync_status cut_find_gaps(struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                                      const struct msy_vector *tips, struct msy_vector *now)
 {
@@ -239,7 +241,8 @@ static meshsync_status cut_find_gaps(struct msy_cut *cut, struct msy_store_txn *
     return status;
 }
 
-/* Names each tip as this node's log does now: its actor may have forked since. */
+/* Translates each tip to its current chain in this node's log, because its actor may have forked
+ * since the tip was recorded. */
 static meshsync_status cut_find_tips(struct msy_store_txn *txn, uint32_t space,
                                      struct msy_decision_list left, struct msy_vector *tips,
                                      uint64_t *last, uint64_t *missing)
@@ -271,7 +274,7 @@ meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uin
 {
     struct msy_vector named;
     struct msy_vector now;
-    struct msy_floor floor;
+    struct msy_floor watermark;
     uint64_t last = 0;
     *missing = 0;
     msy_vector_init(&named, cut->gaps.alloc);
@@ -282,9 +285,9 @@ meshsync_status msy_cut_find(struct msy_cut *cut, struct msy_store_txn *txn, uin
         status = cut_find_gaps(cut, txn, space, &named, &now);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_floor_read(txn, space, &floor);
+        status = msy_floor_read(txn, space, &watermark);
     }
-    if (status == MESHSYNC_OK && *missing == 0 && cut->from < floor.lsn) {
+    if (status == MESHSYNC_OK && *missing == 0 && cut->from < watermark.lsn) {
         status = MESHSYNC_E_FORGOTTEN;
     }
     if (status == MESHSYNC_OK && cut->gaps.len > 0) {
@@ -332,9 +335,9 @@ meshsync_status msy_cut_first_beyond(struct msy_store_txn *txn, struct msy_alloc
     return status;
 }
 
-/* ---- From the log to tips ---- */
+/* ---- From LSNs to tips ---- */
 
-/* Of a change that is in the log. */
+/* Gets the LSN of a change that must be in the log. */
 static meshsync_status cut_lsn(struct msy_store_txn *txn, uint32_t space,
                                const struct msy_actor *chain, uint64_t seq, uint64_t *lsn)
 {
@@ -342,7 +345,8 @@ static meshsync_status cut_lsn(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* The last change that a chain has up to an LSN, of which its first one is. */
+/* Moves tip back to the last change of its chain at or before LSN `last`. The chain's first change
+ * must be at or before that LSN. */
 static meshsync_status cut_search(struct msy_store_txn *txn, uint32_t space, uint64_t last,
                                   uint64_t first_seq, struct msy_tip *tip)
 {
@@ -371,7 +375,8 @@ static meshsync_status cut_search(struct msy_store_txn *txn, uint32_t space, uin
     return status;
 }
 
-/* Follows a tip back to the last of its device's changes up to an LSN. seq 0: there is none. */
+/* Moves tip back to its device's last change at or before LSN `last`, crossing epochs if necessary.
+ * Sets tip->seq to 0 if there is no such change. */
 static meshsync_status cut_go_back(struct msy_store_txn *txn, uint32_t space, uint64_t last,
                                    struct msy_tip *tip, bool *left_chain)
 {
@@ -430,8 +435,8 @@ static int cut_order_devices(const void *a, const void *b)
                   ((const struct cut_of_device *)b)->device, MESHSYNC_NODE_ID_BYTES);
 }
 
-/* Where a device was cloned, two of its chains may go back to one, whose tip then implies the
- * other. Only tips of one device do that. */
+/* Drops tips that other tips imply. This can happen when two chains of a cloned device lead back to
+ * a common chain, so only tips of the same device are compared. */
 static meshsync_status cut_keep_greatest(struct msy_store_txn *txn, uint32_t space,
                                          struct cut_of_device *all, uint32_t count,
                                          struct msy_vector *tips)
@@ -458,7 +463,8 @@ static meshsync_status cut_keep_greatest(struct msy_store_txn *txn, uint32_t spa
     return status;
 }
 
-static meshsync_status cut_thin(struct msy_store_txn *txn, uint32_t space, struct msy_vector *tips)
+static meshsync_status cut_minimize(struct msy_store_txn *txn, uint32_t space,
+                                    struct msy_vector *tips)
 {
     const uint32_t count = tips->count;
     struct cut_of_device *all =
@@ -493,7 +499,7 @@ static meshsync_status cut_tips_at(struct msy_store_txn *txn, uint32_t space, ui
         }
     }
     msy_vector_fini(&now);
-    return status == MESHSYNC_OK && left_chain ? cut_thin(txn, space, tips) : status;
+    return status == MESHSYNC_OK && left_chain ? cut_minimize(txn, space, tips) : status;
 }
 
 static int cut_order(const void *a, const void *b)
@@ -507,7 +513,8 @@ static int cut_order(const void *a, const void *b)
     return left->seq < right->seq ? -1 : 1;
 }
 
-/* Changes know actors only, and their forks may be known by other names elsewhere. */
+/* Writes the tips with actor ids instead of chain ids, because other nodes may know a different set
+ * of forks and so use different chain ids. */
 static meshsync_status cut_put_tips(struct msy_store_txn *txn, uint32_t space,
                                     struct msy_vector *tips, struct msy_buf *out)
 {

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The digest of all collections as they are in a cut. That of now is kept up to date by each
- * commit; this one looks at every value, as a reader of the cut would, so it proves what is read.
- * Declared in state/cut.h.
- */
+/* Computes the digest of all collections at a cut. Commits maintain the current digest
+ * incrementally; this code instead reads every value as a reader of the cut would, so the digest
+ * verifies the data that such a reader sees. Declared in state/cut.h. */
 #include "state/cut.h"
 
 #include "log/log.h"
@@ -11,26 +9,26 @@
 #include "state/state.h"
 #include "wire/change.h"
 
-enum { SUM_NAMES = 1024 }; /* A power of two. */
+enum { SUM_AUTHORS = 1024 }; /* A power of two. */
 
-struct sum_name {
+struct sum_author {
     uint64_t lsn;
     struct msy_actor actor;
     uint64_t seq;
 };
 
 struct sum {
-    const struct msy_cut *cut; /* NULL: the leaves as they are. */
-    bool totals;               /* Of counters, in place of their increments. */
-    struct msy_store_txn *txn; /* Lent. */
+    const struct msy_cut *cut; /* NULL to use the current leaves. */
+    bool totals;               /* Sum the totals of counters instead of their increments. */
+    struct msy_store_txn *txn; /* Borrowed. */
     uint32_t space;
     struct msy_without without;
     struct msy_leaf leaf;
     struct msy_change change;        /* Scratch. */
     struct msy_change_header header; /* Scratch. */
-    struct msy_lthash dots;          /* Of the collection at hand. */
+    struct msy_lthash dots;          /* Sum of the current collection. */
     uint64_t entries;
-    struct sum_name names[SUM_NAMES]; /* A large change has the dots of many leaves. */
+    struct sum_author names[SUM_AUTHORS]; /* Cache by LSN: many leaves share one large change. */
 };
 
 static void sum_add(struct sum *sum, const struct msy_dot *dot, const uint8_t *op_hash)
@@ -45,7 +43,7 @@ static void sum_add(struct sum *sum, const struct msy_dot *dot, const uint8_t *o
     sum->entries += 1;
 }
 
-/* Adds an op whose hash no leaf has. */
+/* Adds an op whose hash is not stored in a leaf and must be recomputed. */
 static meshsync_status sum_op(struct sum *sum, const struct msy_back_change *found,
                               const struct msy_back_op *op)
 {
@@ -62,7 +60,8 @@ static meshsync_status sum_op(struct sum *sum, const struct msy_back_change *fou
     return status;
 }
 
-/* Without totals: increments and resets have no entries, and count for ever. */
+/* Adds a counter in a space without counter totals. Every increment and reset stays in the digest
+ * permanently. They have no leaf entries, so they are read from the log. */
 static meshsync_status sum_counter(struct sum *sum, meshsync_bytes path, uint64_t lsn)
 {
     while (lsn != 0) {
@@ -76,10 +75,10 @@ static meshsync_status sum_counter(struct sum *sum, meshsync_bytes path, uint64_
         }
         msy_back_ops(found, msy_key_name(sum->without.collection), path, &ops, &count);
         for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-            struct msy_back_said said;
-            msy_back_read(found, &ops[i], &said);
+            struct msy_back_said decoded;
+            msy_back_read(found, &ops[i], &decoded);
             before = ops[i].before > before ? ops[i].before : before;
-            if ((said.kind == MSY_OP_ADD || said.kind == MSY_OP_RESET) && found->counts &&
+            if ((decoded.kind == MSY_OP_ADD || decoded.kind == MSY_OP_RESET) && found->counts &&
                 msy_cut_has(sum->cut, lsn)) {
                 status = sum_op(sum, found, &ops[i]);
             }
@@ -92,9 +91,9 @@ static meshsync_status sum_counter(struct sum *sum, meshsync_bytes path, uint64_
     return MESHSYNC_OK;
 }
 
-/* An entry that came back has no hash. */
-static meshsync_status sum_revived(struct sum *sum, meshsync_bytes path,
-                                   const struct msy_leaf_entry *entry)
+/* Adds an entry that the rewind restored, which has no op hash. */
+static meshsync_status sum_restored(struct sum *sum, meshsync_bytes path,
+                                    const struct msy_leaf_entry *entry)
 {
     struct msy_back_change *found = NULL;
     const struct msy_back_op *ops = NULL;
@@ -114,7 +113,7 @@ static meshsync_status sum_revived(struct sum *sum, meshsync_bytes path,
 
 static meshsync_status sum_entry(struct sum *sum, const struct msy_leaf_entry *entry)
 {
-    struct sum_name *name = &sum->names[entry->lsn & (SUM_NAMES - 1)];
+    struct sum_author *name = &sum->names[entry->lsn & (SUM_AUTHORS - 1)];
     if (name->lsn != entry->lsn) {
         struct msy_record record;
         meshsync_status status =
@@ -125,7 +124,7 @@ static meshsync_status sum_entry(struct sum *sum, const struct msy_leaf_entry *e
         if (status != MESHSYNC_OK) {
             return status;
         }
-        *name = (struct sum_name){
+        *name = (struct sum_author){
             .lsn = entry->lsn, .actor = sum->header.actor, .seq = sum->header.seq};
     }
     const struct msy_dot dot = {.actor = name->actor, .seq = name->seq, .index = entry->index};
@@ -147,7 +146,7 @@ static meshsync_status sum_leaf(struct sum *sum, meshsync_bytes key, meshsync_by
     }
     for (uint32_t i = 0; i < sum->leaf.entries_count && status == MESHSYNC_OK; i++) {
         const struct msy_leaf_entry *entry = &sum->leaf.entries[i];
-        status = memcmp(entry->op_hash, none, sizeof none) == 0 ? sum_revived(sum, path, entry)
+        status = memcmp(entry->op_hash, none, sizeof none) == 0 ? sum_restored(sum, path, entry)
                                                                 : sum_entry(sum, entry);
     }
     if (status == MESHSYNC_OK && sum->totals && sum->leaf.has_counter) {
@@ -193,7 +192,7 @@ static meshsync_status sum_all(struct sum *sum, uint8_t running[MESHSYNC_DIGEST_
     return row.status;
 }
 
-/* Give *out to sum_close() in any case. */
+/* The caller must pass *out to sum_close(), even after a failure. */
 static meshsync_status sum_open(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
                                 struct sum **out)
 {
@@ -234,7 +233,7 @@ meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *
     if (status == MESHSYNC_OK) {
         status = msy_cut_kept(cut, txn, space, MSY_FLOORS_ALL);
     }
-    if (status == MESHSYNC_OK) { /* A cut from before an upgrade keeps its digest. */
+    if (status == MESHSYNC_OK) { /* A cut from before an upgrade keeps its old digest. */
         status = msy_access_totals(txn, space, sum_cut_has, cut, &sum->totals);
     }
     if (status == MESHSYNC_OK) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Comparing two cuts of the log. */
+/* Lists the differences between the states at two cuts of the log. Declared in state/state.h. */
 #include <stdlib.h>
 
 #include "base/array.h"
@@ -25,24 +25,24 @@ void msy_diff_init(struct msy_diff *diff, struct msy_alloc *alloc, const struct 
     diff->paths_max = MSY_DIFF_PATHS_MAX;
 }
 
-/* ---- Two states in one transaction ---- */
+/* ---- Reading both states in one transaction ---- */
 
-static meshsync_status diff_look_back(struct msy_diff *diff, size_t place, uint64_t last_lsn)
+static meshsync_status diff_init_rewind(struct msy_diff *diff, size_t place, uint64_t last_lsn)
 {
-    struct msy_without *without = &diff->without[place];
-    meshsync_status status = msy_without_init(without, diff->alloc, diff->txn, diff->space);
+    struct msy_without *rewind = &diff->without[place];
+    meshsync_status status = msy_without_init(rewind, diff->alloc, diff->txn, diff->space);
     uint32_t collection = MSY_FLOORS_ALL;
     if (status == MESHSYNC_OK && diff->collection.len > 0 && msy_store_forgot(diff->txn)) {
         status = msy_control_number(diff->txn, diff->space, diff->collection, &collection);
-        collection = status == MESHSYNC_OK ? collection : MSY_FLOORS_ANY; /* It is empty. */
+        collection = status == MESHSYNC_OK ? collection : MSY_FLOORS_ANY; /* It has no data. */
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (status == MESHSYNC_OK) {
         status = msy_cut_kept(diff->cuts[place], diff->txn, diff->space, collection);
     }
-    msy_cut_apply(diff->cuts[place], without);
-    /* Where the cut has all, things are as they are. */
-    diff->views[place].without = without->from > last_lsn ? NULL : without;
+    msy_cut_apply(diff->cuts[place], rewind);
+    /* A cut that contains the whole log needs no rewind. */
+    diff->views[place].without = rewind->from > last_lsn ? NULL : rewind;
     return status;
 }
 
@@ -50,19 +50,19 @@ meshsync_status msy_diff_begin(struct msy_diff *diff, struct msy_store_txn *txn)
 {
     uint64_t last_lsn = 0;
     diff->txn = txn;
-    diff->left_out = true; /* So that the first step looks for paths. */
+    diff->left_out = true; /* Makes the first step collect paths. */
     meshsync_status status = msy_history_last_lsn(txn, &last_lsn);
     for (size_t i = 0; i < 2 && status == MESHSYNC_OK; i++) {
         status = msy_view_init(&diff->views[i], diff->alloc, txn, NULL, diff->space, &diff->merge);
         diff->views[i].brief = true;
         if (status == MESHSYNC_OK) {
-            status = diff_look_back(diff, i, last_lsn);
+            status = diff_init_rewind(diff, i, last_lsn);
         }
     }
     return status == MESHSYNC_OK ? msy_store_iter_open(txn, MSY_TABLE_STATE, &diff->iter) : status;
 }
 
-static void diff_forget_wanted(struct msy_diff *diff)
+static void diff_free_filter(struct msy_diff *diff)
 {
     if (diff->wanted != NULL) {
         msy_free(diff->alloc, diff->wanted, (size_t)1 << (diff->wanted_bits_log2 - 3));
@@ -81,7 +81,7 @@ void msy_diff_end(struct msy_diff *diff)
         }
     }
     msy_store_iter_close(diff->iter);
-    diff_forget_wanted(diff);
+    diff_free_filter(diff);
     msy_free(diff->alloc, diff->paths, diff->paths_cap * sizeof *diff->paths);
     memset(diff->views, 0, sizeof diff->views);
     memset(diff->without, 0, sizeof diff->without);
@@ -93,7 +93,7 @@ void msy_diff_end(struct msy_diff *diff)
     diff->paths_next = 0;
 }
 
-/* ---- Which paths may differ ---- */
+/* ---- Collecting candidate paths ---- */
 
 static int diff_order(const void *a, const void *b)
 {
@@ -106,8 +106,9 @@ static int diff_order(const void *a, const void *b)
                                           msy_bytes(right->path, right->path_len));
 }
 
-/* Sorts the paths, each once, and leaves the greater half out when there are too many. */
-static void diff_tidy(struct msy_diff *diff)
+/* Sorts and deduplicates the paths. If more than paths_max / 2 remain, the greatest are left for a
+ * later round. */
+static void diff_sort_paths(struct msy_diff *diff)
 {
     struct msy_diff_path *paths = diff->paths;
     uint32_t kept = 0;
@@ -131,7 +132,7 @@ static void diff_tidy(struct msy_diff *diff)
     }
 }
 
-/* Was the path looked at, or will it be on the walk below another one? */
+/* Returns true if the path was already compared, or will be as a descendant of a cleared path. */
 static bool diff_passed(const struct msy_diff *diff, const struct msy_diff_path *path)
 {
     const struct msy_diff_path last = {.collection = (const uint8_t *)diff->name,
@@ -148,13 +149,13 @@ static bool diff_passed(const struct msy_diff *diff, const struct msy_diff_path 
                             msy_key_name(diff->name)));
 }
 
-static meshsync_status diff_note(struct msy_diff *diff, const struct msy_diff_path *path)
+static meshsync_status diff_add_path(struct msy_diff *diff, const struct msy_diff_path *path)
 {
     if (diff_passed(diff, path) || (diff->left_out && diff_order(path, &diff->bound) > 0)) {
         return MESHSYNC_OK;
     }
     if (diff->paths_count >= diff->paths_max) {
-        diff_tidy(diff);
+        diff_sort_paths(diff);
     }
     if (!msy_array_grow(diff->alloc, &diff->paths, &diff->paths_cap, diff->paths_count + 1,
                         sizeof *diff->paths)) {
@@ -173,32 +174,32 @@ static bool diff_wants(const struct msy_diff *diff, meshsync_bytes collection, m
            (diff->prefix.len == 0 || memcmp(path.data, diff->prefix.data, diff->prefix.len) == 0);
 }
 
-/* The paths that a change wrote. */
+/* Collects the paths that one change wrote. */
 static meshsync_status diff_change(struct msy_diff *diff, uint64_t lsn)
 {
     struct msy_back_change *found = NULL;
     meshsync_status status = msy_back_change(&diff->without[0].back, lsn, &found);
     for (uint32_t i = 0; status == MESHSYNC_OK && i < found->ops_count; i++) {
         const meshsync_bytes collection = found->collections[found->ops[i].collection];
-        struct msy_back_said said;
-        msy_back_read(found, &found->ops[i], &said);
-        if (diff_wants(diff, collection, said.path)) {
+        struct msy_back_said decoded;
+        msy_back_read(found, &found->ops[i], &decoded);
+        if (diff_wants(diff, collection, decoded.path)) {
             const struct msy_diff_path path = {.collection = collection.data,
                                                .collection_len = (uint8_t)collection.len,
-                                               .path = said.path.data,
-                                               .path_len = (uint16_t)said.path.len,
-                                               .below = said.kind == MSY_OP_CLEAR};
-            status = diff_note(diff, &path);
+                                               .path = decoded.path.data,
+                                               .path_len = (uint16_t)decoded.path.len,
+                                               .below = decoded.kind == MSY_OP_CLEAR};
+            status = diff_add_path(diff, &path);
         }
     }
     return status;
 }
 
-/* ---- Which ops are looked for in older changes ---- */
+/* ---- Filtering the ops of older changes ---- */
 
 enum { DIFF_BITS_LOG2_MIN = 12, DIFF_BITS_EACH = 16 };
 
-/* It is computed for every op of every older change, and a wrong guess costs little. */
+/* A fast, weak hash: it runs for every op of every older change, and a false positive is cheap. */
 static uint64_t diff_hash(const struct msy_diff *diff, meshsync_bytes path)
 {
     uint64_t first = 0;
@@ -220,7 +221,7 @@ static bool diff_is_wanted(const void *user, meshsync_bytes path)
     return (diff->wanted[bit / 64] >> (bit % 64) & 1) != 0;
 }
 
-/* The path, and those above it: what was removed there is gone here, too. */
+/* Adds a path to the filter, and also its ancestors, because a CLEAR there affects the path. */
 static void diff_want_path(struct msy_diff *diff, meshsync_bytes path)
 {
     for (size_t len = msy_path_first_bytes(path);;
@@ -233,8 +234,9 @@ static void diff_want_path(struct msy_diff *diff, meshsync_bytes path)
     }
 }
 
-/* What was there before may stand in large old changes, of which only these paths matter. What is
- * below a removed path is not known yet: then all of them do. */
+/* Builds a filter of the candidate paths. Their previous values may be in large old changes, whose
+ * other ops need not be indexed. If a candidate was cleared, its descendants are not known yet, so
+ * no filter is used. */
 static meshsync_status diff_want(struct msy_diff *diff)
 {
     uint32_t log2 = DIFF_BITS_LOG2_MIN;
@@ -270,10 +272,10 @@ static void diff_want_all(struct msy_diff *diff)
             msy_back_want(&diff->without[i].back, NULL, NULL);
         }
     }
-    diff_forget_wanted(diff);
+    diff_free_filter(diff);
 }
 
-/* ---- One after the other ---- */
+/* ---- Iteration ---- */
 
 static meshsync_status diff_collect(struct msy_diff *diff)
 {
@@ -293,11 +295,11 @@ static meshsync_status diff_collect(struct msy_diff *diff)
             status = diff_change(diff, lsn);
         }
     }
-    diff_tidy(diff);
+    diff_sort_paths(diff);
     return status == MESHSYNC_OK || status == MESHSYNC_E_END ? diff_want(diff) : status;
 }
 
-/* The next path below the one that was removed. E_END. */
+/* Advances to the next descendant of the cleared path. Returns E_END after the last. */
 static meshsync_status diff_walk(struct msy_diff *diff, meshsync_error *error)
 {
     uint8_t bytes[MSY_KEY_BYTES_MAX];
@@ -336,7 +338,7 @@ static void diff_enter(struct msy_diff *diff, const struct msy_diff_path *path)
     diff->walking = path->below;
 }
 
-/* Goes to the next path that may differ. E_END. */
+/* Advances to the next candidate path. Returns E_END after the last. */
 static meshsync_status diff_step(struct msy_diff *diff, meshsync_error *error)
 {
     meshsync_status status = diff->walking ? diff_walk(diff, error) : MESHSYNC_E_END;
@@ -380,7 +382,7 @@ static bool diff_same(const meshsync_entry *a, const meshsync_entry *b)
            msy_bytes_equal(a->value.bytes, b->value.bytes);
 }
 
-/* Reads the path at hand at both places. E_NOT_FOUND: there is no difference. */
+/* Reads the current path at both cuts. Returns E_NOT_FOUND if the results are equal. */
 static meshsync_status diff_compare(struct msy_diff *diff, meshsync_difference *difference,
                                     meshsync_error *error)
 {

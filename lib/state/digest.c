@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Digests of collections and spaces, and version tokens. Declared in state/state.h. */
+/* Computes the digests of collections and spaces, and encodes version tokens. Declared in
+ * state/state.h. */
 #include "state/state.h"
 
 #include "leaf/control.h"
@@ -79,7 +80,7 @@ void msy_digest_add(uint8_t running[32], meshsync_bytes name, const uint8_t dige
     memcpy(running, next, sizeof next);
 }
 
-/* In ascending order of names, which is the order of the names table. */
+/* Collections are hashed in ascending order of name, which is the order of the NAMES table. */
 meshsync_status msy_collections_digest(struct msy_store_txn *txn, uint32_t space,
                                        uint8_t running[32], uint64_t *entries)
 {

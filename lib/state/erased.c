@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes the control record that marks an erasure, and iterates over a space's erasures. */
 #include "state/erased.h"
 
 #include "leaf/control.h"

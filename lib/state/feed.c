@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The change feed: turns each op of the log into an event. */
+/* The change feed, which turns each op in the log into an event. Declared in state/state.h. */
 #include "base/error.h"
 #include "base/path.h"
 #include "leaf/control.h"
@@ -22,16 +22,17 @@ static void feed_cursor(const uint8_t *store_id, uint32_t space, uint64_t lsn, u
     msy_put_be32(cursor->bytes + 20, op);
 }
 
-/* Adds to a cursor which marks were known there, where its LSN does not say it: a mark may come
- * without a new record. 0: the state was to be read again. */
+/* Appends the position of the last invalidation mark seen (struct msy_marked) to a cursor. The LSN
+ * alone is not always enough, because a mark can be added without a new log record. The value 0
+ * means that an OVERFLOW event is still pending. */
 static void feed_cursor_marked(meshsync_cursor *cursor, uint64_t marked_at)
 {
     cursor->len = MSY_CURSOR_MARKED_BYTES;
     msy_put_be64(cursor->bytes + MSY_CURSOR_BYTES, marked_at);
 }
 
-/* Looks whether something that was shown was marked since. */
-static meshsync_status feed_look(struct msy_feed_reader *feed, struct msy_store_txn *txn)
+/* Sets feed->outdated if a new invalidation mark affects events that were already delivered. */
+static meshsync_status feed_check_marks(struct msy_feed_reader *feed, struct msy_store_txn *txn)
 {
     struct msy_marked marked;
     meshsync_status status = msy_history_marked(txn, feed->space, &marked);
@@ -43,16 +44,16 @@ static meshsync_status feed_look(struct msy_feed_reader *feed, struct msy_store_
     return status;
 }
 
-/* Nothing was shown yet, so that nothing can be outdated. */
+/* Starts a feed without a cursor. It has delivered no events, so it cannot be outdated. */
 static meshsync_status feed_fresh(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                                   meshsync_error *error)
 {
-    struct msy_floor floor;
-    meshsync_status status = feed_look(feed, txn);
+    struct msy_floor watermark;
+    meshsync_status status = feed_check_marks(feed, txn);
     feed->outdated = false;
     if (status == MESHSYNC_OK) {
-        status = msy_floors_read(txn, feed->space, MSY_FLOORS_ANY, &floor);
-        feed->floor = floor.lsn;
+        status = msy_floors_read(txn, feed->space, MSY_FLOORS_ANY, &watermark);
+        feed->floor = watermark.lsn;
     }
     if (status == MESHSYNC_OK) {
         status = msy_floors_moves(txn, feed->space, &feed->moves);
@@ -77,10 +78,10 @@ static meshsync_status feed_from(struct msy_feed_reader *feed, struct msy_store_
         return msy_fail(error, MESHSYNC_E_INVALID, "the cursor is malformed");
     }
     if (memcmp(from->bytes, feed->store_id, CURSOR_STORE_BYTES) != 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the cursor is of another store");
+        return msy_fail(error, MESHSYNC_E_INVALID, "the cursor is for another store");
     }
     if (msy_get_be32(from->bytes + 8) != feed->space) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the cursor is of another space");
+        return msy_fail(error, MESHSYNC_E_INVALID, "the cursor is for another space");
     }
     feed->next_lsn = msy_get_be64(from->bytes + 12);
     feed->next_op = msy_get_be32(from->bytes + 20);
@@ -188,18 +189,19 @@ void msy_feed_fini(struct msy_feed_reader *feed)
     msy_buf_fini(&feed->hashes);
 }
 
-/* Is there something to show? An op that is forgotten may have deleted what was shown before. Where
- * a peer had forgotten it, what it had deleted is marked. */
-static meshsync_status feed_counts(struct msy_feed_reader *feed, struct msy_store_txn *txn,
-                                   uint64_t lsn, const struct msy_record *record, bool *counts)
+/* Sets *counts if the record has events to deliver. An op that was compacted after the feed started
+ * may have deleted a value that was already delivered, so it makes the feed outdated. Deletions by
+ * ops that a peer compacted are reported through an invalidation mark instead. */
+static meshsync_status feed_has_events(struct msy_feed_reader *feed, struct msy_store_txn *txn,
+                                       uint64_t lsn, const struct msy_record *record, bool *counts)
 {
-    struct msy_floor floor;
+    struct msy_floor watermark;
     *counts = record->space == feed->space;
     meshsync_status status = MESHSYNC_OK;
     if (*counts && msy_record_lacks_ops(record)) {
         uint64_t moves = feed->moves;
-        status = msy_floor_read(txn, feed->space, &floor);
-        if (status == MESHSYNC_OK && !feed->outdated && lsn >= feed->floor && lsn < floor.lsn) {
+        status = msy_floor_read(txn, feed->space, &watermark);
+        if (status == MESHSYNC_OK && !feed->outdated && lsn >= feed->floor && lsn < watermark.lsn) {
             status = msy_floors_moves(txn, feed->space, &moves);
         }
         feed->outdated = feed->outdated || moves != feed->moves;
@@ -209,7 +211,8 @@ static meshsync_status feed_counts(struct msy_feed_reader *feed, struct msy_stor
                                             : status;
 }
 
-/* Loads the next change of the space: copies its bytes and parses the copy. E_END. */
+/* Loads the next change of the space by copying its bytes and parsing the copy. Returns E_END at
+ * the end of the log. */
 static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_txn *txn)
 {
     struct msy_record record;
@@ -225,7 +228,7 @@ static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_
             feed->next_op = 0;
         }
         bool counts = false;
-        status = feed_counts(feed, txn, lsn, &record, &counts);
+        status = feed_has_events(feed, txn, lsn, &record, &counts);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -250,7 +253,7 @@ static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_
                    : msy_store_suspect(txn, feed->next_lsn, MESHSYNC_E_STORE_CORRUPT);
     }
     status = msy_history_epoch(txn, feed->space, &feed->change->header.actor, &epoch);
-    /* An error, because an actor's first change always comes before its others. */
+    /* A missing epoch is corruption, because an actor's first change precedes its others. */
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
@@ -328,7 +331,8 @@ static meshsync_status feed_fill(struct msy_feed_reader *feed, uint32_t index,
     return msy_token_make(&tip, 1, &event->version);
 }
 
-/* At the end of the log: E_END, or that the state is to be read again. */
+/* Handles the end of the log. Delivers an OVERFLOW event if the feed is outdated, which tells the
+ * reader to reread the state. Otherwise returns E_END. */
 static meshsync_status feed_end(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                                 meshsync_event *event, meshsync_error *error)
 {
@@ -348,7 +352,7 @@ static meshsync_status feed_end(struct msy_feed_reader *feed, struct msy_store_t
 meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                               meshsync_event *event, meshsync_error *error)
 {
-    meshsync_status looked = feed_look(feed, txn);
+    meshsync_status looked = feed_check_marks(feed, txn);
     if (looked != MESHSYNC_OK) {
         return msy_fail(error, looked, "the log cannot be read");
     }
@@ -359,7 +363,7 @@ meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn
                 return feed_end(feed, txn, event, error);
             }
             if (status != MESHSYNC_OK) {
-                return msy_fail(error, status, "a record of the log is damaged");
+                return msy_fail(error, status, "a log record is damaged");
             }
         }
         const struct msy_change *change = feed->change;
@@ -370,7 +374,7 @@ meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn
             if (!feed_wants(feed, change->collections[op->collection], op->path)) {
                 continue;
             }
-            bool dead = false; /* What had killed it may be forgotten, and not come any more. */
+            bool dead = false; /* Skip a dead op: the op that superseded it may be compacted. */
             meshsync_status status =
                 msy_history_dead(txn, feed->space, feed->parsed_lsn, index, &dead);
             if (status != MESHSYNC_OK) {

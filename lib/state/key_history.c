@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Iterates over the history of a key by merging the histories of its path, its descendants and its
+ * ancestors. */
 #include "state/key_history.h"
 
 #include "access/access.h"
@@ -11,34 +13,34 @@
 #include "state/state.h"
 #include "wire/value.h"
 
-/* ---- The heap: the greatest LSN is at its top ---- */
+/* ---- Max-heap of LSNs ---- */
 
-static meshsync_status trace_push(struct msy_trace *trace, uint64_t lsn)
+static meshsync_status keylog_push(struct msy_trace *keylog, uint64_t lsn)
 {
-    uint32_t at = trace->lsns_count;
+    uint32_t at = keylog->lsns_count;
     if (lsn == 0) {
         return MESHSYNC_OK;
     }
     if (at >= MSY_TRACE_PATHS_MAX) {
         return MESHSYNC_E_LIMIT;
     }
-    if (!msy_array_grow(trace->alloc, &trace->lsns, &trace->lsns_cap, at + 1,
-                        sizeof *trace->lsns)) {
+    if (!msy_array_grow(keylog->alloc, &keylog->lsns, &keylog->lsns_cap, at + 1,
+                        sizeof *keylog->lsns)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    while (at > 0 && trace->lsns[(at - 1) / 2] < lsn) {
-        trace->lsns[at] = trace->lsns[(at - 1) / 2];
+    while (at > 0 && keylog->lsns[(at - 1) / 2] < lsn) {
+        keylog->lsns[at] = keylog->lsns[(at - 1) / 2];
         at = (at - 1) / 2;
     }
-    trace->lsns[at] = lsn;
-    trace->lsns_count += 1;
+    keylog->lsns[at] = lsn;
+    keylog->lsns_count += 1;
     return MESHSYNC_OK;
 }
 
-static void trace_pop(struct msy_trace *trace)
+static void keylog_pop(struct msy_trace *keylog)
 {
-    uint64_t *lsns = trace->lsns;
-    uint32_t count = trace->lsns_count - 1;
+    uint64_t *lsns = keylog->lsns;
+    uint32_t count = keylog->lsns_count - 1;
     uint64_t last = lsns[count];
     uint32_t at = 0;
     for (;;) {
@@ -51,70 +53,71 @@ static void trace_pop(struct msy_trace *trace)
         at = child;
     }
     lsns[at] = last;
-    trace->lsns_count = count;
+    keylog->lsns_count = count;
 }
 
 /* ---- Opening ---- */
 
-/* Puts in who wrote the leaf at a key last. */
-static meshsync_status trace_leaf(struct msy_trace *trace, struct msy_store_txn *txn,
-                                  struct msy_leaf *leaf, meshsync_bytes key, meshsync_bytes value)
+/* Pushes the last change that wrote a leaf onto the heap. */
+static meshsync_status keylog_leaf(struct msy_trace *keylog, struct msy_store_txn *txn,
+                                   struct msy_leaf *leaf, meshsync_bytes key, meshsync_bytes value)
 {
     meshsync_status status = msy_store_doubt_leaf(txn, key, msy_leaf_read(leaf, key, value));
     if (status == MESHSYNC_OK) {
-        status = trace_push(trace, leaf->last_lsn);
+        status = keylog_push(keylog, leaf->last_lsn);
     }
-    /* A forgotten change says no more who wrote the path before, and that may live still. */
+    /* A stub has no link to the previous write, which may still be live. After compaction, push the
+     * change of every live entry too. */
     const uint32_t count = msy_store_forgot(txn) ? leaf->entries_count : 0;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         const uint64_t lsn = leaf->entries[i].lsn;
-        status = lsn != leaf->last_lsn ? trace_push(trace, lsn) : status;
+        status = lsn != leaf->last_lsn ? keylog_push(keylog, lsn) : status;
     }
     return status;
 }
 
-static meshsync_status trace_leaves(struct msy_trace *trace, struct msy_store_txn *txn,
-                                    struct msy_leaf *leaf, uint32_t collection)
+static meshsync_status keylog_leaves(struct msy_trace *keylog, struct msy_store_txn *txn,
+                                     struct msy_leaf *leaf, uint32_t collection)
 {
     uint8_t bytes[MSY_KEY_BYTES_MAX];
-    meshsync_bytes path = msy_bytes(trace->path, trace->path_len);
+    meshsync_bytes path = msy_bytes(keylog->path, keylog->path_len);
     struct msy_store_each row = {.txn = txn,
                                  .table = MSY_TABLE_STATE,
-                                 .prefix = msy_key_state(bytes, trace->space, collection, path)};
+                                 .prefix = msy_key_state(bytes, keylog->space, collection, path)};
     meshsync_status status = MESHSYNC_OK;
     while (msy_store_each(&row)) {
-        row.status = trace_leaf(trace, txn, leaf, row.key, row.value);
+        row.status = keylog_leaf(keylog, txn, leaf, row.key, row.value);
     }
     status = row.status;
-    /* The paths above: whatever was removed there is gone here, too. */
+    /* Include the ancestor paths, because a CLEAR there also affects this path. */
     for (size_t len = msy_path_first_bytes(path); len < path.len && status == MESHSYNC_OK;
          len += msy_path_first_bytes(msy_bytes(path.data + len, path.len - len))) {
         meshsync_bytes value;
         meshsync_bytes key =
-            msy_key_state(bytes, trace->space, collection, msy_bytes(path.data, len));
+            msy_key_state(bytes, keylog->space, collection, msy_bytes(path.data, len));
         status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
-                 : status == MESHSYNC_OK        ? trace_leaf(trace, txn, leaf, key, value)
+                 : status == MESHSYNC_OK        ? keylog_leaf(keylog, txn, leaf, key, value)
                                                 : status;
     }
     return status;
 }
 
-meshsync_status msy_trace_init(struct msy_trace *trace, struct msy_alloc *alloc,
+meshsync_status msy_trace_init(struct msy_trace *keylog, struct msy_alloc *alloc,
                                const struct msy_trace_of *of, meshsync_error *error)
 {
     struct msy_schema schema;
     struct msy_leaf leaf;
-    memset(trace, 0, sizeof *trace);
-    trace->alloc = alloc;
-    trace->space = of->space;
-    memcpy(trace->path, of->path.data, of->path.len);
-    trace->path_len = of->path.len;
-    msy_buf_init(&trace->copy, alloc, MSY_CHANGE_BYTES_MAX);
-    msy_back_init(&trace->back, alloc, of->txn, of->space);
-    trace->back.copy = &trace->copy;
-    msy_lineage_init(&trace->room, alloc);
-    trace->lineage.size = sizeof trace->lineage;
+    memset(keylog, 0, sizeof *keylog);
+    keylog->alloc = alloc;
+    keylog->space = of->space;
+    memcpy(keylog->path, of->path.data, of->path.len);
+    keylog->path_len = of->path.len;
+    msy_buf_init(&keylog->copy, alloc, MSY_CHANGE_BYTES_MAX);
+    msy_back_init(&keylog->back, alloc, of->txn, of->space);
+    keylog->back.copy = &keylog->copy;
+    msy_lineage_init(&keylog->room, alloc);
+    keylog->lineage.size = sizeof keylog->lineage;
     meshsync_status status = msy_schema_find(of->txn, of->space, of->collection, &schema);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND
@@ -122,16 +125,16 @@ meshsync_status msy_trace_init(struct msy_trace *trace, struct msy_alloc *alloc,
                               (int)of->collection.len, (const char *)of->collection.data)
                    : msy_fail(error, status, "the collection's schema cannot be read");
     }
-    memcpy(trace->collection, schema.name, sizeof trace->collection);
+    memcpy(keylog->collection, schema.name, sizeof keylog->collection);
     if (schema.collection == 0) {
-        return MESHSYNC_OK; /* Nothing was written to it yet. */
+        return MESHSYNC_OK; /* The collection has no data yet. */
     }
     msy_leaf_init(&leaf, alloc);
-    status = trace_leaves(trace, of->txn, &leaf, schema.collection);
+    status = keylog_leaves(keylog, of->txn, &leaf, schema.collection);
     msy_leaf_fini(&leaf);
     if (status == MESHSYNC_E_LIMIT) {
         return msy_fail(error, status,
-                        "more than %d paths lie below this one: ask for the history of one of them",
+                        "the path has more than %d descendants; request the history of one of them",
                         MSY_TRACE_PATHS_MAX);
     }
     return status == MESHSYNC_OK
@@ -139,56 +142,57 @@ meshsync_status msy_trace_init(struct msy_trace *trace, struct msy_alloc *alloc,
                : msy_fail(error, status, "the history of the path cannot be read");
 }
 
-void msy_trace_fini(struct msy_trace *trace)
+void msy_trace_fini(struct msy_trace *keylog)
 {
-    msy_back_fini(&trace->back);
-    msy_buf_fini(&trace->copy);
-    msy_lineage_fini(&trace->room);
-    msy_free(trace->alloc, trace->lsns, trace->lsns_cap * sizeof *trace->lsns);
-    msy_free(trace->alloc, trace->ops, trace->ops_cap * sizeof *trace->ops);
+    msy_back_fini(&keylog->back);
+    msy_buf_fini(&keylog->copy);
+    msy_lineage_fini(&keylog->room);
+    msy_free(keylog->alloc, keylog->lsns, keylog->lsns_cap * sizeof *keylog->lsns);
+    msy_free(keylog->alloc, keylog->ops, keylog->ops_cap * sizeof *keylog->ops);
 }
 
 /* ---- Reading ---- */
 
-static meshsync_status trace_tell(struct msy_trace *trace, const struct msy_back_change *found,
-                                  const struct msy_back_op *at)
+static meshsync_status keylog_report_op(struct msy_trace *keylog,
+                                        const struct msy_back_change *found,
+                                        const struct msy_back_op *at)
 {
-    struct msy_back_said said;
-    if (!msy_array_grow(trace->alloc, &trace->ops, &trace->ops_cap, trace->ops_count + 1,
-                        sizeof *trace->ops)) {
+    struct msy_back_said decoded;
+    if (!msy_array_grow(keylog->alloc, &keylog->ops, &keylog->ops_cap, keylog->ops_count + 1,
+                        sizeof *keylog->ops)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    meshsync_history_op *told = &trace->ops[trace->ops_count];
-    memset(told, 0, sizeof *told);
-    msy_back_read(found, at, &said);
-    told->key = said.path;
-    told->type = at->blank ? MESHSYNC_EVENT_ERASED : msy_feed_type(said.kind, false);
-    if (said.kind == MSY_OP_VALUE || said.kind == MSY_OP_ADD) {
-        (void)msy_value_show(said.payload, &told->value);
+    meshsync_history_op *reported = &keylog->ops[keylog->ops_count];
+    memset(reported, 0, sizeof *reported);
+    msy_back_read(found, at, &decoded);
+    reported->key = decoded.path;
+    reported->type = at->blank ? MESHSYNC_EVENT_ERASED : msy_feed_type(decoded.kind, false);
+    if (decoded.kind == MSY_OP_VALUE || decoded.kind == MSY_OP_ADD) {
+        (void)msy_value_show(decoded.payload, &reported->value);
     }
-    trace->ops_count += 1;
+    keylog->ops_count += 1;
     return MESHSYNC_OK;
 }
 
-/* Notes who wrote the path before. That takes the place of the change that was told, so that there
- * is room for it. */
-static meshsync_status trace_follow(struct msy_trace *trace, const struct msy_back_change *found,
-                                    const struct msy_back_op *at)
+/* Pushes the previous write to the op's path. It replaces the heap entry of the change just
+ * returned, so the heap has capacity for it. */
+static meshsync_status keylog_follow(struct msy_trace *keylog, const struct msy_back_change *found,
+                                     const struct msy_back_op *at)
 {
     (void)found;
-    return trace_push(trace, at->before);
+    return keylog_push(keylog, at->before);
 }
 
-typedef meshsync_status (*trace_fn)(struct msy_trace *trace, const struct msy_back_change *found,
-                                    const struct msy_back_op *at);
+typedef meshsync_status (*keylog_fn)(struct msy_trace *keylog, const struct msy_back_change *found,
+                                     const struct msy_back_op *at);
 
-/* The ops of a change at and below the path, and those above it: of these only some concern the
- * path, but their history must be followed. */
-static meshsync_status trace_visit(struct msy_trace *trace, const struct msy_back_change *found,
-                                   trace_fn visit)
+/* Visits a change's ops at the path, its descendants and its ancestors. At an ancestor only CLEAR
+ * ops are reported, but the history links of all ops are followed. */
+static meshsync_status keylog_visit(struct msy_trace *keylog, const struct msy_back_change *found,
+                                    keylog_fn visit)
 {
-    meshsync_bytes collection = msy_key_name(trace->collection);
-    meshsync_bytes path = msy_bytes(trace->path, trace->path_len);
+    meshsync_bytes collection = msy_key_name(keylog->collection);
+    meshsync_bytes path = msy_bytes(keylog->path, keylog->path_len);
     const struct msy_back_op *ops = NULL;
     uint32_t count = 0;
     meshsync_status status = MESHSYNC_OK;
@@ -196,26 +200,26 @@ static meshsync_status trace_visit(struct msy_trace *trace, const struct msy_bac
          len += msy_path_first_bytes(msy_bytes(path.data + len, path.len - len))) {
         msy_back_ops(found, collection, msy_bytes(path.data, len), &ops, &count);
         for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-            struct msy_back_said said;
-            msy_back_read(found, &ops[i], &said);
-            status = said.kind == MSY_OP_CLEAR || visit == trace_follow
-                         ? visit(trace, found, &ops[i])
+            struct msy_back_said decoded;
+            msy_back_read(found, &ops[i], &decoded);
+            status = decoded.kind == MSY_OP_CLEAR || visit == keylog_follow
+                         ? visit(keylog, found, &ops[i])
                          : status;
         }
     }
     msy_back_below(found, collection, path, &ops, &count);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        status = visit(trace, found, &ops[i]);
+        status = visit(keylog, found, &ops[i]);
     }
     return status;
 }
 
-/* Reads the header of a change, and who made it, when and why. */
-static meshsync_status trace_read(struct msy_trace *trace, struct msy_store_txn *txn,
-                                  const struct msy_back_change *found, struct msy_tip *tip,
-                                  struct msy_epoch *epoch)
+/* Reads a change's header and looks up its author, chain and lineage. */
+static meshsync_status keylog_read(struct msy_trace *keylog, struct msy_store_txn *txn,
+                                   const struct msy_back_change *found, struct msy_tip *tip,
+                                   struct msy_epoch *epoch)
 {
-    struct msy_change_header *header = &trace->back.parsed->header;
+    struct msy_change_header *header = &keylog->back.parsed->header;
     meshsync_bytes header_bytes;
     meshsync_bytes body;
     const uint8_t *signature = NULL;
@@ -224,28 +228,28 @@ static meshsync_status trace_read(struct msy_trace *trace, struct msy_store_txn 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_history_epoch(txn, trace->space, &found->actor, epoch);
+    status = msy_history_epoch(txn, keylog->space, &found->actor, epoch);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_history_name(txn, trace->space, tip);
+    status = msy_history_name(txn, keylog->space, tip);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_device_name(txn, trace->space, epoch->device, trace->device_name);
-    return status == MESHSYNC_OK ? msy_lineage_read(&trace->room, header->meta, &trace->lineage)
+    status = msy_device_name(txn, keylog->space, epoch->device, keylog->device_name);
+    return status == MESHSYNC_OK ? msy_lineage_read(&keylog->room, header->meta, &keylog->lineage)
                                  : status;
 }
 
-static meshsync_status trace_fill(struct msy_trace *trace, struct msy_store_txn *txn,
-                                  const struct msy_back_change *found,
-                                  meshsync_history_change *change)
+static meshsync_status keylog_fill(struct msy_trace *keylog, struct msy_store_txn *txn,
+                                   const struct msy_back_change *found,
+                                   meshsync_history_change *change)
 {
-    const struct msy_change_header *header = &trace->back.parsed->header;
+    const struct msy_change_header *header = &keylog->back.parsed->header;
     struct msy_epoch epoch;
     struct msy_tip tip = {.actor = found->actor, .seq = found->seq};
     memcpy(tip.hash, found->hash, sizeof tip.hash);
-    meshsync_status status = trace_read(trace, txn, found, &tip, &epoch);
+    meshsync_status status = keylog_read(keylog, txn, found, &tip, &epoch);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
@@ -253,10 +257,10 @@ static meshsync_status trace_fill(struct msy_trace *trace, struct msy_store_txn 
     change->size = sizeof *change;
     change->hlc = header->hlc;
     change->lsn = found->lsn;
-    change->device_name = trace->device_name;
-    change->lineage = &trace->lineage;
-    change->ops = trace->ops;
-    change->ops_count = trace->ops_count;
+    change->device_name = keylog->device_name;
+    change->lineage = &keylog->lineage;
+    change->ops = keylog->ops;
+    change->ops_count = keylog->ops_count;
     memcpy(change->actor, found->actor.id, sizeof change->actor);
     memcpy(change->device, epoch.device, sizeof change->device);
     change->local = found->local ? 1 : 0;
@@ -264,34 +268,35 @@ static meshsync_status trace_fill(struct msy_trace *trace, struct msy_store_txn 
     return msy_token_make(&tip, 1, &change->version);
 }
 
-meshsync_status msy_trace_next(struct msy_trace *trace, struct msy_store_txn *txn,
+meshsync_status msy_trace_next(struct msy_trace *keylog, struct msy_store_txn *txn,
                                meshsync_history_change *change, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
-    trace->back.txn = txn;
-    trace->ops_count = 0;
-    while (status == MESHSYNC_OK && trace->ops_count == 0) {
+    keylog->back.txn = txn;
+    keylog->ops_count = 0;
+    while (status == MESHSYNC_OK && keylog->ops_count == 0) {
         struct msy_back_change *found = NULL;
-        if (trace->lsns_count == 0) {
+        if (keylog->lsns_count == 0) {
             return MESHSYNC_E_END;
         }
-        /* Until all of it is told the change stays at the top, so that the call can be repeated. */
-        const uint64_t lsn = trace->lsns[0];
-        status = msy_back_change(&trace->back, lsn, &found);
+        /* Leave the change on the heap until it is fully read, so that a failed call can be
+         * retried. */
+        const uint64_t lsn = keylog->lsns[0];
+        status = msy_back_change(&keylog->back, lsn, &found);
         if (status == MESHSYNC_OK) {
-            status = trace_visit(trace, found, trace_tell);
+            status = keylog_visit(keylog, found, keylog_report_op);
         }
-        if (status == MESHSYNC_OK && trace->ops_count > 0) {
-            status = trace_fill(trace, txn, found, change);
+        if (status == MESHSYNC_OK && keylog->ops_count > 0) {
+            status = keylog_fill(keylog, txn, found, change);
         }
-        while (status == MESHSYNC_OK && trace->lsns_count > 0 && trace->lsns[0] == lsn) {
-            trace_pop(trace);
+        while (status == MESHSYNC_OK && keylog->lsns_count > 0 && keylog->lsns[0] == lsn) {
+            keylog_pop(keylog);
         }
         if (status == MESHSYNC_OK) {
-            status = trace_visit(trace, found, trace_follow);
+            status = keylog_visit(keylog, found, keylog_follow);
         }
     }
     return status == MESHSYNC_OK
                ? status
-               : msy_fail(error, status, "a change of the path's history cannot be read");
+               : msy_fail(error, status, "a change in the path's history cannot be read");
 }

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The changes that touched a path, or anything below it, newest first. Holds no transaction between
- * two steps: the log only grows, so the place in it is enough.
- */
+/* Iterates over the changes that touched a path or its descendants, newest first. The iterator
+ * holds no transaction between steps: changes keep their LSNs, so the LSNs suffice to resume. */
 #ifndef MSY_STATE_KEY_HISTORY_H
 #define MSY_STATE_KEY_HISTORY_H
 
@@ -11,7 +9,7 @@
 #include "leaf/path_history.h"
 #include "wire/lineage.h"
 
-/* Paths at and below the one that is asked for; each needs 8 bytes. */
+/* Maximum number of paths at and below the requested path. Each needs 8 bytes. */
 enum { MSY_TRACE_PATHS_MAX = 1 << 20 };
 
 struct msy_trace {
@@ -20,7 +18,7 @@ struct msy_trace {
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len;
-    uint64_t *lsns; /* A heap: the changes that are known and not told yet. */
+    uint64_t *lsns; /* Max-heap of the changes that are still to be returned. */
     uint32_t lsns_count, lsns_cap;
     struct msy_buf copy;
     struct msy_back back;
@@ -31,20 +29,21 @@ struct msy_trace {
     char device_name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
 
-/* What a trace is of. Owns nothing. */
+/* The path whose history is requested. All members are borrowed. */
 struct msy_trace_of {
     struct msy_store_txn *txn;
     uint32_t space;
-    meshsync_bytes collection; /* Name. */
-    meshsync_bytes path;       /* Encoded. */
+    meshsync_bytes collection; /* Collection name. */
+    meshsync_bytes path;       /* Encoded path. */
 };
-/* E_NOT_FOUND (no such collection), E_LIMIT, with words. After a failure only msy_trace_fini() may
- * follow. */
-meshsync_status msy_trace_init(struct msy_trace *trace, struct msy_alloc *alloc,
+/* Returns E_NOT_FOUND if the collection does not exist, or E_LIMIT if there are too many paths.
+ * Every failure sets an error message. After a failure, only msy_trace_fini() may be called. */
+meshsync_status msy_trace_init(struct msy_trace *keylog, struct msy_alloc *alloc,
                                const struct msy_trace_of *of, meshsync_error *error);
-void msy_trace_fini(struct msy_trace *trace);
-/* The next change; it lends from trace until the next call. E_END. */
-meshsync_status msy_trace_next(struct msy_trace *trace, struct msy_store_txn *txn,
+void msy_trace_fini(struct msy_trace *keylog);
+/* Gets the next change, whose pointers are valid until the next call. Returns E_END after the
+ * last. */
+meshsync_status msy_trace_next(struct msy_trace *keylog, struct msy_store_txn *txn,
                                meshsync_history_change *change, meshsync_error *error);
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Resolves concurrent siblings to the single value that a read returns. */
 #include "state/merge.h"
 
 #include <stdlib.h>
@@ -10,12 +11,12 @@
 #include "log/log.h"
 #include "wire/value.h"
 
-/* Room for what a merge function writes, beside the bytes of the siblings. */
-enum { MERGE_ROOM = 4096 };
+/* Scratch space for a merge function's output, in addition to the total size of the siblings. */
+enum { MERGE_EXTRA_BYTES = 4096 };
 
 /* ---- Siblings ---- */
 
-static meshsync_status merge_room(struct msy_view *view, uint32_t count)
+static meshsync_status merge_reserve(struct msy_view *view, uint32_t count)
 {
     if (!msy_array_grow(view->alloc, &view->order, &view->order_cap, count, sizeof *view->order)) {
         return MESHSYNC_E_NO_MEMORY;
@@ -44,11 +45,10 @@ static meshsync_status merge_header(struct msy_view *view, uint64_t lsn, uint64_
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Chooses the kind that a read shows when a path holds several. */
 uint32_t msy_merge_kind(const struct msy_leaf *leaf, int32_t type)
 {
     static const uint32_t precedence[] = {MSY_OP_VALUE, MSY_OP_ADD, MSY_OP_MEMBER, MSY_OP_MARKER};
-    /* A counter always shows its sum, even if another program wrote a register's value to it. */
+    /* A counter collection prefers the sum, even if another program wrote a value to the path. */
     size_t first = type == MESHSYNC_COUNTER ? 1 : 0;
     for (size_t n = 0; n < sizeof precedence / sizeof precedence[0]; n++) {
         size_t k = first == 1 && n < 2 ? 1 - n : n;
@@ -74,12 +74,11 @@ static int merge_order(const void *a, const void *b)
                                (const struct msy_sibling_order *)b);
 }
 
-/* Sorts the entries of the shown kind by (HLC, actor, seq, index). Own writes have no stamp yet and
- * come last. */
+/* The order is (HLC, actor, seq, index). Uncommitted writes have no timestamp yet and sort last. */
 meshsync_status msy_merge_sort(struct msy_view *view, uint32_t kind)
 {
     uint32_t count = 0;
-    meshsync_status status = merge_room(view, view->leaf.entries_count);
+    meshsync_status status = merge_reserve(view, view->leaf.entries_count);
     for (uint32_t i = 0; i < view->leaf.entries_count && status == MESHSYNC_OK; i++) {
         const struct msy_leaf_entry *entry = &view->leaf.entries[i];
         struct msy_sibling_order *order = &view->order[count];
@@ -127,7 +126,7 @@ static meshsync_status merge_extreme(struct msy_view *view, bool greatest, meshs
         if (status == MESHSYNC_OK) {
             int order = msy_value_compare(&other, value);
             if (greatest ? order >= 0 : order <= 0) {
-                *value = other; /* Of equal values, take the later one. */
+                *value = other; /* The later of two equal values wins. */
                 view->due_ms = due_ms;
             }
         }
@@ -135,7 +134,7 @@ static meshsync_status merge_extreme(struct msy_view *view, bool greatest, meshs
     return status;
 }
 
-/* The device of an actor, which the actor's first change names. */
+/* Gets an actor's device from the actor's first change. */
 static meshsync_status merge_device(struct msy_view *view, const struct msy_actor *actor,
                                     uint8_t device[MESHSYNC_NODE_ID_BYTES])
 {
@@ -174,13 +173,13 @@ meshsync_status msy_merge_sibling(struct msy_view *view, uint32_t index, meshsyn
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Calls the application's merge function. If it fails in any way, the last writer's value is
- * shown. */
+/* Calls the application's merge function. If the function is missing or fails, the result is the
+ * last writer's value. */
 static meshsync_status merge_custom(struct msy_view *view, meshsync_value *value)
 {
     void *user = NULL;
     meshsync_merge_fn merge = NULL;
-    size_t bytes = MERGE_ROOM;
+    size_t bytes = MERGE_EXTRA_BYTES;
     meshsync_merge_out out;
     if (view->merge.find != NULL) {
         merge = view->merge.find(view->merge.user, view->schema.merge_name,
@@ -230,7 +229,7 @@ meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_
     }
     view->siblings_count = count;
     if (count == 1) {
-        /* A single value needs no order, so the log is not read. */
+        /* A single value needs no ordering, so the log is not read. */
         return merge_value(view, only, value, &view->due_ms);
     }
     meshsync_status status = msy_merge_sort(view, kind);
@@ -242,7 +241,7 @@ meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_
     case MESHSYNC_VIEW_MIN:
         return merge_extreme(view, view->schema.view == MESHSYNC_VIEW_MAX, value);
     case MESHSYNC_VIEW_CUSTOM: return merge_custom(view, value);
-    default: /* LWW, MV, and views of later versions. */
+    default: /* LWW, MV, and views from later releases. */
         return merge_value(view, view->order[view->siblings_count - 1].entry, value, &view->due_ms);
     }
 }

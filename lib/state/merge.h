@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is shown of a path that holds several values at once: the last writer's, the greatest, the
- * smallest, or what the application's merge function makes of them. */
+/* Conflict resolution for a path with several concurrent values. Depending on the collection's
+ * view, a read returns the last writer's value, the maximum, the minimum, or the result of the
+ * application's merge function. */
 #ifndef MSY_STATE_MERGE_H
 #define MSY_STATE_MERGE_H
 
 #include "state/state.h"
 
-/* The kind of entry (enum msy_op_kind) that a read shows when a path holds several. */
+/* Returns the kind of entry (enum msy_op_kind) that a read prefers when a path holds several
+ * kinds. */
 uint32_t msy_merge_kind(const struct msy_leaf *leaf, int32_t type);
-/* The value to show of the entries of this kind, as the collection's view says. */
+/* Resolves the entries of this kind to one value, according to the collection's view. */
 meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_value *value);
-/* Orders the entries of a kind for msy_merge_sibling(). */
+/* Sorts the entries of one kind for msy_merge_sibling(). */
 meshsync_status msy_merge_sort(struct msy_view *view, uint32_t kind);
-/* One of them, with who wrote it and when. */
+/* Gets the sibling at this position in the sort order, with its author and timestamp. */
 meshsync_status msy_merge_sibling(struct msy_view *view, uint32_t index, meshsync_sibling *sibling);
 
 #endif

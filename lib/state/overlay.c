@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The own writes of an open transaction, which its reads show. This makes the same leaves as the
- * writer will at commit, with provisional dots. Declared in state/state.h. */
+/* Makes the uncommitted writes of an open transaction visible to its reads. The overlay holds the
+ * same leaves that the writer will produce at commit, but with provisional dots. Declared in
+ * state/state.h. */
 #include "base/error.h"
 #include "base/path.h"
 #include "state/view.h"
@@ -15,7 +16,7 @@ struct overlay {
     const struct msy_intent *intent;
     uint32_t *next_index;
     struct msy_leaf leaf;
-    struct msy_buf value; /* The stored form that leaf points into, later the new form. */
+    struct msy_buf value; /* Copy of the stored leaf, which `leaf` points into. */
     uint8_t key[MSY_KEY_BYTES_MAX];
     size_t key_len;
 };
@@ -61,8 +62,8 @@ static void overlay_drop(struct msy_leaf *leaf, uint32_t kind, bool all)
     }
 }
 
-/* Removes the entries that the writer's op will kill: all of the kind, or only those that the
- * context names. */
+/* Removes the entries that the committed op will supersede: all of them, or only those in the
+ * intent's context if it has one. */
 static void overlay_drop_seen(struct overlay *at)
 {
     const struct msy_intent *intent = at->intent;
@@ -75,7 +76,7 @@ static void overlay_drop_seen(struct overlay *at)
     }
 }
 
-/* Resets a counter: subtracts its current value, without naming an actor. */
+/* Resets a counter by subtracting its current value in a provisional reset without an actor. */
 static meshsync_status overlay_reset(struct msy_leaf *leaf)
 {
     struct msy_leaf_reset rest;
@@ -87,8 +88,8 @@ static meshsync_status overlay_reset(struct msy_leaf *leaf)
     rest.plus += leaf->plus;
     rest.minus += leaf->minus;
     rest.seq = UINT64_MAX;
-    /* An earlier reset in this transaction has left a provisional entry, which is already part of
-     * the sums. */
+    /* If an earlier reset in this transaction left a provisional entry, add to it. Its sums were
+     * already subtracted above. */
     for (uint32_t i = 0; i < leaf->resets_count; i++) {
         if (leaf->resets[i].seq == UINT64_MAX) {
             leaf->resets[i].plus += rest.plus;
@@ -110,7 +111,7 @@ static meshsync_status overlay_add(struct overlay *at, uint32_t kind, meshsync_b
     return msy_leaf_add(&at->leaf, &entry);
 }
 
-/* Loads the first leaf from key `low` on and below `high`. E_END: there is none. */
+/* Loads the first leaf in [low, high). Returns E_END if there is none. */
 static meshsync_status overlay_next(struct overlay *at, meshsync_bytes low, meshsync_bytes high)
 {
     struct msy_view_range range = {.low = low, .high = high};
@@ -132,7 +133,7 @@ static meshsync_status overlay_next(struct overlay *at, meshsync_bytes low, mesh
     return status;
 }
 
-/* Takes away what lives in the loaded leaf. */
+/* Removes all live data from the loaded leaf. */
 static meshsync_status overlay_empty(struct overlay *at)
 {
     overlay_drop(&at->leaf, 0, true);
@@ -168,7 +169,7 @@ static meshsync_status overlay_clear(struct overlay *at, meshsync_bytes path_key
     }
 }
 
-/* Putting a field removes scalars at the paths above it. */
+/* Writing a field removes any scalar values at its ancestor paths. */
 static meshsync_status overlay_erase_above(struct overlay *at, meshsync_bytes path,
                                            uint32_t collection)
 {
@@ -195,7 +196,8 @@ static meshsync_status overlay_erase_above(struct overlay *at, meshsync_bytes pa
 static meshsync_status overlay_intent(struct overlay *at, meshsync_bytes key)
 {
     const struct msy_intent *intent = at->intent;
-    /* With a context, only the entries that it names are removed, also above and below the path. */
+    /* A write with a context removes only the dots in that context, so ancestor and descendant
+     * paths are left alone. */
     bool whole = intent->condition != MESHSYNC_WITH_CONTEXT;
     bool map = at->view->schema.type == MESHSYNC_MAP && whole;
     bool tree = map || (at->view->schema.type == MESHSYNC_SET && whole);
@@ -243,12 +245,12 @@ static meshsync_status overlay_intent(struct overlay *at, meshsync_bytes key)
         overlay_drop(&at->leaf, MSY_OP_MARKER, false);
         status = overlay_add(at, MSY_OP_MARKER, msy_bytes(overlay_nil, 1));
         break;
-    case MSY_INTENT_EXACT: return MESHSYNC_E_INTERNAL; /* No application writes one. */
+    case MSY_INTENT_EXACT: return MESHSYNC_E_INTERNAL; /* Applications never create these. */
     }
     return status == MESHSYNC_OK ? overlay_store(at) : status;
 }
 
-/* NOLINTBEGIN(readability-non-const-parameter): it is raised through the struct. */
+/* NOLINTBEGIN(readability-non-const-parameter): *next_index is incremented through the struct. */
 meshsync_status msy_overlay_apply(struct msy_view *view, const struct msy_intent *intent,
                                   uint32_t *next_index, meshsync_error *error)
 /* NOLINTEND(readability-non-const-parameter) */
@@ -268,5 +270,5 @@ meshsync_status msy_overlay_apply(struct msy_view *view, const struct msy_intent
     status = overlay_intent(&at, key);
     msy_buf_fini(&at.value);
     msy_leaf_fini(&at.leaf);
-    return status == MESHSYNC_OK ? status : msy_fail(error, status, "an own write cannot be shown");
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "cannot read a pending write");
 }

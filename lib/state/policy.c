@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and looks up the policy records of collections. */
 #include "state/policy.h"
 
 #include "base/path.h"
@@ -7,7 +8,7 @@
 #include "log/log.h"
 #include "wire/msgpack_check.h"
 
-enum { POLICY_FIRST = 2 }; /* Elements between the version and the time to live. */
+enum { POLICY_FIRST = 2 }; /* Number of history elements, between version and TTL. */
 
 static uint64_t policy_history(meshsync_bytes elements)
 {
@@ -26,7 +27,8 @@ static uint64_t policy_history(meshsync_bytes elements)
     }
 }
 
-/* [1, history, amount, ttl ms, guard keys, guard percent, labels]; more may follow. */
+/* The record is [1, history, amount, ttl ms, guard keys, guard percent, labels]. More elements may
+ * follow. */
 static bool policy_parse(meshsync_bytes payload, struct msy_policy *policy)
 {
     struct msy_cursor cursor;
@@ -55,7 +57,7 @@ static bool policy_parse(meshsync_bytes payload, struct msy_policy *policy)
     return good;
 }
 
-/* Of several that cross the last writer's counts. E_NOT_FOUND. */
+/* Chooses among concurrent records; the last writer wins. Returns E_NOT_FOUND if none is valid. */
 static meshsync_status policy_choose(struct msy_store_txn *txn, const struct msy_leaf *leaf,
                                      struct msy_policy *policy)
 {
@@ -101,7 +103,7 @@ static meshsync_status policy_read(struct msy_store_txn *txn, meshsync_bytes key
     return status;
 }
 
-/* name empty: of what all of these paths begin with. */
+/* Builds the state key of a policy. An empty name gives the prefix of all policy keys. */
 static meshsync_bytes policy_key(uint8_t key[MSY_KEY_BYTES_MAX], uint32_t space, uint32_t control,
                                  meshsync_bytes name)
 {
@@ -166,7 +168,7 @@ meshsync_status msy_policy_next_history(struct msy_store_txn *txn, uint32_t spac
                                         struct msy_policy *policy, uint32_t *collection)
 {
     meshsync_status status = MESHSYNC_E_NOT_FOUND;
-    while (status == MESHSYNC_E_NOT_FOUND) { /* Also of one in which nobody has written yet. */
+    while (status == MESHSYNC_E_NOT_FOUND) { /* Also skips collections without data. */
         char after[sizeof policy->name];
         memcpy(after, policy->name, sizeof after);
         status = msy_policy_next(txn, space, msy_key_name(after), policy);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The policy of a collection: a control record of its own, so that no change of a view and no older
- * node drops it (docs/internals/format.md, section 7). Pure functions of a store transaction. */
+/* Reads the policy of a collection: its retention, TTL and deletion guard. The policy is a separate
+ * control record, so neither a view change nor a node of an older release can drop it
+ * (docs/internals/format.md, section 7). These functions only read a store transaction. */
 #ifndef MSY_STATE_POLICY_H
 #define MSY_STATE_POLICY_H
 
@@ -8,23 +9,25 @@
 
 #include "store/store.h"
 
-/* How much may go without being meant. */
+/* Thresholds above which a deletion must be explicitly confirmed. */
 struct msy_policy_guard {
-    uint64_t keys; /* 0: there is no guard. */
+    uint64_t keys; /* 0 disables the guard. */
     uint64_t percent;
 };
 
 struct msy_policy {
-    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Of the collection. */
-    uint64_t ttl_ms;                        /* Of values that are put from now on; 0: no end. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Collection name. */
+    uint64_t ttl_ms;                        /* TTL of newly written values; 0 if they do not
+                                               expire. */
     uint64_t history_ms;                    /* As in meshsync_policy. */
     struct msy_policy_guard guard;
-    uint32_t count;       /* Of elements. What is not changed is kept as it is: */
-    meshsync_bytes first; /* the two of the history, */
-    meshsync_bytes last;  /* and those behind the guard. Lent by the transaction. */
+    uint32_t count;       /* Number of elements in the record. */
+    meshsync_bytes first; /* The two raw history elements, kept for rewriting the record. */
+    meshsync_bytes last;  /* The raw elements after the guard. `first` and `last` are borrowed from
+                             the transaction. */
 };
 
-/* The element "history". All others keep everything. */
+/* Values of the record's "history" element. Any other value retains all history. */
 enum msy_policy_history {
     MSY_HISTORY_UNSAID = 0,
     MSY_HISTORY_LIVE = 1,
@@ -32,15 +35,15 @@ enum msy_policy_history {
     MSY_HISTORY_ALL = 4
 };
 
-/* E_NOT_FOUND: the collection has none. */
+/* Gets the policy of a collection. Returns E_NOT_FOUND if it has none. */
 meshsync_status msy_policy_find(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
                                 struct msy_policy *policy);
-/* Gets the policy after that of the collection `after`, in order of names; begin with an empty one.
- * E_END. */
+/* Gets the first policy whose collection name sorts after `after`. Start with an empty name.
+ * Returns E_END after the last. */
 meshsync_status msy_policy_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
                                 struct msy_policy *policy);
-/* Goes from *policy to the next one that says how much history to keep; begin with an empty name.
- * *collection: its local number. E_END. */
+/* Advances *policy to the next policy that specifies retention. Start with an empty policy->name.
+ * *collection receives the collection's local number. Returns E_END after the last. */
 meshsync_status msy_policy_next_history(struct msy_store_txn *txn, uint32_t space,
                                         struct msy_policy *policy, uint32_t *collection);
 

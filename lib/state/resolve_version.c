@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Resolves a tag name, version token or time to a cut of this node's log. */
 #include "state/resolve_version.h"
 
 #include <string.h>
@@ -13,10 +14,11 @@
 #include "state/compact_horizon.h"
 #include "state/state.h"
 
-enum { MOMENT_TIPS_MAX = 10, HLC_COUNTER_BITS = 16 };
+enum { RESOLVE_TIPS_MAX = 10, HLC_COUNTER_BITS = 16 };
 
-/* This is 1973 in Unix milliseconds, and the year 5138 in Unix seconds. */
-#define MOMENT_SECONDS_MAX UINT64_C(100000000000)
+/* Smaller times are probably in seconds: this is 1973 in Unix milliseconds, but the year 5138 in
+ * Unix seconds. */
+#define RESOLVE_SECONDS_MAX UINT64_C(100000000000)
 
 bool msy_moment_time(const char *text, uint64_t *ms)
 {
@@ -25,14 +27,14 @@ bool msy_moment_time(const char *text, uint64_t *ms)
 
 /* ---- The creation of the space ---- */
 
-/* The first change of a space. Both are 0 until it has arrived. */
-struct moment_genesis {
+/* The first change of a space. Both members are 0 until it has arrived. */
+struct resolve_genesis {
     uint64_t lsn;
     uint64_t ms;
 };
 
-static meshsync_status moment_genesis(struct msy_store_txn *txn, uint32_t space,
-                                      struct moment_genesis *genesis, meshsync_error *error)
+static meshsync_status resolve_genesis(struct msy_store_txn *txn, uint32_t space,
+                                       struct resolve_genesis *genesis, meshsync_error *error)
 {
     uint64_t hlc = 0;
     meshsync_status status = msy_access_genesis(txn, space, &genesis->lsn);
@@ -43,14 +45,14 @@ static meshsync_status moment_genesis(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
 }
 
-static meshsync_status moment_too_early(uint64_t ms, uint64_t created_ms, meshsync_error *error)
+static meshsync_status resolve_too_early(uint64_t ms, uint64_t created_ms, meshsync_error *error)
 {
     char given[MSY_DATE_TEXT_BYTES];
     char created[MSY_DATE_TEXT_BYTES];
     return msy_fail(
         error, MESHSYNC_E_INVALID, "%s is before the space was created at %s: %s",
         msy_date_format(ms - ms % 1000, given), msy_date_format(created_ms, created),
-        ms < MOMENT_SECONDS_MAX
+        ms < RESOLVE_SECONDS_MAX
             ? "\"time:\" takes Unix milliseconds, not seconds"
             : "check the year and the zone (UTC if none is given), or choose a later time");
 }
@@ -58,47 +60,52 @@ static meshsync_status moment_too_early(uint64_t ms, uint64_t created_ms, meshsy
 meshsync_status msy_moment_check_bound(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
                                        bool strict, meshsync_error *error)
 {
-    struct moment_genesis genesis;
-    meshsync_status status = moment_genesis(txn, space, &genesis, error);
+    struct resolve_genesis genesis;
+    meshsync_status status = resolve_genesis(txn, space, &genesis, error);
     /* The first day of 1970 is a deliberate "from the start", as in time:0. */
-    const bool suspect = strict || (ms > MSY_DAY_MS && ms < MOMENT_SECONDS_MAX);
+    const bool suspect = strict || (ms > MSY_DAY_MS && ms < RESOLVE_SECONDS_MAX);
     return status == MESHSYNC_OK && suspect && ms + MSY_DAY_MS < genesis.ms
-               ? moment_too_early(ms, genesis.ms, error)
+               ? resolve_too_early(ms, genesis.ms, error)
                : status;
 }
 
-/* ---- Places in the log ---- */
+/* ---- Positions in the log ---- */
 
-/* The way back has passed floors down to an LSN. Names before them may be of after the time. */
-static meshsync_status moment_below(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
-                                    uint64_t reached, uint64_t *lsn)
+/* The backward search stopped at LSN `reached`. Stubs before any watermark that it passed have no
+ * timestamps and may be later than ms. In that case, moves *lsn before the watermark, so that the
+ * read is rejected as compacted. */
+static meshsync_status resolve_clamp_to_watermarks(struct msy_store_txn *txn, uint32_t space,
+                                                   uint64_t ms, uint64_t reached, uint64_t *lsn)
 {
-    struct msy_floor floor = {.lsn = 0};
-    meshsync_status status = msy_floor_read(txn, space, &floor);
+    struct msy_floor watermark = {.lsn = 0};
+    meshsync_status status = msy_floor_read(txn, space, &watermark);
     for (uint32_t collection = 0; status == MESHSYNC_OK; collection++) {
-        if (reached < floor.past && floor.past > 1 && floor.hlc >> HLC_COUNTER_BITS > ms &&
-            floor.past - 2 < *lsn) {
-            *lsn = floor.past - 2;
+        if (reached < watermark.past && watermark.past > 1 &&
+            watermark.hlc >> HLC_COUNTER_BITS > ms && watermark.past - 2 < *lsn) {
+            *lsn = watermark.past - 2;
         }
-        status = msy_floors_next(txn, space, &collection, &floor);
+        status = msy_floors_next(txn, space, &collection, &watermark);
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* A change that was stamped later came later. Stamps of other devices may be older than their
- * arrival, so only changes of this node say that all before them was here at their time; the way
- * back from the end of the log ends there. Or where changes may be forgotten: of these the latest
- * stamp is known. */
-static meshsync_status moment_before(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
-                                     uint64_t *lsn)
+/*
+ * Finds the LSN that corresponds to a time, searching backwards from the end of the log. A change
+ * with a later timestamp must have arrived later. An earlier timestamp proves nothing for a remote
+ * change, which may have arrived long after it was written. The search therefore stops only at a
+ * local change with an earlier timestamp, or at compacted history, for which only the latest
+ * timestamp is known.
+ */
+static meshsync_status resolve_time(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
+                                    uint64_t *lsn)
 {
     struct msy_change_header header;
-    struct msy_floor floor;
+    struct msy_floor watermark;
     uint64_t last = 0;
     meshsync_status status = msy_history_last_lsn(txn, &last);
     *lsn = last;
     if (status == MESHSYNC_OK) {
-        status = msy_floors_read(txn, space, MSY_FLOORS_ANY, &floor);
+        status = msy_floors_read(txn, space, MSY_FLOORS_ANY, &watermark);
     }
     for (; last > 0 && status == MESHSYNC_OK; last--) {
         struct msy_record record;
@@ -107,14 +114,14 @@ static meshsync_status moment_before(struct msy_store_txn *txn, uint32_t space, 
         const uint8_t *signature = NULL;
         status = msy_history_record_raw(txn, last, &record);
         if (status == MESHSYNC_E_NOT_FOUND) {
-            status = MESHSYNC_OK; /* Of a space that was erased. */
+            status = MESHSYNC_OK; /* The record's space was dropped. */
             continue;
         }
-        if (status == MESHSYNC_OK && last < floor.past) {
+        if (status == MESHSYNC_OK && last < watermark.past) {
             break;
         }
         if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
-            continue; /* Nobody knows when it was made. */
+            continue; /* A stub has no timestamp. */
         }
         if (status == MESHSYNC_OK && msy_change_parse_header(record.change, &header, &header_bytes,
                                                              &signature, &body) != MESHSYNC_OK) {
@@ -126,28 +133,28 @@ static meshsync_status moment_before(struct msy_store_txn *txn, uint32_t space, 
             break;
         }
     }
-    return status == MESHSYNC_OK ? moment_below(txn, space, ms, last, lsn) : status;
+    return status == MESHSYNC_OK ? resolve_clamp_to_watermarks(txn, space, ms, last, lsn) : status;
 }
 
-/* Refuses a time at which the space did not exist, or had not come to this node: an empty log says
- * nothing about the data of that time. */
-static meshsync_status moment_check(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
-                                    uint64_t lsn, meshsync_error *error)
+/* Rejects a time before the space was created or before this node joined it. The log is empty at
+ * such a time, but that does not mean that the space had no data. */
+static meshsync_status resolve_check(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
+                                     uint64_t lsn, meshsync_error *error)
 {
     struct msy_space_row_descriptor row = {.created_lsn = 0};
-    struct moment_genesis genesis;
+    struct resolve_genesis genesis;
     uint32_t number = space - 1;
-    meshsync_status status = moment_genesis(txn, space, &genesis, error);
+    meshsync_status status = resolve_genesis(txn, space, &genesis, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (ms < genesis.ms) {
-        /* A compacted space reports from when it has history. And if the founder's clock was ahead,
-         * later changes can have earlier timestamps. */
+        /* For a compacted space, report the history horizon instead. Also, if the founder's clock
+         * was ahead, later changes can have earlier timestamps than the first change. */
         status = msy_since_check(txn, space, MSY_FLOORS_ANY, lsn, error);
         return status != MESHSYNC_OK || lsn >= genesis.lsn
                    ? status
-                   : moment_too_early(ms, genesis.ms, error);
+                   : resolve_too_early(ms, genesis.ms, error);
     }
     status = msy_history_next_space(txn, &number, &row);
     const uint64_t created_lsn = row.created_lsn;
@@ -155,12 +162,12 @@ static meshsync_status moment_check(struct msy_store_txn *txn, uint32_t space, u
     return status != MESHSYNC_OK || lsn >= created_lsn
                ? status
                : msy_fail(error, MESHSYNC_E_NOT_FOUND,
-                          "this node came to the space later and does not know what was there at "
-                          "that time: give a version token, or ask a node that was there");
+                          "this node came to the space later and has no history for that time; "
+                          "give a version token, or use a node that joined earlier");
 }
 
-static bool moment_read_token(const char *version, struct msy_tip tips[MOMENT_TIPS_MAX],
-                              uint32_t *count)
+static bool resolve_read_token(const char *version, struct msy_tip tips[RESOLVE_TIPS_MAX],
+                               uint32_t *count)
 {
     meshsync_token token;
     size_t len = 0;
@@ -171,9 +178,9 @@ static bool moment_read_token(const char *version, struct msy_tip tips[MOMENT_TI
     return good && msy_token_read(&token, tips, count) == MESHSYNC_OK && *count > 0;
 }
 
-static meshsync_status moment_token(struct msy_store_txn *txn, uint32_t space,
-                                    const struct msy_tip *tips, uint32_t count, uint64_t *lsn,
-                                    meshsync_error *error)
+static meshsync_status resolve_token(struct msy_store_txn *txn, uint32_t space,
+                                     const struct msy_tip *tips, uint32_t count, uint64_t *lsn,
+                                     meshsync_error *error)
 {
     *lsn = 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -182,8 +189,8 @@ static meshsync_status moment_token(struct msy_store_txn *txn, uint32_t space,
             msy_history_find(txn, space, &tips[i].actor, tips[i].seq, NULL, &at);
         if (status == MESHSYNC_E_NOT_FOUND) {
             return msy_fail(error, status,
-                            "the version names a change that this node does not have: it is of "
-                            "another space, or has not arrived yet; wait for the version first");
+                            "the version includes a change that belongs to another space or has "
+                            "not arrived yet; wait for the version first");
         }
         if (status != MESHSYNC_OK) {
             return msy_fail(error, status, "the version's changes cannot be read");
@@ -193,8 +200,9 @@ static meshsync_status moment_token(struct msy_store_txn *txn, uint32_t space,
     return MESHSYNC_OK;
 }
 
-/* "now", "time:...", and what begins as 2026-07 does and ends there or goes on with a clock. */
-static bool moment_resembles(const char *text)
+/* Returns true for "now", for "time:...", and for text that starts like 2026-07 and then ends or
+ * continues with a time of day. */
+static bool resolve_looks_like_time(const char *text)
 {
     if (strcmp(text, "now") == 0 || strncmp(text, "time:", 5) == 0) {
         return true;
@@ -208,9 +216,9 @@ static bool moment_resembles(const char *text)
 
 bool msy_moment_taken(const char *text)
 {
-    struct msy_tip tips[MOMENT_TIPS_MAX];
+    struct msy_tip tips[RESOLVE_TIPS_MAX];
     uint32_t count = 0;
-    return moment_resembles(text) || moment_read_token(text, tips, &count);
+    return resolve_looks_like_time(text) || resolve_read_token(text, tips, &count);
 }
 
 bool msy_moment_is_tag(struct msy_store_txn *txn, uint32_t space, const char *version)
@@ -222,31 +230,30 @@ bool msy_moment_is_tag(struct msy_store_txn *txn, uint32_t space, const char *ve
             msy_tag_find(txn, space, msy_key_name(version), &tag) != MESHSYNC_E_NOT_FOUND);
 }
 
-static meshsync_status moment_by_token(struct msy_store_txn *txn, uint32_t space,
-                                       const char *version, uint64_t *lsn, meshsync_error *error)
+static meshsync_status resolve_by_token(struct msy_store_txn *txn, uint32_t space,
+                                        const char *version, uint64_t *lsn, meshsync_error *error)
 {
-    struct msy_tip tips[MOMENT_TIPS_MAX];
+    struct msy_tip tips[RESOLVE_TIPS_MAX];
     uint32_t count = 0;
-    return moment_read_token(version, tips, &count)
-               ? moment_token(txn, space, tips, count, lsn, error)
-               : msy_fail(
-                     error, MESHSYNC_E_INVALID,
-                     "\"%.64s\" is no version: give the name of a tag, a version token, a date "
-                     "such as 2026-07-01T12:00Z, or time: and Unix milliseconds",
-                     version);
+    return resolve_read_token(version, tips, &count)
+               ? resolve_token(txn, space, tips, count, lsn, error)
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "\"%.64s\" is not a version: give a tag name, a version token, a date "
+                          "such as 2026-07-01T12:00Z, or time: and Unix milliseconds",
+                          version);
 }
 
-/* Of the forms that name a place in this node's log. */
-static meshsync_status moment_place(struct msy_store_txn *txn, uint32_t space, const char *version,
-                                    uint64_t *lsn, meshsync_error *error)
+/* Resolves a time or a version token to an LSN. */
+static meshsync_status resolve_lsn(struct msy_store_txn *txn, uint32_t space, const char *version,
+                                   uint64_t *lsn, meshsync_error *error)
 {
     uint64_t ms = 0;
     if (!msy_date_parse(version, &ms)) {
-        return moment_by_token(txn, space, version, lsn, error);
+        return resolve_by_token(txn, space, version, lsn, error);
     }
-    meshsync_status status = moment_before(txn, space, ms, lsn);
-    return status == MESHSYNC_OK ? moment_check(txn, space, ms, *lsn, error)
-                                 : msy_fail(error, status, "the log cannot be read back to then");
+    meshsync_status status = resolve_time(txn, space, ms, lsn);
+    return status == MESHSYNC_OK ? resolve_check(txn, space, ms, *lsn, error)
+                                 : msy_fail(error, status, "cannot read the log for that time");
 }
 
 meshsync_status msy_moment_find(struct msy_store_txn *txn, uint32_t space, const char *version,
@@ -254,7 +261,7 @@ meshsync_status msy_moment_find(struct msy_store_txn *txn, uint32_t space, const
 {
     uint64_t lsn = 0;
     if (!msy_moment_is_tag(txn, space, version)) {
-        meshsync_status status = moment_place(txn, space, version, &lsn, error);
+        meshsync_status status = resolve_lsn(txn, space, version, &lsn, error);
         msy_cut_until(cut, lsn);
         return status == MESHSYNC_OK ? msy_since_check(txn, space, MSY_FLOORS_ANY, cut->from, error)
                                      : status;

@@ -1,25 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a version means in this node's log. */
+/* Resolves the data versions that callers specify (tag names, version tokens and times) against
+ * this node's log. */
 #ifndef MSY_STATE_RESOLVE_VERSION_H
 #define MSY_STATE_RESOLVE_VERSION_H
 
 #include "state/cut.h"
 
-/* Finds the changes that a version includes. Forms: meshsync_snapshot_open_at(). E_INVALID (also a
- * time before the space was created), E_NOT_FOUND (a tag or change that is not here, or a time
- * before the space came here), E_FORGOTTEN and others, with a message. */
+/*
+ * Finds the cut for a version, in any form that meshsync_snapshot_open_at() accepts. Every failure
+ * sets an error message. The errors include:
+ * - E_INVALID: the text is malformed, or is a time before the space was created.
+ * - E_NOT_FOUND: this node lacks the tag or change, or joined the space after that time.
+ * - E_FORGOTTEN: the version was compacted.
+ */
 meshsync_status msy_moment_find(struct msy_store_txn *txn, uint32_t space, const char *version,
                                 struct msy_cut *cut, meshsync_error *error);
-/* Whether a text is a version token, or starts like 2026-07-01 or "time:". No tag has such a name.
- * Stored tags depend on this set, so it must not grow with the forms of times. */
+/* Returns true if text is reserved and cannot be a tag name: a version token, "now", or text that
+ * starts like 2026-07-01 or "time:". Stored tags depend on this set, so it must not grow when new
+ * time formats are added. */
 bool msy_moment_taken(const char *text);
-/* Whether a version is to be read as the name of a tag. An existing tag wins over a time. */
+/* Returns true if a version should be interpreted as a tag name. An existing tag takes precedence
+ * over a time. */
 bool msy_moment_is_tag(struct msy_store_txn *txn, uint32_t space, const char *version);
-/* Checks a bound of a time range. E_INVALID if it looks like Unix seconds or, with strict, lies
- * more than a day before the space was created. "Since an hour ago" is fine in a younger space. */
+/* Validates one bound of a time range. Returns E_INVALID if it appears to be in Unix seconds or, if
+ * strict is set, is more than a day before the space was created. The day of tolerance allows
+ * "since an hour ago" in a newer space. */
 meshsync_status msy_moment_check_bound(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
                                        bool strict, meshsync_error *error);
-/* As msy_date_parse(). */
+/* Parses a time with msy_date_parse(). */
 bool msy_moment_time(const char *text, uint64_t *ms);
 
 #endif

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Rewinds a leaf by walking the history of its path backwards and reevaluating each op. Counters
+ * are handled in rewind_counter.c. */
 #include "state/rewind.h"
 
 #include <stdlib.h>
@@ -12,84 +14,81 @@
 #include "state/rewind_counter.h"
 #include "wire/msgpack_check.h"
 
-meshsync_status msy_without_init(struct msy_without *without, struct msy_alloc *alloc,
+meshsync_status msy_without_init(struct msy_without *rewind, struct msy_alloc *alloc,
                                  struct msy_store_txn *txn, uint32_t space)
 {
     struct msy_space_row_descriptor row = {.version = 0};
-    struct msy_floor floor;
-    memset(without, 0, sizeof *without);
-    msy_back_init(&without->back, alloc, txn, space);
-    msy_remains_init(&without->remains, alloc);
-    msy_leaf_init(&without->resets, alloc);
-    msy_vector_init(&without->vector, alloc);
-    without->above_down_to = UINT64_MAX;
-    without->until = UINT64_MAX;
-    without->header = (struct msy_change_header *)msy_new(alloc, sizeof *without->header);
-    without->scratch = (struct msy_change_header *)msy_new(alloc, sizeof *without->scratch);
-    if (without->header == NULL || without->scratch == NULL) {
+    struct msy_floor watermark;
+    memset(rewind, 0, sizeof *rewind);
+    msy_back_init(&rewind->back, alloc, txn, space);
+    msy_remains_init(&rewind->remains, alloc);
+    msy_leaf_init(&rewind->resets, alloc);
+    msy_vector_init(&rewind->vector, alloc);
+    rewind->above_down_to = UINT64_MAX;
+    rewind->until = UINT64_MAX;
+    rewind->header = (struct msy_change_header *)msy_new(alloc, sizeof *rewind->header);
+    rewind->scratch = (struct msy_change_header *)msy_new(alloc, sizeof *rewind->scratch);
+    if (rewind->header == NULL || rewind->scratch == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    meshsync_status status = msy_floor_read(txn, space, &floor);
-    without->past = floor.past;
-    without->floor = floor.lsn;
+    meshsync_status status = msy_floor_read(txn, space, &watermark);
+    rewind->past = watermark.past;
+    rewind->floor = watermark.lsn;
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_access_row(txn, space, &row);
-    without->by_name = status == MESHSYNC_OK && row.version > 1;
+    rewind->by_name = status == MESHSYNC_OK && row.version > 1;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-void msy_without_fini(struct msy_without *without)
+void msy_without_fini(struct msy_without *rewind)
 {
-    struct msy_alloc *alloc = without->back.alloc;
-    msy_free(alloc, without->header, sizeof *without->header);
-    msy_free(alloc, without->scratch, sizeof *without->scratch);
-    msy_free(alloc, without->names, without->names_cap * sizeof *without->names);
-    msy_free(alloc, without->adds, without->adds_cap * sizeof *without->adds);
-    msy_free(alloc, without->taken, without->taken_cap * sizeof *without->taken);
-    msy_free(alloc, without->runs, without->runs_cap * sizeof *without->runs);
-    msy_free(alloc, without->own.items, without->own.cap * sizeof *without->own.items);
-    msy_free(alloc, without->removals.items,
-             without->removals.cap * sizeof *without->removals.items);
-    msy_vector_fini(&without->vector);
-    msy_leaf_fini(&without->resets);
-    msy_remains_fini(&without->remains);
-    msy_back_fini(&without->back);
+    struct msy_alloc *alloc = rewind->back.alloc;
+    msy_free(alloc, rewind->header, sizeof *rewind->header);
+    msy_free(alloc, rewind->scratch, sizeof *rewind->scratch);
+    msy_free(alloc, rewind->names, rewind->names_cap * sizeof *rewind->names);
+    msy_free(alloc, rewind->adds, rewind->adds_cap * sizeof *rewind->adds);
+    msy_free(alloc, rewind->taken, rewind->taken_cap * sizeof *rewind->taken);
+    msy_free(alloc, rewind->runs, rewind->runs_cap * sizeof *rewind->runs);
+    msy_free(alloc, rewind->own.items, rewind->own.cap * sizeof *rewind->own.items);
+    msy_free(alloc, rewind->removals.items, rewind->removals.cap * sizeof *rewind->removals.items);
+    msy_vector_fini(&rewind->vector);
+    msy_leaf_fini(&rewind->resets);
+    msy_remains_fini(&rewind->remains);
+    msy_back_fini(&rewind->back);
 }
 
-static bool without_asks(const struct msy_without *without, msy_counts_fn counts,
-                         const struct msy_back_change *found)
+static bool rewind_selects(const struct msy_without *rewind, msy_counts_fn counts,
+                           const struct msy_back_change *found)
 {
-    const bool holds = found->counts || without->always;
-    return counts == NULL || found->lsn < without->from ? holds
-                                                        : counts(without->user, found->lsn, holds);
+    const bool holds = found->counts || rewind->always;
+    return counts == NULL || found->lsn < rewind->from ? holds
+                                                       : counts(rewind->user, found->lsn, holds);
 }
 
-void msy_without_forget(struct msy_without *without)
+void msy_without_forget(struct msy_without *rewind)
 {
-    msy_back_reset(&without->back);
-    msy_remains_fini(&without->remains);
-    without->above_down_to = UINT64_MAX;
-    without->vector_of = NULL;
-    without->early = MSY_WITHOUT_UNKNOWN;
+    msy_back_reset(&rewind->back);
+    msy_remains_fini(&rewind->remains);
+    rewind->above_down_to = UINT64_MAX;
+    rewind->vector_of = NULL;
+    rewind->early = MSY_WITHOUT_UNKNOWN;
 }
 
-/* Does the change count in the leaf that is wanted? */
-bool msy_without_counts(const struct msy_without *without, const struct msy_back_change *found)
+bool msy_without_counts(const struct msy_without *rewind, const struct msy_back_change *found)
 {
-    return found->lsn < without->until && without_asks(without, without->counts, found);
+    return found->lsn < rewind->until && rewind_selects(rewind, rewind->counts, found);
 }
 
-/* Did it in the leaf at hand? */
-bool msy_without_counted(const struct msy_without *without, const struct msy_back_change *found)
+bool msy_without_counted(const struct msy_without *rewind, const struct msy_back_change *found)
 {
-    return without_asks(without, without->counted, found);
+    return rewind_selects(rewind, rewind->counted, found);
 }
 
-/* ---- Dots that were killed ---- */
+/* ---- Superseded dots ---- */
 
-static int without_name_order(const void *a, const void *b)
+static int rewind_dot_order(const void *a, const void *b)
 {
     const struct msy_without_name *left = (const struct msy_without_name *)a;
     const struct msy_without_name *right = (const struct msy_without_name *)b;
@@ -103,111 +102,111 @@ static int without_name_order(const void *a, const void *b)
     return order != 0 ? order : (left->index > right->index) - (left->index < right->index);
 }
 
-static struct msy_without_name *without_find(const struct msy_without *without,
-                                             const struct msy_ref *ref, uint32_t index)
+static struct msy_without_name *rewind_find(const struct msy_without *rewind,
+                                            const struct msy_ref *ref, uint32_t index)
 {
     const struct msy_without_name sought = {.ref = *ref, .index = index};
-    if (without->early == MSY_WITHOUT_SOME) {
+    if (rewind->early == MSY_WITHOUT_SOME) {
         uint32_t at = 0;
-        return msy_array_find(without->names, without->names_count, sizeof *without->names, &sought,
-                              without_name_order, &at)
-                   ? &without->names[at]
+        return msy_array_find(rewind->names, rewind->names_count, sizeof *rewind->names, &sought,
+                              rewind_dot_order, &at)
+                   ? &rewind->names[at]
                    : NULL;
     }
-    for (uint32_t i = without->names_count; i > 0; i--) {
-        if (without_name_order(&without->names[i - 1], &sought) == 0) {
-            return &without->names[i - 1];
+    for (uint32_t i = rewind->names_count; i > 0; i--) {
+        if (rewind_dot_order(&rewind->names[i - 1], &sought) == 0) {
+            return &rewind->names[i - 1];
         }
     }
     return NULL;
 }
 
-/* Takes a name off the list when its dot is reached: there is no older op that could kill it. True:
- * it was on the list. */
-static bool without_take(struct msy_without *without, const struct msy_ref *ref, uint32_t index,
-                         bool *dead)
+/* Removes a dot from the list when the walk reaches its op, because no older op can supersede it.
+ * Returns true if the dot was on the list. */
+static bool rewind_take(struct msy_without *rewind, const struct msy_ref *ref, uint32_t index,
+                        bool *dead)
 {
-    struct msy_without_name *name = without_find(without, ref, index);
+    struct msy_without_name *name = rewind_find(rewind, ref, index);
     *dead = name != NULL && name->dead;
-    if (name == NULL || without->early == MSY_WITHOUT_SOME) {
+    if (name == NULL || rewind->early == MSY_WITHOUT_SOME) {
         return name != NULL;
     }
-    without->names_open -= name->dead ? 0 : 1;
-    without->names_count -= 1;
-    *name = without->names[without->names_count];
+    rewind->names_open -= name->dead ? 0 : 1;
+    rewind->names_count -= 1;
+    *name = rewind->names[rewind->names_count];
     return true;
 }
 
-static meshsync_status without_list(struct msy_without *without, const struct msy_ref *ref,
-                                    uint32_t index, bool dead)
+static meshsync_status rewind_list(struct msy_without *rewind, const struct msy_ref *ref,
+                                   uint32_t index, bool dead)
 {
-    if (!msy_array_grow(without->back.alloc, &without->names, &without->names_cap,
-                        without->names_count + 1, sizeof *without->names)) {
+    if (!msy_array_grow(rewind->back.alloc, &rewind->names, &rewind->names_cap,
+                        rewind->names_count + 1, sizeof *rewind->names)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    without->names[without->names_count] =
+    rewind->names[rewind->names_count] =
         (struct msy_without_name){.ref = *ref, .index = index, .dead = dead};
-    without->names_count += 1;
+    rewind->names_count += 1;
     return MESHSYNC_OK;
 }
 
-static meshsync_status without_kill(struct msy_without *without, const struct msy_ref *ref,
-                                    uint32_t index, bool counts)
+static meshsync_status rewind_kill(struct msy_without *rewind, const struct msy_ref *ref,
+                                   uint32_t index, bool counts)
 {
-    struct msy_without_name *name = without_find(without, ref, index);
+    struct msy_without_name *name = rewind_find(rewind, ref, index);
     if (name != NULL) {
-        without->names_open -= counts && !name->dead ? 1 : 0;
+        rewind->names_open -= counts && !name->dead ? 1 : 0;
         name->dead = name->dead || counts;
         return MESHSYNC_OK;
     }
-    without->names_open += counts ? 0 : 1;
-    return without_list(without, ref, index, counts);
+    rewind->names_open += counts ? 0 : 1;
+    return rewind_list(rewind, ref, index, counts);
 }
 
-/* Below `from`, and unless anything may come back, only kills of what is on the list matter. */
-static meshsync_status without_kills(struct msy_without *without,
-                                     const struct msy_back_change *found,
-                                     struct msy_back_said *said)
+/* Records the dots that an op supersedes. For changes before `from`, only dots already on the list
+ * matter, unless `all` is set. */
+static meshsync_status rewind_kills(struct msy_without *rewind, const struct msy_back_change *found,
+                                    struct msy_back_said *decoded)
 {
-    const bool few = found->lsn < without->from && !without->all;
-    const bool counts = msy_without_counts(without, found);
-    const bool counted = msy_without_counted(without, found);
+    const bool few = found->lsn < rewind->from && !rewind->all;
+    const bool counts = msy_without_counts(rewind, found);
+    const bool counted = msy_without_counted(rewind, found);
     meshsync_status status = MESHSYNC_OK;
-    if ((!counts && !counted) || without->early == MSY_WITHOUT_SOME) {
+    if ((!counts && !counted) || rewind->early == MSY_WITHOUT_SOME) {
         return MESHSYNC_OK;
     }
-    without->killed = without->killed || (!counted && said->kills_count > 0);
-    for (uint32_t i = 0; i < said->kills_count && status == MESHSYNC_OK; i++) {
+    rewind->killed = rewind->killed || (!counted && decoded->kills_count > 0);
+    for (uint32_t i = 0; i < decoded->kills_count && status == MESHSYNC_OK; i++) {
         struct msy_ref ref;
         uint32_t index = 0;
-        msy_back_kill(found, said, &ref, &index);
-        if (!few || without_find(without, &ref, index) != NULL) {
-            status = without_kill(without, &ref, index, counts);
+        msy_back_kill(found, decoded, &ref, &index);
+        if (!few || rewind_find(rewind, &ref, index) != NULL) {
+            status = rewind_kill(rewind, &ref, index, counts);
         }
     }
     return status;
 }
 
-/* ---- Where the history of a path is broken ---- */
+/* ---- Breaks in the history of a path ---- */
 
-/* Goes on where a change does not say who wrote the path before: only its name is left, or the
- * path's emptied leaf had gone. */
-static meshsync_status without_behind(struct msy_without *without, meshsync_bytes path,
-                                      uint64_t lsn, uint64_t *before)
+/* Finds the previous write to a path when the change at lsn has no link to it, because the change
+ * is a stub or the path's empty leaf had been removed. */
+static meshsync_status rewind_cross_break(struct msy_without *rewind, meshsync_bytes path,
+                                          uint64_t lsn, uint64_t *before)
 {
-    const struct msy_remains_of of = {.txn = without->back.txn,
-                                      .space = without->back.space,
-                                      .collection = msy_key_name(without->collection),
+    const struct msy_remains_of of = {.txn = rewind->back.txn,
+                                      .space = rewind->back.space,
+                                      .collection = msy_key_name(rewind->collection),
                                       .path = path,
-                                      .dead_too = without->from < without->floor};
+                                      .dead_too = rewind->from < rewind->floor};
     *before = 0;
-    return without->past > 0 ? msy_remains_before(&without->remains, &of, lsn, before)
-                             : MESHSYNC_OK;
+    return rewind->past > 0 ? msy_remains_before(&rewind->remains, &of, lsn, before) : MESHSYNC_OK;
 }
 
-/* Is a dot still whole, and was not dead when the changes before the floor were forgotten? */
-static meshsync_status without_remains(struct msy_without *without,
-                                       const struct msy_without_name *name, bool *remains)
+/* Sets *remains if the dot's change is still stored in full and compaction has not marked the dot
+ * dead. */
+static meshsync_status rewind_dot_available(struct msy_without *rewind,
+                                            const struct msy_without_name *name, bool *remains)
 {
     struct msy_record record;
     uint8_t prefix[8];
@@ -215,51 +214,51 @@ static meshsync_status without_remains(struct msy_without *without,
     bool dead = false;
     *remains = false;
     msy_put_be64(prefix, name->ref.hash_prefix);
-    meshsync_status status = msy_history_find(without->back.txn, without->back.space,
+    meshsync_status status = msy_history_find(rewind->back.txn, rewind->back.space,
                                               &name->ref.actor, name->ref.seq, prefix, &lsn);
     if (status == MESHSYNC_OK) {
-        status = msy_history_record_raw(without->back.txn, lsn, &record);
+        status = msy_history_record_raw(rewind->back.txn, lsn, &record);
     }
     if (status != MESHSYNC_OK || msy_record_forgotten(&record)) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    status = msy_history_dead(without->back.txn, without->back.space, lsn, name->index, &dead);
+    status = msy_history_dead(rewind->back.txn, rewind->back.space, lsn, name->index, &dead);
     *remains = !dead;
     return status;
 }
 
-/* Most dots that are still looked for at a break are forgotten, too. Then nothing is to be read. */
-static meshsync_status without_drop_forgotten(struct msy_without *without)
+/* Marks unresolved dots as dead if they were compacted. At a break this is true of most dots, which
+ * avoids searching the log for them. */
+static meshsync_status rewind_drop_compacted(struct msy_without *rewind)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < without->names_count && status == MESHSYNC_OK; i++) {
-        struct msy_without_name *name = &without->names[i];
+    for (uint32_t i = 0; i < rewind->names_count && status == MESHSYNC_OK; i++) {
+        struct msy_without_name *name = &rewind->names[i];
         bool remains = true;
         if (!name->dead) {
-            status = without_remains(without, name, &remains);
+            status = rewind_dot_available(rewind, name, &remains);
         }
         if (!remains) {
             name->dead = true;
-            without->names_open -= 1;
+            rewind->names_open -= 1;
         }
     }
     return status;
 }
 
-/* ---- Removals of a path with all below ---- */
+/* ---- CLEAR ops ---- */
 
-static meshsync_status without_note_clear(struct msy_without *without,
-                                          struct msy_without_clears *clears,
-                                          const struct msy_back_change *found,
-                                          meshsync_bytes vector)
+static meshsync_status rewind_add_clear(struct msy_without *rewind,
+                                        struct msy_without_clears *clears,
+                                        const struct msy_back_change *found, meshsync_bytes vector)
 {
-    const bool counted = msy_without_counted(without, found);
-    if (!msy_without_counts(without, found)) {
+    const bool counted = msy_without_counted(rewind, found);
+    if (!msy_without_counts(rewind, found)) {
         clears->undone = clears->undone || counted;
         return MESHSYNC_OK;
     }
     clears->done = clears->done || !counted;
-    if (!msy_array_grow(without->back.alloc, &clears->items, &clears->cap, clears->count + 1,
+    if (!msy_array_grow(rewind->back.alloc, &clears->items, &clears->cap, clears->count + 1,
                         sizeof *clears->items)) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -268,149 +267,151 @@ static meshsync_status without_note_clear(struct msy_without *without,
     return MESHSYNC_OK;
 }
 
-/* The removals in the history of one path, down to an LSN. */
-static meshsync_status without_removals_at(struct msy_without *without, meshsync_bytes key,
-                                           uint64_t down_to)
+/* Collects the CLEAR ops in the history of one path, back to LSN down_to. */
+static meshsync_status rewind_removals_at(struct msy_without *rewind, meshsync_bytes key,
+                                          uint64_t down_to)
 {
     meshsync_bytes value;
     struct msy_leaf leaf;
     const meshsync_bytes path = {key.data + MSY_STATE_PREFIX_BYTES,
                                  key.len - MSY_STATE_PREFIX_BYTES};
     uint64_t lsn = 0;
-    meshsync_status status = msy_store_get(without->back.txn, MSY_TABLE_STATE, key, &value);
+    meshsync_status status = msy_store_get(rewind->back.txn, MSY_TABLE_STATE, key, &value);
     if (status == MESHSYNC_OK) {
-        msy_leaf_init(&leaf, without->back.alloc);
-        status = msy_store_doubt_leaf(without->back.txn, key, msy_leaf_read(&leaf, key, value));
+        msy_leaf_init(&leaf, rewind->back.alloc);
+        status = msy_store_doubt_leaf(rewind->back.txn, key, msy_leaf_read(&leaf, key, value));
         lsn = leaf.last_lsn;
         msy_leaf_fini(&leaf);
     } else if (status == MESHSYNC_E_NOT_FOUND) {
-        status = down_to < without->past ? without_behind(without, path, without->past, &lsn)
-                                         : MESHSYNC_OK;
+        status = down_to < rewind->past ? rewind_cross_break(rewind, path, rewind->past, &lsn)
+                                        : MESHSYNC_OK;
     }
     while (status == MESHSYNC_OK && lsn != 0 && lsn >= down_to) {
         struct msy_back_change *found = NULL;
         const struct msy_back_op *ops = NULL;
         uint32_t count = 0;
         uint64_t before = 0;
-        status = msy_back_change(&without->back, lsn, &found);
+        status = msy_back_change(&rewind->back, lsn, &found);
         if (status == MESHSYNC_OK) {
-            msy_back_ops(found, msy_key_name(without->collection), path, &ops, &count);
+            msy_back_ops(found, msy_key_name(rewind->collection), path, &ops, &count);
         }
         for (uint32_t i = count; i > 0 && status == MESHSYNC_OK; i--) {
-            struct msy_back_said said;
-            msy_back_read(found, &ops[i - 1], &said);
+            struct msy_back_said decoded;
+            msy_back_read(found, &ops[i - 1], &decoded);
             before = ops[i - 1].before > before ? ops[i - 1].before : before;
-            if (said.kind == MSY_OP_CLEAR) {
-                status = without_note_clear(without, &without->removals, found, said.payload);
+            if (decoded.kind == MSY_OP_CLEAR) {
+                status = rewind_add_clear(rewind, &rewind->removals, found, decoded.payload);
             }
         }
-        if (before == 0 && status == MESHSYNC_OK && down_to < without->past) {
-            status = without_behind(without, path, lsn, &before);
+        if (before == 0 && status == MESHSYNC_OK && down_to < rewind->past) {
+            status = rewind_cross_break(rewind, path, lsn, &before);
         }
         lsn = before;
     }
     return status;
 }
 
-/* Knows the removals of the paths above that at hand, from an LSN on. */
-static meshsync_status without_look_above(struct msy_without *without, meshsync_bytes key,
-                                          uint64_t down_to)
+/* Collects the CLEAR ops at the ancestors of the current path, back to LSN down_to. The result is
+ * cached for paths with the same parent. */
+static meshsync_status rewind_load_ancestors(struct msy_without *rewind, meshsync_bytes key,
+                                             uint64_t down_to)
 {
     size_t len = MSY_STATE_PREFIX_BYTES;
-    size_t next = len + msy_path_first_bytes(without->path);
+    size_t next = len + msy_path_first_bytes(rewind->path);
     size_t above_len = len;
     while (next < key.len) {
         above_len = next;
         next += msy_path_first_bytes(msy_bytes(key.data + next, key.len - next));
     }
-    bool same = without->above_len == above_len && memcmp(without->above, key.data, above_len) == 0;
-    if (same && without->above_down_to <= down_to) {
+    bool same = rewind->above_len == above_len && memcmp(rewind->above, key.data, above_len) == 0;
+    if (same && rewind->above_down_to <= down_to) {
         return MESHSYNC_OK;
     }
-    memcpy(without->above, key.data, above_len);
-    without->above_len = above_len;
-    without->above_down_to = UINT64_MAX; /* Until all went well. */
-    without->removals.count = 0;
-    without->removals.undone = false;
-    without->removals.done = false;
+    memcpy(rewind->above, key.data, above_len);
+    rewind->above_len = above_len;
+    rewind->above_down_to = UINT64_MAX; /* The cache is invalid until this succeeds. */
+    rewind->removals.count = 0;
+    rewind->removals.undone = false;
+    rewind->removals.done = false;
     meshsync_status status = MESHSYNC_OK;
     while (len < above_len && status == MESHSYNC_OK) {
         len += msy_path_first_bytes(msy_bytes(key.data + len, key.len - len));
-        status = without_removals_at(without, msy_bytes(key.data, len), down_to);
+        status = rewind_removals_at(rewind, msy_bytes(key.data, len), down_to);
     }
-    without->above_down_to = status == MESHSYNC_OK ? down_to : UINT64_MAX;
+    rewind->above_down_to = status == MESHSYNC_OK ? down_to : UINT64_MAX;
     return status;
 }
 
-static meshsync_status without_read_vector(struct msy_without *without, meshsync_bytes payload)
+static meshsync_status rewind_read_vector(struct msy_without *rewind, meshsync_bytes payload)
 {
-    if (without->vector_of == payload.data) {
-        return MESHSYNC_OK; /* Neighbours ask for the same. */
+    if (rewind->vector_of == payload.data) {
+        return MESHSYNC_OK; /* Adjacent paths often need the same vector. */
     }
-    without->vector_of = NULL;
-    meshsync_status status = msy_past_read_clear(payload, &without->vector);
+    rewind->vector_of = NULL;
+    meshsync_status status = msy_past_read_clear(payload, &rewind->vector);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    without->vector_of = payload.data;
+    rewind->vector_of = payload.data;
     return MESHSYNC_OK;
 }
 
-static meshsync_status without_clears(struct msy_without *without,
-                                      const struct msy_without_clear *clear, uint64_t lsn,
-                                      const struct msy_tip *tip, bool *clears)
+static meshsync_status rewind_clears(struct msy_without *rewind,
+                                     const struct msy_without_clear *clear, uint64_t lsn,
+                                     const struct msy_tip *tip, bool *clears)
 {
     struct msy_record record;
-    struct msy_past past = {.txn = without->back.txn,
-                            .space = without->back.space,
-                            .header = without->header,
+    struct msy_past past = {.txn = rewind->back.txn,
+                            .space = rewind->back.space,
+                            .header = rewind->header,
                             .lsn = clear->lsn,
-                            .scratch = without->scratch};
-    meshsync_status status = without_read_vector(without, clear->vector);
-    if (status == MESHSYNC_OK && msy_store_forked(without->back.txn)) {
-        status = msy_history_record(without->back.txn, clear->lsn, &record);
-        status = status == MESHSYNC_OK ? msy_control_header(&record, without->header) : status;
+                            .scratch = rewind->scratch};
+    meshsync_status status = rewind_read_vector(rewind, clear->vector);
+    if (status == MESHSYNC_OK && msy_store_forked(rewind->back.txn)) {
+        status = msy_history_record(rewind->back.txn, clear->lsn, &record);
+        status = status == MESHSYNC_OK ? msy_control_header(&record, rewind->header) : status;
     }
     if (status == MESHSYNC_OK) {
-        msy_past_init(&past, without->back.alloc);
-        status = msy_past_clears(&past, &without->vector, tip, lsn, clears);
+        msy_past_init(&past, rewind->back.alloc);
+        status = msy_past_clears(&past, &rewind->vector, tip, lsn, clears);
         msy_past_fini(&past);
     }
     return status;
 }
 
-/* Did one of these removals kill the dots of the change at lsn? The oldest that came after it is
- * asked first, since it is the most likely one. */
-static meshsync_status without_cleared(struct msy_without *without,
-                                       const struct msy_without_clears *clears, uint64_t lsn,
-                                       const struct msy_tip *tip, bool *cleared)
+/* Sets *cleared if one of these CLEAR ops supersedes the dots of the change at lsn. The oldest
+ * CLEAR after that change is the most likely match, so it is tried first. */
+static meshsync_status rewind_cleared(struct msy_without *rewind,
+                                      const struct msy_without_clears *clears, uint64_t lsn,
+                                      const struct msy_tip *tip, bool *cleared)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = clears->count; i > 0 && !*cleared && status == MESHSYNC_OK; i--) {
         if (clears->items[i - 1].lsn > lsn) {
-            status = without_clears(without, &clears->items[i - 1], lsn, tip, cleared);
+            status = rewind_clears(rewind, &clears->items[i - 1], lsn, tip, cleared);
         }
     }
     return status;
 }
 
-/* ---- The way back ---- */
+/* ---- The backward walk ---- */
 
-/* Did a removal of the path, or of one above it, kill the dots of the change? */
-static meshsync_status without_removed(struct msy_without *without, uint64_t lsn,
-                                       const struct msy_tip *tip, bool *removed)
+/* Sets *removed if a CLEAR at the path or at an ancestor supersedes the dots of the change at
+ * lsn. */
+static meshsync_status rewind_removed(struct msy_without *rewind, uint64_t lsn,
+                                      const struct msy_tip *tip, bool *removed)
 {
     uint8_t key[MSY_KEY_BYTES_MAX];
     *removed = false;
-    meshsync_status status = without_cleared(without, &without->own, lsn, tip, removed);
+    meshsync_status status = rewind_cleared(rewind, &rewind->own, lsn, tip, removed);
     if (status != MESHSYNC_OK || *removed) {
         return status;
     }
-    /* A removal before the floor matters only to what is older. */
-    status = without_look_above(
-        without, msy_key_state(key, without->back.space, without->collection_number, without->path),
-        lsn < without->past ? 0 : without->past);
-    return status == MESHSYNC_OK ? without_cleared(without, &without->removals, lsn, tip, removed)
+    /* A CLEAR before the watermark can only affect changes that are also before it. */
+    status = rewind_load_ancestors(
+        rewind, msy_key_state(key, rewind->back.space, rewind->collection_number, rewind->path),
+        lsn < rewind->past ? 0 : rewind->past);
+    return status == MESHSYNC_OK ? rewind_cleared(rewind, &rewind->removals, lsn, tip, removed)
                                  : status;
 }
 
@@ -421,65 +422,67 @@ struct msy_tip msy_without_tip(const struct msy_back_change *found)
     return tip;
 }
 
-/* A dot that counts, is not in the leaf at hand, and was killed by something that does not count,
- * or did not count itself. */
-static meshsync_status without_revive(struct msy_without *without, struct msy_leaf *leaf,
+/* Restores a dot that is included in the target but missing from the source leaf, either because
+ * its own change was omitted or because an op that is now omitted superseded it. The dot stays dead
+ * if compaction or an included CLEAR has removed it. */
+static meshsync_status rewind_restore(struct msy_without *rewind, struct msy_leaf *leaf,
                                       const struct msy_back_change *found, uint32_t index,
-                                      const struct msy_back_said *said)
+                                      const struct msy_back_said *decoded)
 {
     const struct msy_leaf_entry entry = {.lsn = found->lsn,
                                          .index = index,
-                                         .kind = said->kind,
-                                         .payload = said->payload,
-                                         .payload_len = (uint32_t)said->payload.len};
-    const struct msy_tip tip = msy_without_tip(found); /* The change may go when others are read. */
+                                         .kind = decoded->kind,
+                                         .payload = decoded->payload,
+                                         .payload_len = (uint32_t)decoded->payload.len};
+    const struct msy_tip tip = msy_without_tip(found); /* Later reads may evict `found`. */
     bool removed = false;
     meshsync_status status =
-        msy_history_dead(without->back.txn, without->back.space, entry.lsn, index, &removed);
+        msy_history_dead(rewind->back.txn, rewind->back.space, entry.lsn, index, &removed);
     if (status == MESHSYNC_OK && !removed) {
-        status = without_removed(without, entry.lsn, &tip, &removed);
+        status = rewind_removed(rewind, entry.lsn, &tip, &removed);
     }
     return status == MESHSYNC_OK && !removed ? msy_leaf_add(leaf, &entry) : status;
 }
 
-static meshsync_status without_dot(struct msy_without *without, struct msy_leaf *leaf,
-                                   const struct msy_back_change *found, uint32_t index,
-                                   const struct msy_back_said *said)
+static meshsync_status rewind_dot(struct msy_without *rewind, struct msy_leaf *leaf,
+                                  const struct msy_back_change *found, uint32_t index,
+                                  const struct msy_back_said *decoded)
 {
     const struct msy_ref ref = msy_back_ref(found);
     bool dead = false;
-    bool named = without_take(without, &ref, index, &dead);
+    bool named = rewind_take(rewind, &ref, index, &dead);
     int64_t at = msy_leaf_find(leaf, found->lsn, index);
-    if (dead || !msy_without_counts(without, found)) {
+    if (dead || !msy_without_counts(rewind, found)) {
         if (at >= 0) {
             msy_leaf_remove(leaf, (uint32_t)at);
         }
         return MESHSYNC_OK;
     }
-    return at < 0 && (named || without->all || !msy_without_counted(without, found))
-               ? without_revive(without, leaf, found, index, said)
+    return at < 0 && (named || rewind->all || !msy_without_counted(rewind, found))
+               ? rewind_restore(rewind, leaf, found, index, decoded)
                : MESHSYNC_OK;
 }
 
-/* What did not count before may have killed dots that lie before the end of the way back. */
-static meshsync_status without_kill_rest(struct msy_without *without, struct msy_leaf *leaf)
+/* Newly included ops may supersede dots that are older than the end of the walk. Removes those dots
+ * from the leaf. */
+static meshsync_status rewind_kill_rest(struct msy_without *rewind, struct msy_leaf *leaf)
 {
-    const bool cleared = without->own.done || without->removals.done;
+    const bool cleared = rewind->own.done || rewind->removals.done;
     meshsync_status status = MESHSYNC_OK;
-    if (!without->killed && !cleared) {
+    if (!rewind->killed && !cleared) {
         return MESHSYNC_OK;
     }
     for (uint32_t i = leaf->entries_count; i > 0 && status == MESHSYNC_OK; i--) {
         const struct msy_leaf_entry entry = leaf->entries[i - 1];
         struct msy_back_change *found = NULL;
         bool dead = false;
-        status = msy_back_change(&without->back, entry.lsn, &found);
+        status = msy_back_change(&rewind->back, entry.lsn, &found);
         if (status == MESHSYNC_OK) {
             const struct msy_ref ref = msy_back_ref(found);
             const struct msy_tip tip = msy_without_tip(found);
-            const struct msy_without_name *name = without_find(without, &ref, entry.index);
+            const struct msy_without_name *name = rewind_find(rewind, &ref, entry.index);
             dead = name != NULL && name->dead;
-            status = !dead && cleared ? without_removed(without, entry.lsn, &tip, &dead) : status;
+            status = !dead && cleared ? rewind_removed(rewind, entry.lsn, &tip, &dead) : status;
         }
         if (status == MESHSYNC_OK && dead) {
             msy_leaf_remove(leaf, i - 1);
@@ -488,36 +491,36 @@ static meshsync_status without_kill_rest(struct msy_without *without, struct msy
     return status;
 }
 
-static meshsync_status without_op(struct msy_without *without, struct msy_leaf *leaf,
-                                  const struct msy_back_change *found, const struct msy_back_op *op)
+static meshsync_status rewind_op(struct msy_without *rewind, struct msy_leaf *leaf,
+                                 const struct msy_back_change *found, const struct msy_back_op *op)
 {
-    struct msy_back_said said;
-    msy_back_read(found, op, &said);
-    struct msy_back_said names = said; /* Reading them uses them up. */
-    meshsync_status status = without_kills(without, found, &names);
+    struct msy_back_said decoded;
+    msy_back_read(found, op, &decoded);
+    struct msy_back_said names = decoded; /* A copy, because reading the dots consumes them. */
+    meshsync_status status = rewind_kills(rewind, found, &names);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (said.kind == MSY_OP_ADD || said.kind == MSY_OP_RESET) {
-        /* An undo may have named it. */
+    if (decoded.kind == MSY_OP_ADD || decoded.kind == MSY_OP_RESET) {
+        /* An undo may have referenced this op. */
         const struct msy_ref ref = msy_back_ref(found);
         bool dead = false;
-        (void)without_take(without, &ref, op->index, &dead);
+        (void)rewind_take(rewind, &ref, op->index, &dead);
     }
-    switch (said.kind) {
+    switch (decoded.kind) {
     case MSY_OP_ERASE: return MESHSYNC_OK;
     case MSY_OP_ADD:
-    case MSY_OP_RESET: return msy_without_sum_op(without, found, op->index, &said);
+    case MSY_OP_RESET: return msy_without_sum_op(rewind, found, op->index, &decoded);
     case MSY_OP_CLEAR:
-        status = without_note_clear(without, &without->own, found, said.payload);
-        without->all = without->all || without->own.undone;
+        status = rewind_add_clear(rewind, &rewind->own, found, decoded.payload);
+        rewind->all = rewind->all || rewind->own.undone;
         return status;
-    default: return without_dot(without, leaf, found, op->index, &said);
+    default: return rewind_dot(rewind, leaf, found, op->index, &decoded);
     }
 }
 
-static meshsync_status without_change(struct msy_without *without, struct msy_leaf *leaf,
-                                      uint64_t lsn, uint64_t *before, bool *counts)
+static meshsync_status rewind_change(struct msy_without *rewind, struct msy_leaf *leaf,
+                                     uint64_t lsn, uint64_t *before, bool *counts)
 {
     struct msy_back_change *found = NULL;
     const struct msy_back_op *ops = NULL;
@@ -525,87 +528,86 @@ static meshsync_status without_change(struct msy_without *without, struct msy_le
     uint32_t generation = 0;
     *before = 0;
     for (uint32_t i = 0;; i++) {
-        if (found == NULL || without->back.generation != generation) {
-            /* Also when reading removals has made room of it. */
-            meshsync_status status = msy_back_change(&without->back, lsn, &found);
+        if (found == NULL || rewind->back.generation != generation) {
+            /* Reload the change if reading CLEAR ops evicted it from the cache. */
+            meshsync_status status = msy_back_change(&rewind->back, lsn, &found);
             if (status != MESHSYNC_OK) {
                 return status;
             }
-            generation = without->back.generation;
-            msy_back_ops(found, msy_key_name(without->collection), without->path, &ops, &count);
-            *counts = msy_without_counts(without, found);
-            without->newest = without->newest == 0 && count > 0 ? lsn : without->newest;
+            generation = rewind->back.generation;
+            msy_back_ops(found, msy_key_name(rewind->collection), rewind->path, &ops, &count);
+            *counts = msy_without_counts(rewind, found);
+            rewind->newest = rewind->newest == 0 && count > 0 ? lsn : rewind->newest;
         }
         if (i >= count) {
             return MESHSYNC_OK;
         }
         const struct msy_back_op *op = &ops[count - 1 - i];
         *before = op->before > *before ? op->before : *before;
-        meshsync_status status = without_op(without, leaf, found, op);
+        meshsync_status status = rewind_op(rewind, leaf, found, op);
         if (status != MESHSYNC_OK) {
             return status;
         }
     }
 }
 
-meshsync_status msy_without_enter(struct msy_without *without, meshsync_bytes key)
+meshsync_status msy_without_enter(struct msy_without *rewind, meshsync_bytes key)
 {
     uint32_t number = msy_get_be32(key.data + 4);
     meshsync_bytes name;
-    without->path = msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES);
-    without->names_count = 0;
-    without->names_open = 0;
-    without->own.count = 0;
-    without->own.undone = false;
-    without->own.done = false;
-    without->adds_count = 0;
-    without->taken_count = 0;
-    without->runs_count = 0;
-    without->killed = false;
-    without->resets_done = false;
-    without->resets_undone = false;
-    without->resets_found = false;
-    without->counter_undone = false;
-    without->counter_found = false;
-    msy_leaf_reset(&without->resets);
-    if (number == without->collection_number) {
-        without->always = msy_control_always(msy_key_name(without->collection), without->path);
+    rewind->path = msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES);
+    rewind->names_count = 0;
+    rewind->names_open = 0;
+    rewind->own.count = 0;
+    rewind->own.undone = false;
+    rewind->own.done = false;
+    rewind->adds_count = 0;
+    rewind->taken_count = 0;
+    rewind->runs_count = 0;
+    rewind->killed = false;
+    rewind->resets_done = false;
+    rewind->resets_undone = false;
+    rewind->resets_found = false;
+    rewind->counter_undone = false;
+    rewind->counter_found = false;
+    msy_leaf_reset(&rewind->resets);
+    if (number == rewind->collection_number) {
+        rewind->always = msy_control_always(msy_key_name(rewind->collection), rewind->path);
         return MESHSYNC_OK;
     }
-    meshsync_status status =
-        msy_control_name(without->back.txn, without->back.space, number, &name);
+    meshsync_status status = msy_control_name(rewind->back.txn, rewind->back.space, number, &name);
     if (status != MESHSYNC_OK || name.len > MESHSYNC_NAME_BYTES_MAX) {
         return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    memset(without->collection, 0, sizeof without->collection);
-    memcpy(without->collection, name.data, name.len);
-    without->collection_number = number;
-    without->always = msy_control_always(name, without->path);
+    memset(rewind->collection, 0, sizeof rewind->collection);
+    memcpy(rewind->collection, name.data, name.len);
+    rewind->collection_number = number;
+    rewind->always = msy_control_always(name, rewind->path);
     return MESHSYNC_OK;
 }
 
-/* ---- Kills that came before their dots ---- */
+/* ---- Dots that were superseded before they arrived ---- */
 
-/* Are there any in the space? */
-static meshsync_status without_look_early(struct msy_without *without)
+/* Checks whether the space has any such dots, and caches the answer in `early`. */
+static meshsync_status rewind_check_early(struct msy_without *rewind)
 {
     uint8_t prefix[4];
     struct msy_store_each row = {
-        .txn = without->back.txn, .table = MSY_TABLE_KILLS, .prefix = msy_bytes(prefix, 4)};
-    if (without->early != MSY_WITHOUT_UNKNOWN) {
+        .txn = rewind->back.txn, .table = MSY_TABLE_KILLS, .prefix = msy_bytes(prefix, 4)};
+    if (rewind->early != MSY_WITHOUT_UNKNOWN) {
         return MESHSYNC_OK;
     }
-    msy_put_be32(prefix, without->back.space);
-    without->early = without->early_dropped ? MSY_WITHOUT_SOME : MSY_WITHOUT_NONE;
+    msy_put_be32(prefix, rewind->back.space);
+    rewind->early = rewind->early_dropped ? MSY_WITHOUT_SOME : MSY_WITHOUT_NONE;
     while (msy_store_each(&row)) {
-        without->early = MSY_WITHOUT_SOME;
+        rewind->early = MSY_WITHOUT_SOME;
         row.status = MESHSYNC_E_END;
     }
     return row.status;
 }
 
-/* Lists all that ops which count have killed at the path. */
-static meshsync_status without_list_all(struct msy_without *without, uint64_t lsn)
+/* Lists every dot that an included op has superseded at the path. */
+static meshsync_status rewind_list_all(struct msy_without *rewind, uint64_t lsn)
 {
     meshsync_status status = MESHSYNC_OK;
     while (lsn != 0 && status == MESHSYNC_OK) {
@@ -613,120 +615,125 @@ static meshsync_status without_list_all(struct msy_without *without, uint64_t ls
         const struct msy_back_op *ops = NULL;
         uint32_t count = 0;
         const uint64_t at = lsn;
-        status = msy_back_change(&without->back, lsn, &found);
+        status = msy_back_change(&rewind->back, lsn, &found);
         lsn = 0;
         if (status == MESHSYNC_OK) {
-            msy_back_ops(found, msy_key_name(without->collection), without->path, &ops, &count);
+            msy_back_ops(found, msy_key_name(rewind->collection), rewind->path, &ops, &count);
         }
         for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-            struct msy_back_said said;
+            struct msy_back_said decoded;
             lsn = ops[i].before > lsn ? ops[i].before : lsn;
-            msy_back_read(found, &ops[i], &said);
-            for (uint32_t k = 0; k < said.kills_count && status == MESHSYNC_OK &&
-                                 msy_without_counts(without, found);
+            msy_back_read(found, &ops[i], &decoded);
+            for (uint32_t k = 0; k < decoded.kills_count && status == MESHSYNC_OK &&
+                                 msy_without_counts(rewind, found);
                  k++) {
                 struct msy_ref ref;
                 uint32_t index = 0;
-                msy_back_kill(found, &said, &ref, &index);
-                status = without_list(without, &ref, index, true);
+                msy_back_kill(found, &decoded, &ref, &index);
+                status = rewind_list(rewind, &ref, index, true);
             }
         }
         if (status == MESHSYNC_OK && lsn == 0) {
-            status = without_behind(without, without->path, at, &lsn);
+            status = rewind_cross_break(rewind, rewind->path, at, &lsn);
         }
     }
-    if (without->names_count > 1) {
-        qsort(without->names, without->names_count, sizeof *without->names, without_name_order);
+    if (rewind->names_count > 1) {
+        qsort(rewind->names, rewind->names_count, sizeof *rewind->names, rewind_dot_order);
     }
     return status;
 }
 
-meshsync_status msy_without_killed(struct msy_without *without, meshsync_bytes key, uint64_t lsn,
+meshsync_status msy_without_killed(struct msy_without *rewind, meshsync_bytes key, uint64_t lsn,
                                    const struct msy_ref *ref, uint32_t index, bool *killed)
 {
-    meshsync_status status = msy_without_enter(without, key);
-    without->early = MSY_WITHOUT_SOME;
+    meshsync_status status = msy_without_enter(rewind, key);
+    rewind->early = MSY_WITHOUT_SOME;
     if (status == MESHSYNC_OK) {
-        status = without_list_all(without, lsn);
+        status = rewind_list_all(rewind, lsn);
     }
-    *killed = status == MESHSYNC_OK && without_find(without, ref, index) != NULL;
+    *killed = status == MESHSYNC_OK && rewind_find(rewind, ref, index) != NULL;
     return status;
 }
 
-/* ---- A leaf ---- */
+/* ---- Rewinding a leaf ---- */
 
-/* Was there perhaps no counter? Sums of zero do not say: somebody may have added zero. */
-static bool without_no_counter(const struct msy_without *without)
+/* Returns true if the target leaf may have no counter at all. Zero sums do not prove this, because
+ * an increment can be zero. */
+static bool rewind_no_counter(const struct msy_without *rewind)
 {
-    return without->counter_undone && !without->counter_found;
+    return rewind->counter_undone && !rewind->counter_found;
 }
 
-/* Has the way back gone far enough for the resets? Where some changes never counted, one of them
- * may be an increment that another reset takes away now. */
-static bool without_done_resets(const struct msy_without *without)
+/* Returns true if the walk has gone far enough to determine the resets. If the store has excluded
+ * changes, a different reset may now cover an excluded increment, so any difference in the resets
+ * requires the whole history. */
+static bool rewind_done_resets(const struct msy_without *rewind)
 {
-    return without->by_name || msy_store_holed(without->back.txn)
-               ? !without->resets_undone && !without->resets_done
-               : !without->resets_undone || without->resets_found;
+    return rewind->by_name || msy_store_holed(rewind->back.txn)
+               ? !rewind->resets_undone && !rewind->resets_done
+               : !rewind->resets_undone || rewind->resets_found;
 }
 
-/* And for all? */
-static bool without_done(const struct msy_without *without, uint64_t lsn)
+/* Returns true if the walk can stop before visiting the change at lsn. */
+static bool rewind_done(const struct msy_without *rewind, uint64_t lsn)
 {
-    return lsn == 0 || (lsn < without->from && !without->all && without->names_open == 0 &&
-                        !without_no_counter(without) && without_done_resets(without));
+    return lsn == 0 || (lsn < rewind->from && !rewind->all && rewind->names_open == 0 &&
+                        !rewind_no_counter(rewind) && rewind_done_resets(rewind));
 }
 
-/* The way back seems to end at an LSN. A counter's never breaks while something of it counts. A
- * change before the floor that begins to count may lie behind any break. */
-static meshsync_status without_go_on(struct msy_without *without, uint64_t lsn, uint64_t *before)
+/*
+ * Called when the change at lsn has no link to a previous write. Continues past the break if dots
+ * are still unresolved, or if a newly included change before the watermark may lie beyond it.
+ * Counters need no handling: their history is never broken while any of their ops is in effect.
+ */
+static meshsync_status rewind_continue(struct msy_without *rewind, uint64_t lsn, uint64_t *before)
 {
-    const bool seeks = without->all || (without->from < without->floor && without->from < lsn);
-    if (without->past == 0 || (!seeks && without->names_open == 0)) {
+    const bool seeks = rewind->all || (rewind->from < rewind->floor && rewind->from < lsn);
+    if (rewind->past == 0 || (!seeks && rewind->names_open == 0)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = without_drop_forgotten(without);
-    return status != MESHSYNC_OK || (!seeks && without->names_open == 0)
+    meshsync_status status = rewind_drop_compacted(rewind);
+    return status != MESHSYNC_OK || (!seeks && rewind->names_open == 0)
                ? status
-               : without_behind(without, without->path, lsn, before);
+               : rewind_cross_break(rewind, rewind->path, lsn, before);
 }
 
-meshsync_status msy_without(struct msy_without *without, meshsync_bytes key, struct msy_leaf *leaf)
+meshsync_status msy_without(struct msy_without *rewind, meshsync_bytes key, struct msy_leaf *leaf)
 {
     uint64_t lsn = leaf->last_lsn;
     uint64_t last = 0;
-    meshsync_status status = msy_without_enter(without, key);
-    without->newest = 0;
-    if (status == MESHSYNC_OK && lsn == 0 && without->from < without->floor) {
-        status = without_behind(without, without->path, without->floor, &lsn); /* Its leaf went. */
+    meshsync_status status = msy_without_enter(rewind, key);
+    rewind->newest = 0;
+    if (status == MESHSYNC_OK && lsn == 0 && rewind->from < rewind->floor) {
+        status = rewind_cross_break(rewind, rewind->path, rewind->floor, &lsn); /* Leaf removed. */
     }
     if (status == MESHSYNC_OK) {
-        status = without_look_above(without, key, without->from);
+        status = rewind_load_ancestors(rewind, key, rewind->from);
     }
     if (status == MESHSYNC_OK) {
-        status = without_look_early(without);
+        status = rewind_check_early(rewind);
     }
-    if (status == MESHSYNC_OK && without->early == MSY_WITHOUT_SOME) {
-        status = without_list_all(without, lsn);
+    if (status == MESHSYNC_OK && rewind->early == MSY_WITHOUT_SOME) {
+        status = rewind_list_all(rewind, lsn);
     }
-    without->all = without->removals.undone || without->early == MSY_WITHOUT_SOME;
-    while (status == MESHSYNC_OK && !without_done(without, lsn)) {
+    rewind->all = rewind->removals.undone || rewind->early == MSY_WITHOUT_SOME;
+    while (status == MESHSYNC_OK && !rewind_done(rewind, lsn)) {
         uint64_t before = 0;
         bool counts = false;
-        status = without_change(without, leaf, lsn, &before, &counts);
+        status = rewind_change(rewind, leaf, lsn, &before, &counts);
         last = last == 0 && counts ? lsn : last;
         if (status == MESHSYNC_OK && before == 0) {
-            status = without_go_on(without, lsn, &before);
+            status = rewind_continue(rewind, lsn, &before);
         }
         lsn = before;
     }
     leaf->last_lsn = last == 0 ? lsn : last;
     if (status == MESHSYNC_OK) {
-        status = without_kill_rest(without, leaf);
+        status = rewind_kill_rest(rewind, leaf);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_without_sum(without, leaf);
+        status = msy_without_sum(rewind, leaf);
     }
-    leaf->has_counter = leaf->has_counter && !without_no_counter(without);
+    leaf->has_counter = leaf->has_counter && !rewind_no_counter(rewind);
     return status;
 }

@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leaf that a path would have if other changes counted. An op kills exactly what it names, if
- * its change counts; what does not count adds nothing and kills nothing. A reset takes away what
- * each actor had added up to a number. So an increment that does not count stays in the sums where
- * a reset that counts has taken it away, too.
+ * Rewind computes the leaf that a path would have if a different set of changes were in effect. It
+ * turns a source leaf (usually the stored one) into a target leaf, and serves historical reads,
+ * undo and the exclusion of unauthorized changes.
  *
- * The leaf of now is changed along the path's own history. What an op that does not count had
- * killed may have been killed by another op, too, so it comes back only after all ops that wrote
- * the path since have been looked at, and every removal of the paths above.
+ * An op in an included change supersedes exactly the dots that it references. An omitted change
+ * neither adds nor supersedes anything. A counter reset subtracts each actor's increments up to a
+ * sequence number, so an omitted increment stays in the sums if an included reset covers it.
  *
- * A faulty author may have killed a dot that it did not name as a cause, and that came later
- * (docs/internals/storage.md, table kills). Where there is a kill of that sort the whole history of
- * a path is read first. Spaces of version 1 forget such a kill when its dot comes: there the dot
- * comes back when another kill of it does not count.
+ * The rewind walks backwards through the path's own history. Several ops may supersede the same
+ * dot. A dot is therefore restored only after all later ops at the path, and all CLEAR ops at its
+ * ancestors, have been examined.
  *
- * Where changes were forgotten (log/compact_watermark.h) this holds for what was there from the
- * floor on. What they had killed is noted as dead, and where one of them breaks a path's history
- * leaf/path_writers.h says how it goes on.
+ * A faulty author can supersede a dot that is not among its causal dependencies and that arrives
+ * later (docs/internals/storage.md, table "kills"). If the space has such a reference, the whole
+ * history of the path is read first. Version 1 spaces discard the reference when the dot arrives,
+ * so there the dot is restored if another op that superseded it is omitted.
+ *
+ * After compaction (log/compact_watermark.h), the result is valid for states from the watermark on.
+ * Dots that compacted changes superseded are marked dead. If a stub breaks the history of a path,
+ * the walk continues through leaf/path_writers.h.
  */
 #ifndef MSY_STATE_REWIND_H
 #define MSY_STATE_REWIND_H
@@ -27,38 +30,40 @@
 #include "leaf/path_history.h"
 #include "leaf/path_writers.h"
 
-/* Whether the change at an LSN counts. holds: it does by msy_history_counts(). */
+/* Returns true if the change at an LSN is included. holds is true if the change is authorized
+ * (msy_history_counts()). */
 typedef bool (*msy_counts_fn)(const void *user, uint64_t lsn, bool holds);
 
-/* A dot that some op on the way killed. */
+/* A dot that an op visited by the walk supersedes. */
 struct msy_without_name {
     struct msy_ref ref;
     uint32_t index;
-    bool dead; /* An op that counts killed it. */
+    bool dead; /* An op that is included in the target supersedes the dot. */
 };
 
-/* A removal of a path with all below. */
+/* A CLEAR op, which removes a path and its descendants. */
 struct msy_without_clear {
     uint64_t lsn;
-    meshsync_bytes vector; /* Payload of the op, lent from the transaction. */
+    meshsync_bytes vector; /* Payload of the op, borrowed from the transaction. */
 };
 
 struct msy_without_clears {
-    struct msy_without_clear *items; /* Those that count; descending by LSN at each path. */
+    struct msy_without_clear *items; /* CLEAR ops in the target, descending by LSN for each path. */
     uint32_t count, cap;
-    bool undone; /* There is one that does not count any more, */
-    bool done;   /* or one that did not count before. */
+    bool undone; /* Some CLEAR is included in the source but not in the target. */
+    bool done;   /* Some CLEAR is included in the target but not in the source. */
 };
 
-/* An increment that does not count, or did not. */
+/* An increment that is omitted from the source, the target or both. */
 struct msy_without_add {
-    struct msy_tip tip; /* Of its change. */
+    struct msy_tip tip; /* Identifies the increment's change. */
     uint64_t lsn;
     int64_t delta;
     bool there, counts, counted;
 };
 
-/* What a reset takes away of one actor. Only kept where actors forked. */
+/* The range of one actor's increments that a reset covers. Collected only if the store has
+ * forks. */
 struct msy_without_reset {
     struct msy_actor actor;
     uint64_t seq;
@@ -66,8 +71,8 @@ struct msy_without_reset {
     bool counts, counted;
 };
 
-/* The ops on a counter that an undo took back in a space of version 2: those of one actor from a
- * first to a last one. */
+/* A run of one actor's counter ops, from `low` to `high`, that an undo reverted in a version 2
+ * space. */
 struct msy_without_run {
     struct msy_ref low, high;
     uint32_t low_index, high_index;
@@ -76,72 +81,79 @@ struct msy_without_run {
 
 struct msy_without {
     struct msy_back back;
-    msy_counts_fn counts;  /* For the leaf that is wanted, */
-    msy_counts_fn counted; /* and for the one at hand. NULL: as the log says. */
+    msy_counts_fn counts;  /* Selects the changes of the target leaf. NULL selects all authorized
+                              changes. */
+    msy_counts_fn counted; /* Selects the changes of the source leaf. NULL selects all authorized
+                              changes. */
     const void *user;
-    uint64_t from;  /* The first change for which the two may differ. */
-    uint64_t until; /* For the leaf that is wanted there are only changes before this one, */
-    bool absent;    /* and of these, with absent, only those that counts() does not deny. */
-    uint64_t past;  /* Changes before this one may be forgotten; 0: none. */
-    uint64_t floor; /* And before this one they may have been forgotten here, with their leaves. */
-    struct msy_remains remains; /* Of what was before. */
+    uint64_t from;  /* First LSN at which source and target may differ. */
+    uint64_t until; /* The target contains only changes before this LSN. */
+    bool absent;    /* Changes that the target omits are treated as never received, not just
+                       excluded. */
+    uint64_t past;  /* Changes before this LSN may be stubs; 0 if none are. */
+    uint64_t floor; /* Watermark: this node may have compacted earlier changes and their leaves. */
+    struct msy_remains remains; /* Index of the writes before the horizon. */
 
-    /* Of the path at hand. */
+    /* State for the current path. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
-    uint32_t collection_number; /* 0: none was read yet. */
+    uint32_t collection_number; /* 0 until the first path is entered. */
     meshsync_bytes path;
-    uint64_t newest; /* The last change that wrote it, whether that counts or not; 0: none. */
+    uint64_t newest; /* Last change that wrote the path, included or not; 0 if none. */
     struct msy_without_name *names;
-    uint32_t names_count, names_cap, names_open; /* Open: not dead. */
+    uint32_t names_count, names_cap, names_open; /* names_open counts the dots not known to be
+                                                    dead. */
     struct msy_without_clears own;
-    struct msy_leaf resets; /* Only those that count. */
+    struct msy_leaf resets; /* The resets that are included in the target. */
     struct msy_without_add *adds;
     uint32_t adds_count, adds_cap;
     struct msy_without_reset *taken;
     uint32_t taken_count, taken_cap;
-    bool by_name; /* A space of version 2: undos of counters name what they take back. */
+    bool by_name; /* Version 2 space: a counter undo references the ops that it reverts. */
     struct msy_without_run *runs;
     uint32_t runs_count, runs_cap;
     enum { MSY_WITHOUT_UNKNOWN = 0, MSY_WITHOUT_NONE, MSY_WITHOUT_SOME } early;
-    /* Set by the caller: kills may have come before their dots, though none is noted. */
+    /* Set by the caller if dots may have been superseded before they arrived, even though the KILLS
+     * table records none. */
     bool early_dropped;
-    bool always;      /* All changes count at this path. */
-    bool all;         /* Any dot of the past may have to come back. */
-    bool killed;      /* Some dots were killed by what did not count before. */
-    bool resets_done; /* A reset did not count before. */
+    bool always;      /* Ops at this path take effect even if their change is excluded. */
+    bool all;         /* Any past dot may need to be restored. */
+    bool killed;      /* An op that the source omits supersedes some dots. */
+    bool resets_done; /* Some reset is included in the target but not in the source. */
     bool resets_undone, resets_found;
-    bool counter_undone, counter_found; /* An op on the path's counter that does not count any more,
-                                           or does. */
+    /* counter_undone: the target omits a counter op of the source. counter_found: the target
+     * includes a counter op. */
+    bool counter_undone, counter_found;
 
-    /* Of the paths above, which neighbours share. */
-    uint8_t above[MSY_KEY_BYTES_MAX]; /* State key of the next path above. */
+    /* State for the ancestor paths, shared by paths with the same parent. */
+    uint8_t above[MSY_KEY_BYTES_MAX]; /* State key of the parent path. */
     size_t above_len;
-    uint64_t above_down_to; /* The LSN from which on removals are known; UINT64_MAX: none are. */
+    uint64_t above_down_to; /* `removals` is complete from this LSN on; UINT64_MAX if invalid. */
     struct msy_without_clears removals;
 
-    struct msy_vector vector; /* Of the removal below. */
+    struct msy_vector vector; /* Parsed vector of the CLEAR payload at vector_of. */
     const uint8_t *vector_of;
-    struct msy_change_header *header, *scratch; /* Owned: too large for a stack frame. */
+    struct msy_change_header *header, *scratch; /* Owned; too large for a stack frame. */
 };
 
-/* txn is lent, and used until msy_without_fini(). */
-meshsync_status msy_without_init(struct msy_without *without, struct msy_alloc *alloc,
+/* txn is borrowed until msy_without_fini(). */
+meshsync_status msy_without_init(struct msy_without *rewind, struct msy_alloc *alloc,
                                  struct msy_store_txn *txn, uint32_t space);
-void msy_without_fini(struct msy_without *without);
-/* Call this after a put or del in the transaction: whatever the store had lent has ended. */
-void msy_without_forget(struct msy_without *without);
-/* Changes the leaf at a state key to the one that is wanted. Payloads of entries that come back
- * point into the log, whatever their size; their op hashes are zero. */
-meshsync_status msy_without(struct msy_without *without, meshsync_bytes key, struct msy_leaf *leaf);
-/* For without_sum.c: enters the path of a state key. */
-meshsync_status msy_without_enter(struct msy_without *without, meshsync_bytes key);
-/* Does the change count in the leaf that is wanted, and did it in the one at hand? */
-bool msy_without_counts(const struct msy_without *without, const struct msy_back_change *found);
-bool msy_without_counted(const struct msy_without *without, const struct msy_back_change *found);
+void msy_without_fini(struct msy_without *rewind);
+/* Drops all cached pointers into the store. Call this after any put or delete in the transaction,
+ * which invalidates them. */
+void msy_without_forget(struct msy_without *rewind);
+/* Turns the source leaf at a state key into the target leaf, in place. Restored entries have a zero
+ * op hash, and their payloads point into the log regardless of size. */
+meshsync_status msy_without(struct msy_without *rewind, meshsync_bytes key, struct msy_leaf *leaf);
+/* Makes the path of a state key the current path. Also used by rewind_counter.c. */
+meshsync_status msy_without_enter(struct msy_without *rewind, meshsync_bytes key);
+/* Return true if the change is included in the target leaf and in the source leaf, respectively. */
+bool msy_without_counts(const struct msy_without *rewind, const struct msy_back_change *found);
+bool msy_without_counted(const struct msy_without *rewind, const struct msy_back_change *found);
 struct msy_tip msy_without_tip(const struct msy_back_change *found);
-/* Did an op that counts kill this dot at a state key, whose last change so far is at lsn? For a dot
- * that comes only now. */
-meshsync_status msy_without_killed(struct msy_without *without, meshsync_bytes key, uint64_t lsn,
+/* Sets *killed if an included op has already superseded a newly arrived dot. lsn is the last change
+ * that wrote the state key before the dot arrived. */
+meshsync_status msy_without_killed(struct msy_without *rewind, meshsync_bytes key, uint64_t lsn,
                                    const struct msy_ref *ref, uint32_t index, bool *killed);
 
 #endif

@@ -1,32 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The sums of a counter when other changes count (state/rewind.h). A reset states all increments
- * that it takes away, so those are in the sums whether they count or not.
+ * The counter part of a rewind (state/rewind.h). A reset states the sums of all increments that it
+ * covers, so those increments stay in the leaf's sums even if they are omitted.
  *
- * In spaces of version 2 an undo is a reset that states nothing, and names increments and resets.
- * These have no effect while the undo has one; it may have been taken back by a later one.
+ * In a version 2 space, a counter undo is a reset that states no sums and references increments and
+ * resets instead. The referenced ops have no effect as long as the undo is in effect. A later undo
+ * can revert the undo.
  */
 #ifndef MSY_STATE_REWIND_COUNTER_H
 #define MSY_STATE_REWIND_COUNTER_H
 
 #include "state/rewind.h"
 
-/* Is this the op of such an undo? */
+/* Returns true if the op is such a counter undo. */
 bool msy_without_is_undo(uint32_t kind, uint32_t kills_count, meshsync_bytes payload);
-/* Notes an ADD or a RESET on the way back; the later ops of a change first. */
-meshsync_status msy_without_sum_op(struct msy_without *without, const struct msy_back_change *found,
+/* Records an ADD or RESET op during the backward walk. Within a change, pass later ops first. */
+meshsync_status msy_without_sum_op(struct msy_without *rewind, const struct msy_back_change *found,
                                    uint32_t index, const struct msy_back_said *said);
-/* Did an undo of the leaf that is wanted take an op back? All later ops of the path were noted. */
-meshsync_status msy_without_named(struct msy_without *without, const struct msy_back_change *found,
+/* Sets *named if an undo that is in effect in the target reverts the op. All later ops of the path
+ * must have been recorded. */
+meshsync_status msy_without_named(struct msy_without *rewind, const struct msy_back_change *found,
                                   uint32_t index, bool *named);
-/* The same for undos of the leaf at hand that the wanted one is without. */
-meshsync_status msy_without_freed(struct msy_without *without, const struct msy_back_change *found,
+/* Like msy_without_named(), for undos that are in effect in the source but not in the target. */
+meshsync_status msy_without_freed(struct msy_without *rewind, const struct msy_back_change *found,
                                   uint32_t index, bool *freed);
-/* Changes the leaf's sums and resets by what was noted. */
-meshsync_status msy_without_sum(struct msy_without *without, struct msy_leaf *leaf);
+/* Updates the leaf's sums and resets from the recorded ops. */
+meshsync_status msy_without_sum(struct msy_without *rewind, struct msy_leaf *leaf);
 
-/* Makes the counter of a leaf anew, of which only last_lsn is known. */
-meshsync_status msy_without_counter(struct msy_without *without, meshsync_bytes key,
+/* Rebuilds the counter of a leaf from the history of its path. Only leaf->last_lsn must be set. */
+meshsync_status msy_without_counter(struct msy_without *rewind, meshsync_bytes key,
                                     struct msy_leaf *leaf);
 
 #endif

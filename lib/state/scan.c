@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ordered walks over the state: scans in both directions, and the scan of conflicts. */
+/* Ordered iteration over the state: ascending and descending scans, and the conflict scan. Declared
+ * in state/state.h and state/view.h. */
 #include "state/view.h"
 
 #include "base/error.h"
@@ -53,7 +54,7 @@ meshsync_status msy_view_seek(const struct msy_view_range *range, meshsync_bytes
     return MESHSYNC_OK;
 }
 
-static bool walk_leaf_lives(const struct msy_leaf *leaf)
+static bool scan_leaf_is_live(const struct msy_leaf *leaf)
 {
     return !msy_leaf_empty(leaf);
 }
@@ -75,7 +76,7 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
     }
     memcpy(low, key.data, key.len);
     memcpy(high, key.data, key.len);
-    low[low_len++] = 0; /* Strictly below the path itself. */
+    low[low_len++] = 0; /* Start after the path itself. */
     (void)msy_key_after(high, &high_len);
     msy_leaf_init(&leaf, view->alloc);
     meshsync_status status = msy_store_iter_open(view->txn, MSY_TABLE_STATE, &iter);
@@ -92,7 +93,7 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
             status = msy_view_leaf(view, found, value, &leaf);
         }
         if (status == MESHSYNC_OK) {
-            *lives = walk_leaf_lives(&leaf);
+            *lives = scan_leaf_is_live(&leaf);
             memcpy(low, found.data, found.len);
             low_len = found.len;
             low[low_len++] = 0;
@@ -106,7 +107,7 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
 
 /* ---- Opening ---- */
 
-static bool walk_bounds(struct msy_walk *walk, const meshsync_scan_options *options)
+static bool scan_bounds(struct msy_walk *walk, const meshsync_scan_options *options)
 {
     uint8_t *from = walk->descending ? walk->high : walk->low;
     uint8_t *until = walk->descending ? walk->low : walk->high;
@@ -155,7 +156,7 @@ static bool walk_bounds(struct msy_walk *walk, const meshsync_scan_options *opti
     return true;
 }
 
-static meshsync_status walk_iters(struct msy_walk *walk)
+static meshsync_status scan_iters(struct msy_walk *walk)
 {
     meshsync_status status = msy_store_iter_open(walk->view->txn, MSY_TABLE_STATE, &walk->iter);
     if (status == MESHSYNC_OK && walk->view->over != NULL) {
@@ -192,10 +193,10 @@ meshsync_status msy_walk_open(struct msy_walk *walk, struct msy_view *view,
     walk->base_len = walk->low_len;
     memcpy(walk->high, walk->low, walk->low_len);
     walk->high_len = walk->low_len;
-    if (!walk_bounds(walk, options)) {
-        return msy_fail(error, MESHSYNC_E_LIMIT, "a bound of the scan is too long");
+    if (!scan_bounds(walk, options)) {
+        return msy_fail(error, MESHSYNC_E_LIMIT, "a scan bound is too long");
     }
-    status = walk_iters(walk);
+    status = scan_iters(walk);
     if (status != MESHSYNC_OK) {
         msy_walk_close(walk);
         return msy_fail(error, status, "the scan cannot be opened");
@@ -215,10 +216,10 @@ meshsync_status msy_walk_conflicts(struct msy_walk *walk, struct msy_view *view,
     walk->high_len = 4;
     memcpy(walk->high, walk->low, 4);
     (void)msy_key_after(walk->high, &walk->high_len);
-    meshsync_status status = walk_iters(walk);
+    meshsync_status status = scan_iters(walk);
     if (status != MESHSYNC_OK) {
         msy_walk_close(walk);
-        return msy_fail(error, status, "the walk cannot be opened");
+        return msy_fail(error, status, "the scan cannot be opened");
     }
     return MESHSYNC_OK;
 }
@@ -235,9 +236,9 @@ void msy_walk_close(struct msy_walk *walk)
 
 /* ---- Stepping ---- */
 
-/* True if a is less than b. Compares the first eight bytes first: keys of one collection share
- * them, but the bounds of most walks differ there. */
-static bool walk_less(meshsync_bytes a, meshsync_bytes b)
+/* Returns true if a sorts before b. The first eight bytes are compared as one integer: the keys of
+ * a collection share them, but the bounds of most scans differ there. */
+static bool scan_less(meshsync_bytes a, meshsync_bytes b)
 {
     if (a.len >= 8 && b.len >= 8) {
         uint64_t first = msy_get_be64(a.data);
@@ -249,7 +250,7 @@ static bool walk_less(meshsync_bytes a, meshsync_bytes b)
     return msy_bytes_compare(a, b) < 0;
 }
 
-static meshsync_status walk_candidate(struct msy_walk *walk, meshsync_bytes *key,
+static meshsync_status scan_candidate(struct msy_walk *walk, meshsync_bytes *key,
                                       meshsync_bytes *value)
 {
     meshsync_bytes high = msy_bytes(walk->high, walk->high_len);
@@ -257,8 +258,8 @@ static meshsync_status walk_candidate(struct msy_walk *walk, meshsync_bytes *key
         meshsync_status status = walk->descending ? msy_store_prev(walk->iter, key, value)
                                                   : msy_store_next(walk->iter, key, value);
         if (status == MESHSYNC_OK &&
-            (walk->descending ? walk_less(*key, msy_bytes(walk->low, walk->low_len))
-                              : !walk_less(*key, high))) {
+            (walk->descending ? scan_less(*key, msy_bytes(walk->low, walk->low_len))
+                              : !scan_less(*key, high))) {
             return MESHSYNC_E_END;
         }
         return status;
@@ -271,8 +272,8 @@ static meshsync_status walk_candidate(struct msy_walk *walk, meshsync_bytes *key
     return msy_view_seek(&range, key, value);
 }
 
-/* Moves the range past all keys that begin with prefix; exact: past this one key. */
-static meshsync_status walk_pass(struct msy_walk *walk, meshsync_bytes prefix, bool exact)
+/* Shrinks the range to skip all keys that start with prefix, or only that key if exact is set. */
+static meshsync_status scan_skip(struct msy_walk *walk, meshsync_bytes prefix, bool exact)
 {
     if (walk->descending) {
         memcpy(walk->high, prefix.data, prefix.len);
@@ -289,7 +290,7 @@ static meshsync_status walk_pass(struct msy_walk *walk, meshsync_bytes prefix, b
     return msy_key_after(walk->low, &walk->low_len) ? MESHSYNC_OK : MESHSYNC_E_END;
 }
 
-static meshsync_status walk_load(struct msy_walk *walk, meshsync_bytes key, meshsync_bytes value,
+static meshsync_status scan_load(struct msy_walk *walk, meshsync_bytes key, meshsync_bytes value,
                                  meshsync_error *error)
 {
     struct msy_view *view = walk->view;
@@ -300,8 +301,8 @@ static meshsync_status walk_load(struct msy_walk *walk, meshsync_bytes key, mesh
                                  : msy_fail(error, status, "a record in the scan is damaged");
 }
 
-/* Changes to another collection, by its number, while scanning conflicts. */
-static meshsync_status walk_enter(struct msy_walk *walk, uint32_t number)
+/* Switches to the collection with this number during a conflict scan. */
+static meshsync_status scan_enter(struct msy_walk *walk, uint32_t number)
 {
     struct msy_view *view = walk->view;
     meshsync_bytes name;
@@ -321,12 +322,12 @@ static meshsync_status walk_enter(struct msy_walk *walk, uint32_t number)
     return MESHSYNC_OK;
 }
 
-static meshsync_status walk_conflict(struct msy_walk *walk, meshsync_bytes key,
+static meshsync_status scan_conflict(struct msy_walk *walk, meshsync_bytes key,
                                      meshsync_entry *entry, meshsync_error *error)
 {
     struct msy_view *view = walk->view;
     uint32_t values = 0;
-    meshsync_status status = walk_enter(walk, msy_get_be32(key.data + 4));
+    meshsync_status status = scan_enter(walk, msy_get_be32(key.data + 4));
     for (uint32_t i = 0; i < view->leaf.entries_count; i++) {
         values += view->leaf.entries[i].kind == MSY_OP_VALUE ? 1 : 0;
     }
@@ -337,9 +338,9 @@ static meshsync_status walk_conflict(struct msy_walk *walk, meshsync_bytes key,
     return status == MESHSYNC_OK ? msy_view_show(view, entry, error) : status;
 }
 
-/* Shows each next part only once in a shallow scan: the leaf itself, or a marker that there is data
- * below. */
-static meshsync_status walk_shallow(struct msy_walk *walk, meshsync_bytes key,
+/* Produces one entry per child path in a shallow scan: the child's own value, or a marker if only
+ * its descendants have data. */
+static meshsync_status scan_shallow(struct msy_walk *walk, meshsync_bytes key,
                                     meshsync_entry *entry, meshsync_error *error)
 {
     struct msy_view *view = walk->view;
@@ -356,7 +357,7 @@ static meshsync_status walk_shallow(struct msy_walk *walk, meshsync_bytes key,
     meshsync_bytes whole = msy_bytes(bytes, len);
     meshsync_status status = msy_view_value(view, whole, &value);
     if (status == MESHSYNC_OK) {
-        status = walk_load(walk, whole, value, error);
+        status = scan_load(walk, whole, value, error);
     } else if (status == MESHSYNC_E_NOT_FOUND) {
         memcpy(view->key, bytes, len);
         view->key_len = len;
@@ -374,15 +375,15 @@ static meshsync_status walk_shallow(struct msy_walk *walk, meshsync_bytes key,
             status = MESHSYNC_E_NOT_FOUND;
         }
     }
-    meshsync_status passed = walk_pass(walk, whole, false);
+    meshsync_status passed = scan_skip(walk, whole, false);
     if (passed == MESHSYNC_E_END) {
         walk->done = true;
     }
     return status;
 }
 
-/* True if the collection's paths have only one part, so that nothing can be below. */
-static bool walk_is_flat(const struct msy_walk *walk)
+/* Returns true if the collection's paths have a single component and thus no descendants. */
+static bool scan_is_flat(const struct msy_walk *walk)
 {
     return walk->view->schema.type == MESHSYNC_REGISTER ||
            walk->view->schema.type == MESHSYNC_COUNTER;
@@ -402,28 +403,28 @@ meshsync_status msy_walk_next(struct msy_walk *walk, meshsync_entry *entry, mesh
     while (!walk->done && walk->left > 0) {
         meshsync_bytes key;
         meshsync_bytes value;
-        meshsync_status status = walk_candidate(walk, &key, &value);
+        meshsync_status status = scan_candidate(walk, &key, &value);
         if (status == MESHSYNC_E_END) {
             break;
         }
         if (status != MESHSYNC_OK) {
-            return msy_fail(error, status, "the scan cannot go on");
+            return msy_fail(error, status, "the scan cannot continue");
         }
-        if (!walk->conflicts && !walk->deep && !walk_is_flat(walk)) {
-            status = walk_shallow(walk, key, entry, error);
+        if (!walk->conflicts && !walk->deep && !scan_is_flat(walk)) {
+            status = scan_shallow(walk, key, entry, error);
             if (status == MESHSYNC_E_NOT_FOUND && key.len == walk->base_len) {
-                walk->done = walk_pass(walk, key, true) == MESHSYNC_E_END;
+                walk->done = scan_skip(walk, key, true) == MESHSYNC_E_END;
             }
         } else {
-            status = walk_load(walk, key, value, error);
+            status = scan_load(walk, key, value, error);
             const meshsync_bytes kept = msy_bytes(walk->view->key, walk->view->key_len);
             if (status == MESHSYNC_OK) {
-                status = walk->conflicts ? walk_conflict(walk, kept, entry, error)
+                status = walk->conflicts ? scan_conflict(walk, kept, entry, error)
                                          : msy_view_show(walk->view, entry, error);
             }
             walk->stepped = walk->over_iter == NULL;
             if (!walk->stepped) {
-                walk->done = walk_pass(walk, kept, true) == MESHSYNC_E_END;
+                walk->done = scan_skip(walk, kept, true) == MESHSYNC_E_END;
             }
         }
         if (status != MESHSYNC_E_NOT_FOUND) {

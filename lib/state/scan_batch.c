@@ -1,28 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Many entries of a scan at once. What the store does not lend for long enough is copied into
- * rooms, which never move and are freed before the next batch. */
+/* Returns the entries of a scan in batches. Keys, and values that would not stay valid long enough,
+ * are copied into chunks that never move and are released before the next batch. */
 #include <string.h>
 
 #include "base/error.h"
 #include "base/path.h"
 #include "state/view.h"
 
-/* A batch ends early when it has copied this much. */
-enum { TAKE_BYTES_MAX = 1 << 20, TAKE_ROOM_BYTES = 16 << 10 };
+/* A batch ends early once its keys and values reach BATCH_BYTES_MAX. */
+enum { BATCH_BYTES_MAX = 1 << 20, BATCH_CHUNK_BYTES = 16 << 10 };
 
 struct msy_walk_room {
     struct msy_walk_room *next;
-    size_t size; /* Of bytes. */
+    size_t size; /* Capacity of `bytes`. */
     size_t used;
     uint8_t bytes[];
 };
 
-static void batch_free(struct msy_walk *walk, struct msy_walk_room **rooms)
+static void batch_free(struct msy_walk *walk, struct msy_walk_room **chunks)
 {
-    while (*rooms != NULL) {
-        struct msy_walk_room *room = *rooms;
-        *rooms = room->next;
-        msy_free(walk->view->alloc, room, sizeof *room + room->size);
+    while (*chunks != NULL) {
+        struct msy_walk_room *chunk = *chunks;
+        *chunks = chunk->next;
+        msy_free(walk->view->alloc, chunk, sizeof *chunk + chunk->size);
     }
 }
 
@@ -31,7 +31,7 @@ void msy_walk_empty(struct msy_walk *walk)
     batch_free(walk, &walk->rooms);
 }
 
-/* Begins a batch. One room stays, because most batches need one. */
+/* Starts a batch. One chunk is kept for reuse, because most batches need only one. */
 static void batch_begin(struct msy_walk *walk)
 {
     if (walk->rooms != NULL) {
@@ -41,39 +41,41 @@ static void batch_begin(struct msy_walk *walk)
     walk->view->brief = true;
 }
 
-/* Room for bytes that stay where they are. NULL: no memory. */
-static uint8_t *batch_room(struct msy_walk *walk, size_t bytes)
+/* Returns space for `bytes` bytes at a stable address, or NULL if allocation fails. */
+static uint8_t *batch_reserve(struct msy_walk *walk, size_t bytes)
 {
-    struct msy_walk_room *room = walk->rooms;
-    if (room == NULL || room->size - room->used < bytes) {
-        size_t size = bytes < TAKE_ROOM_BYTES ? TAKE_ROOM_BYTES : bytes;
-        room = (struct msy_walk_room *)msy_new(walk->view->alloc, sizeof *room + size);
-        if (room == NULL) {
+    struct msy_walk_room *chunk = walk->rooms;
+    if (chunk == NULL || chunk->size - chunk->used < bytes) {
+        size_t size = bytes < BATCH_CHUNK_BYTES ? BATCH_CHUNK_BYTES : bytes;
+        chunk = (struct msy_walk_room *)msy_new(walk->view->alloc, sizeof *chunk + size);
+        if (chunk == NULL) {
             return NULL;
         }
-        room->size = size;
-        room->next = walk->rooms;
-        walk->rooms = room;
+        chunk->size = size;
+        chunk->next = walk->rooms;
+        walk->rooms = chunk;
     }
-    return room->bytes + room->used;
+    return chunk->bytes + chunk->used;
 }
 
-/* Copies the next part of the path of the walk's entry, decoded. */
-static void batch_key(struct msy_walk *walk, uint8_t *room, meshsync_bytes *key)
+/* Decodes the current entry's path component after the scan's base path, and copies it to the
+ * chunk. */
+static void batch_key(struct msy_walk *walk, uint8_t *chunk, meshsync_bytes *key)
 {
     const struct msy_view *view = walk->view;
     meshsync_bytes path = msy_bytes(view->key + walk->base_len, view->key_len - walk->base_len);
     const uint8_t *end = memchr(path.data, 0, path.len);
-    if (end != NULL && end[1] == 1) { /* The usual case: no byte of the part was escaped. */
-        *key = msy_bytes(room, (size_t)(end - path.data));
-        memcpy(room, path.data, key->len);
+    if (end != NULL && end[1] == 1) { /* The usual case: no byte is escaped. */
+        *key = msy_bytes(chunk, (size_t)(end - path.data));
+        memcpy(chunk, path.data, key->len);
     } else {
-        (void)msy_path_next(&path, room, key); /* The walk has checked the path. */
+        (void)msy_path_next(&path, chunk, key); /* The scan has validated the path. */
     }
     walk->rooms->used += key->len;
 }
 
-/* Copies the bytes of a value that the next entry, or a write of the transaction, would change. */
+/* Copies a value's bytes if reading the next entry, or a write in the transaction, could change
+ * them. */
 static meshsync_status batch_value(struct msy_walk *walk, meshsync_bytes *bytes)
 {
     const struct msy_buf *scratch = &walk->view->scratch;
@@ -81,7 +83,7 @@ static meshsync_status batch_value(struct msy_walk *walk, meshsync_bytes *bytes)
     if (bytes->len == 0 || (walk->view->over == NULL && at >= scratch->cap)) {
         return MESHSYNC_OK;
     }
-    uint8_t *copy = batch_room(walk, bytes->len);
+    uint8_t *copy = batch_reserve(walk, bytes->len);
     if (copy == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -97,18 +99,19 @@ meshsync_status msy_walk_take(struct msy_walk *walk, meshsync_entry *entries, si
     meshsync_status status = MESHSYNC_OK;
     size_t copied = 0;
     if (walk->conflicts || walk->deep) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "entries of deep scans and of conflicts come one by one: their keys have "
-                        "several parts");
+        return msy_fail(
+            error, MESHSYNC_E_INVALID,
+            "deep scans and conflict scans return multi-part keys; read them one by one");
     }
     batch_begin(walk);
-    while (status == MESHSYNC_OK && *count < count_max && copied < TAKE_BYTES_MAX) {
+    while (status == MESHSYNC_OK && *count < count_max && copied < BATCH_BYTES_MAX) {
         meshsync_entry *entry = &entries[*count];
-        uint8_t *room = batch_room(walk, MSY_KEY_BYTES_MAX); /* Before the step, which is final. */
-        status = room == NULL ? msy_fail(error, MESHSYNC_E_NO_MEMORY, "scan: no memory")
-                              : msy_walk_next(walk, entry, error);
+        uint8_t *chunk =
+            batch_reserve(walk, MSY_KEY_BYTES_MAX); /* First: a step cannot be undone. */
+        status = chunk == NULL ? msy_fail(error, MESHSYNC_E_NO_MEMORY, "scan: no memory")
+                               : msy_walk_next(walk, entry, error);
         if (status == MESHSYNC_OK) {
-            batch_key(walk, room, &entry->key);
+            batch_key(walk, chunk, &entry->key);
             status = batch_value(walk, &entry->value.bytes);
         }
         if (status == MESHSYNC_OK) {

@@ -21,7 +21,8 @@ bool msy_schema_field(meshsync_bytes *left, meshsync_bytes *name, meshsync_bytes
     return true;
 }
 
-/* [name, type, name, type, ...]. Columns that this version could not show count as none. */
+/* Parses the columns: [name, type, name, type, ...]. If this release cannot represent one of them,
+ * the schema has no columns. */
 static void schema_fields(struct msy_cursor *cursor, struct msy_schema *schema)
 {
     meshsync_bytes name;
@@ -52,8 +53,8 @@ static void schema_fields(struct msy_cursor *cursor, struct msy_schema *schema)
     }
 }
 
-/* [1, type, view, merge name, merge version, priority, born, views, fields]; the last three may be
- * missing. */
+/* The record is [1, type, view, merge name, merge version, priority, born, views, fields]. The last
+ * three elements are optional. */
 bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema)
 {
     struct msy_cursor cursor;
@@ -84,7 +85,7 @@ bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema)
     bool known = msy_mp_uint(&cursor, &priority) && priority <= MESHSYNC_PRIORITY_BULK;
     schema->priority = known ? (int32_t)priority : MESHSYNC_PRIORITY_NORMAL;
     if (count >= 8 && (!msy_mp_uint(&cursor, &schema->born) || !msy_mp_uint(&cursor, &views))) {
-        schema->born = 0; /* The field comes from a later version. */
+        schema->born = 0; /* The element is from a later release. */
     } else if (count >= 9) {
         schema_fields(&cursor, schema);
     }
@@ -95,7 +96,8 @@ bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema)
     return true;
 }
 
-/* Reads one of a collection's records. E_NOT_FOUND: the entry is not a schema record. */
+/* Reads one of a collection's concurrent schema records. Returns E_NOT_FOUND if the entry is not a
+ * schema record. */
 static meshsync_status schema_record(struct msy_store_txn *txn, const struct msy_leaf *leaf,
                                      uint32_t index, struct msy_schema *schema,
                                      struct msy_sibling_order *order)
@@ -118,9 +120,9 @@ static meshsync_status schema_record(struct msy_store_txn *txn, const struct msy
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Chooses among concurrent records. The type is that of the collection that was created first, so
- * that its data stays readable whatever comes later. All other properties come from the last record
- * with this type. */
+/* Chooses among concurrent records. The collection that was created first determines the type, so
+ * later records cannot make its data unreadable. All other properties come from the last record
+ * with that type. */
 static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy_leaf *leaf,
                                      struct msy_schema *schema)
 {
@@ -156,9 +158,9 @@ static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy
     return found ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }
 
-/* without: NULL, or leaves out some changes. */
+/* If `rewind` is not NULL, the leaf is rewound first. */
 static meshsync_status schema_from_leaf(struct msy_store_txn *txn, meshsync_bytes key,
-                                        meshsync_bytes value, struct msy_without *without,
+                                        meshsync_bytes value, struct msy_without *rewind,
                                         struct msy_schema *schema)
 {
     struct msy_leaf leaf;
@@ -166,8 +168,8 @@ static meshsync_status schema_from_leaf(struct msy_store_txn *txn, meshsync_byte
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_leaf_init(&leaf, &alloc);
     meshsync_status status = msy_leaf_read(&leaf, key, value);
-    if (status == MESHSYNC_OK && without != NULL) {
-        status = msy_without(without, key, &leaf);
+    if (status == MESHSYNC_OK && rewind != NULL) {
+        status = msy_without(rewind, key, &leaf);
     }
     if (status == MESHSYNC_OK) {
         status = schema_choose(txn, &leaf, schema);
@@ -214,7 +216,7 @@ meshsync_status msy_schema_find(struct msy_store_txn *txn, uint32_t space, meshs
 }
 
 meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
-                                     struct msy_without *without, struct msy_schema *schema)
+                                     struct msy_without *rewind, struct msy_schema *schema)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     uint8_t key[MSY_KEY_BYTES_MAX];
@@ -231,10 +233,10 @@ meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, 
         msy_key_state(key, space, control, msy_bytes(path, schema_path(path, name)));
     status = msy_store_get(txn, MSY_TABLE_STATE, state, &value);
     if (status == MESHSYNC_OK) {
-        status = schema_from_leaf(txn, state, value, without, schema);
+        status = schema_from_leaf(txn, state, value, rewind, schema);
     }
-    if (status == MESHSYNC_E_NOT_FOUND && without != NULL) {
-        return msy_schema_find_past(txn, space, name, NULL, schema); /* It came later. */
+    if (status == MESHSYNC_E_NOT_FOUND && rewind != NULL) {
+        return msy_schema_find_past(txn, space, name, NULL, schema); /* Created later. */
     }
     return status == MESHSYNC_OK ? schema_name(txn, space, name, schema) : status;
 }

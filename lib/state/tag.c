@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads tag records, follows aliases, and resolves a tag to a cut of this node's log. */
 #include "state/tag.h"
 
 #include "base/error.h"
@@ -19,7 +20,7 @@ size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name)
     return len;
 }
 
-/* ---- One record ---- */
+/* ---- Parsing records ---- */
 
 static bool tag_take_name(meshsync_bytes text, char name[MESHSYNC_NAME_BYTES_MAX + 1])
 {
@@ -32,7 +33,7 @@ static bool tag_take_name(meshsync_bytes text, char name[MESHSYNC_NAME_BYTES_MAX
     return true;
 }
 
-/* [1, other name], or [1, tips, digest, note]. */
+/* The record is [1, target name] for an alias, or [1, tips, digest, note] for a tag. */
 static bool tag_parse(meshsync_bytes payload, struct msy_tag *tag)
 {
     struct msy_cursor cursor;
@@ -60,7 +61,7 @@ static bool tag_parse(meshsync_bytes payload, struct msy_tag *tag)
     }
     if (tag->note.len > MESHSYNC_TAG_NOTE_BYTES_MAX ||
         (tag->note.len > 0 && memchr(tag->note.data, 0, tag->note.len) != NULL)) {
-        tag->note = msy_bytes(NULL, 0); /* No program of this version wrote it. */
+        tag->note = msy_bytes(NULL, 0); /* This release never writes such a note. */
     }
     return true;
 }
@@ -70,9 +71,9 @@ struct tag_one {
     struct msy_sibling_order order;
 };
 
-/* Does a concurrent record take the place of the one that was chosen so far? Of aliases the last
- * one counts. A tag never changes, so two of different versions are a clash, as is an alias beside
- * a tag. */
+/* Returns true if a concurrent record replaces the best record so far. Between two aliases, the
+ * last writer wins. Tags are immutable, so two tags with different cuts are a clash, as are a tag
+ * and an alias. */
 static bool tag_replaces(const struct tag_one *one, const struct tag_one *best, bool *clash)
 {
     const bool alias = one->tag.of[0] != '\0';
@@ -149,7 +150,7 @@ static meshsync_status tag_read(struct msy_store_txn *txn, meshsync_bytes key, m
     return status;
 }
 
-/* ---- By name ---- */
+/* ---- Lookup by name ---- */
 
 static meshsync_status tag_get(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
                                uint8_t bytes[MSY_KEY_BYTES_MAX], meshsync_bytes *key,
@@ -209,7 +210,7 @@ meshsync_status msy_tag_next(struct msy_store_txn *txn, uint32_t space, meshsync
         status = tag_read(txn, row.key, row.value, tag);
         if (status == MESHSYNC_E_NOT_FOUND ||
             (status == MESHSYNC_OK && !tag_take_name(part, tag->name))) {
-            continue; /* Deleted, or of a later version. */
+            continue; /* Deleted, or written by a later release. */
         }
         found = status == MESHSYNC_OK;
         row.status = found ? MESHSYNC_E_END : status;
@@ -217,7 +218,7 @@ meshsync_status msy_tag_next(struct msy_store_txn *txn, uint32_t space, meshsync
     return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
 }
 
-/* ---- What it stands for ---- */
+/* ---- Resolving to a cut ---- */
 
 meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const char *name,
                                 struct msy_tag *tag, meshsync_error *error)
@@ -228,24 +229,23 @@ meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const
         meshsync_status status = msy_tag_find(txn, space, msy_key_name(next), tag);
         if (status == MESHSYNC_E_NOT_FOUND && i > 0) {
             return msy_fail(error, status,
-                            "\"%s\" is an alias of \"%s\", and there is no such tag here: move the "
-                            "alias, or wait until the tag has arrived",
+                            "\"%s\" is an alias of \"%s\", but this node has no such tag; move the "
+                            "alias, or wait for the tag to arrive",
                             name, next);
         }
         if (status == MESHSYNC_E_NOT_FOUND) {
-            return msy_fail(
-                error, status,
-                "there is no tag \"%.64s\" here, and it is no time or version token: if "
-                "another node made the tag, wait until it has arrived",
-                name);
+            return msy_fail(error, status,
+                            "there is no tag \"%.64s\" here, and it is not a time or version "
+                            "token; if another node created the tag, wait for it to arrive",
+                            name);
         }
         if (status != MESHSYNC_OK) {
             return msy_fail(error, status, "the tag \"%s\" cannot be read", next);
         }
         if (tag->clash) {
             return msy_fail(error, MESHSYNC_E_CONFLICT,
-                            "two nodes made the tag \"%s\" at the same time, of different data: "
-                            "delete it, and give each version a name of its own",
+                            "two nodes concurrently created the tag \"%s\" for different data; "
+                            "delete it and give each version its own name",
                             next);
         }
         if (tag->of[0] == '\0') {
@@ -253,13 +253,14 @@ meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const
         }
         memcpy(at, tag->of, sizeof at);
     }
-    return msy_fail(error, MESHSYNC_E_STATE,
-                    "the alias \"%s\" leads to over %d others, or in a circle: move it to a tag",
-                    name, MSY_TAG_ALIASES_MAX);
+    return msy_fail(
+        error, MESHSYNC_E_STATE,
+        "the alias \"%s\" forms a cycle or a chain of over %d aliases; point it at a tag", name,
+        MSY_TAG_ALIASES_MAX);
 }
 
-/* A node that joined others which had forgotten changes does not know all that these did. It mostly
- * has all that a tag shows; then the digest is that of the tag. */
+/* A node that received stubs does not know what the compacted changes did, but it usually still has
+ * all the data of a tag. Confirms this by comparing the digest of the cut with the tag's digest. */
 static meshsync_status tag_prove(struct msy_store_txn *txn, uint32_t space,
                                  const struct msy_tag *tag, struct msy_cut *cut)
 {
@@ -288,19 +289,18 @@ meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const str
     }
     if (status == MESHSYNC_E_FORGOTTEN) {
         return msy_fail(error, status,
-                        "this node does not have all that the tag \"%s\" stands for, because "
-                        "changes were forgotten before it came: read it at a node that keeps more",
+                        "the tag \"%s\" needs changes that were compacted before it reached this "
+                        "node; read it on a node with longer retention",
                         tag->name);
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the changes of the tag \"%s\" cannot be read", tag->name);
     }
-    return missing == 0
-               ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_NOT_FOUND,
-                          "the tag \"%s\" has changes of %llu devices that this node does not have "
-                          "yet: wait for the sync, or read it at another node",
-                          tag->name, (unsigned long long)missing);
+    return missing == 0 ? MESHSYNC_OK
+                        : msy_fail(error, MESHSYNC_E_NOT_FOUND,
+                                   "the tag \"%s\" needs changes from %llu devices that have not "
+                                   "arrived yet; wait for them, or read it on another node",
+                                   tag->name, (unsigned long long)missing);
 }
 
 meshsync_status msy_tag_find_cut(struct msy_store_txn *txn, uint32_t space, const char *name,
@@ -311,7 +311,8 @@ meshsync_status msy_tag_find_cut(struct msy_store_txn *txn, uint32_t space, cons
     return status == MESHSYNC_OK ? msy_tag_cut(txn, space, &tag, cut, error) : status;
 }
 
-/* u8 1, the first bytes of the store's id, then varints LSN and index for each record. */
+/* Writes a context: u8 1, the first bytes of the store id, then a varint LSN and a varint index for
+ * each record. */
 static meshsync_status tag_put_context(struct msy_store_txn *txn, const struct msy_leaf *leaf,
                                        struct msy_buf *out)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tags: named versions of a space, and aliases of them, as control records
- * (docs/internals/format.md, section 7). Pure functions of a store transaction. */
+/* Tags, which are named data versions of a space, and their aliases. Both are stored as control
+ * records (docs/internals/format.md, section 7). These functions only read a store transaction. */
 #ifndef MSY_STATE_TAG_H
 #define MSY_STATE_TAG_H
 
@@ -9,35 +9,39 @@
 
 struct msy_tag {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
-    char of[MESHSYNC_NAME_BYTES_MAX + 1]; /* What an alias stands for; "": this is a tag. */
-    struct msy_decision_list tips;        /* Of its cut; lent by the transaction, as the note. */
+    char of[MESHSYNC_NAME_BYTES_MAX + 1]; /* Target of an alias; "" for a tag. */
+    struct msy_decision_list tips;        /* Tips of the cut. tips and note are borrowed from the
+                                             transaction. */
     meshsync_bytes note;
-    uint8_t digest[MESHSYNC_DIGEST_BYTES]; /* Of all collections in the cut, says the maker. */
-    uint64_t lsn;                          /* Of its record. */
-    bool clash; /* Another one of this name was made at the same time, and means something else. */
+    uint8_t digest[MESHSYNC_DIGEST_BYTES]; /* Digest of the cut, as stated by the tag's creator. */
+    uint64_t lsn;                          /* LSN of the record. */
+    bool clash; /* A concurrent record gives this name a different meaning. */
 };
 
-/* E_NOT_FOUND. */
+/* Gets a tag or alias by name, without following aliases. Returns E_NOT_FOUND if there is none. */
 meshsync_status msy_tag_find(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
                              struct msy_tag *tag);
-/* Gets the tag or alias after `after`, in order of names; begin with an empty one. E_END. */
+/* Gets the first tag or alias whose name sorts after `after`. Start with an empty name. Returns
+ * E_END after the last. */
 meshsync_status msy_tag_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
                              struct msy_tag *tag);
-/* Finds a tag by its name, or by that of an alias. Failures have words: E_NOT_FOUND, E_CONFLICT,
- * E_STATE (aliases that lead in a circle). */
+/* Finds a tag by name, following aliases. Returns E_NOT_FOUND, E_CONFLICT for a name clash, or
+ * E_STATE if the aliases form a cycle or too long a chain. Every failure sets an error message. */
 meshsync_status msy_tag_resolve(struct msy_store_txn *txn, uint32_t space, const char *name,
                                 struct msy_tag *tag, meshsync_error *error);
-/* What a tag shows at this node. Failures have words: E_NOT_FOUND (some of its changes are not here
- * yet), E_FORGOTTEN. */
+/* Finds a tag's cut in this node's log. Returns E_NOT_FOUND if some of its changes have not
+ * arrived, or E_FORGOTTEN if they were compacted. Every failure sets an error message. */
 meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const struct msy_tag *tag,
                             struct msy_cut *cut, meshsync_error *error);
-/* The same by the name of a tag or an alias. */
+/* Combines msy_tag_resolve() and msy_tag_cut(). */
 meshsync_status msy_tag_find_cut(struct msy_store_txn *txn, uint32_t space, const char *name,
                                  struct msy_cut *cut, meshsync_error *error);
-/* The context of all records at a name, for conditions of a write. E_NOT_FOUND: there are none. */
+/* Appends the context of all records with this name, for use in a conditional write. Returns
+ * E_NOT_FOUND if there are none. */
 meshsync_status msy_tag_context(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
                                 struct msy_buf *out);
-/* Encodes the path of a name; returns its length. An empty name: that of all tags. */
+/* Encodes the control path of a tag and returns its length. An empty name gives the prefix of all
+ * tag paths. */
 size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name);
 
 #endif

@@ -1,21 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Filters expired values out of leaves when they are read. */
 #include "state/ttl.h"
 
 #include "leaf/control.h"
 #include "state/state.h"
 #include "wire/timed.h"
 
-static meshsync_status ended_entry(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
-                                   uint64_t now_ms, bool *ended)
+static meshsync_status ttl_entry_expired(struct msy_store_txn *txn,
+                                         const struct msy_leaf_entry *entry, uint64_t now_ms,
+                                         bool *expired)
 {
     meshsync_bytes payload;
-    *ended = false;
+    *expired = false;
     if (entry->kind != MSY_OP_VALUE) {
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_control_payload(txn, entry, &payload);
     const uint64_t due_ms = status == MESHSYNC_OK ? msy_timed_open(&payload) : 0;
-    *ended = due_ms != 0 && due_ms <= now_ms;
+    *expired = due_ms != 0 && due_ms <= now_ms;
     return status;
 }
 
@@ -24,9 +26,9 @@ meshsync_status msy_leaf_drop_ended(struct msy_store_txn *txn, struct msy_leaf *
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = leaf->entries_count; i > 0 && status == MESHSYNC_OK; i--) {
-        bool ended = false;
-        status = ended_entry(txn, &leaf->entries[i - 1], now_ms, &ended);
-        if (ended) {
+        bool expired = false;
+        status = ttl_entry_expired(txn, &leaf->entries[i - 1], now_ms, &expired);
+        if (expired) {
             msy_leaf_remove(leaf, i - 1);
         }
     }
@@ -64,7 +66,7 @@ meshsync_status msy_ended_count(const struct msy_view *view, meshsync_bytes coll
     uint32_t number = 0;
     meshsync_status status = msy_control_number(view->txn, view->space, collection, &number);
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* It has no data yet. */
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* No data yet. */
     }
     row.prefix = msy_key_state(prefix, view->space, number, msy_bytes(NULL, 0));
     msy_leaf_init(&leaf, view->alloc);

@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Values whose time to live is over. They stay in the state until a change removes them
- * (replica/ttl.h), so that no clock decides a digest. Until then readers and conditions pass
- * over them.
- */
+/* Hides values whose time to live (TTL) has expired. They stay in the state until a change deletes
+ * them (replica/ttl.h), so digests never depend on a clock. Until then, reads and write conditions
+ * ignore them. */
 #ifndef MSY_STATE_TTL_H
 #define MSY_STATE_TTL_H
 
 #include "leaf/leaf.h"
 #include "store/store.h"
 
-/* Takes the values that are due at or before a Unix time out of a leaf in memory. */
+/* Removes the values that expire at or before now_ms (Unix time) from a leaf in memory. */
 meshsync_status msy_leaf_drop_ended(struct msy_store_txn *txn, struct msy_leaf *leaf,
                                     uint64_t now_ms);
-/* Makes *leaf one without these values: in a store that has timed values, a copy in scratch. */
+/* Makes *leaf point to a leaf without expired values, leaving the original unchanged. If the store
+ * has values with a TTL, the result is a filtered copy in scratch. */
 meshsync_status msy_leaf_lasting(struct msy_store_txn *txn, const struct msy_leaf **leaf,
                                  uint64_t now_ms, struct msy_leaf *scratch);
 
 struct msy_view;
-/* Adds to *count how many values of a collection a view of now passes over. */
+/* Adds to *count the number of values in a collection that have expired by view->now_ms but are
+ * still stored. */
 meshsync_status msy_ended_count(const struct msy_view *view, meshsync_bytes collection,
                                 uint64_t *count);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the lineage note that identifies a change as an undo. */
 #include "state/undo_note.h"
 
 #include "leaf/control.h"

@@ -6,12 +6,14 @@
 #include "log/log.h"
 #include "wire/change.h"
 
-/* The note in the lineage of an undo's changes, which says what they undid. */
+/* Key of the lineage note that every change of an undo carries. The note describes what was
+ * undone. */
 #define MSY_UNDO_NOTE "undo"
 
-/* Finds the note MSY_UNDO_NOTE in the lineage of a change. */
+/* Finds the MSY_UNDO_NOTE note in a change's lineage. Returns false if there is none. */
 bool msy_undo_note(meshsync_bytes meta, meshsync_bytes *text);
-/* The same for the change at an LSN. note->data NULL: it is no undo in this space. */
+/* Like msy_undo_note(), for the change at an LSN. note->data is NULL unless the change is an undo
+ * in this space. */
 meshsync_status msy_undo_note_at(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                  struct msy_change_header *scratch, meshsync_bytes *note);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads one path: what lives there, and the context that a later write can name. */
+/* Point reads: returns the value at one path, and the context with which a later write can
+ * supersede it. Declared in state/state.h and state/view.h. */
 #include "state/view.h"
 
 #include "base/error.h"
@@ -11,7 +12,7 @@
 #include "state/rewind.h"
 #include "wire/value.h"
 
-#define VIEW_OWN_NUMBER_FIRST UINT32_C(0x80000000)
+#define VIEW_PROVISIONAL_FIRST UINT32_C(0x80000000)
 
 enum { VIEW_SCRATCH_BYTES_MAX = 64u << 20, CONTEXT_BYTES_MAX = 1u << 20 };
 
@@ -56,9 +57,9 @@ static bool view_begins_with(meshsync_bytes key, meshsync_bytes start)
     return key.data != NULL && key.len >= start.len && memcmp(key.data, start.data, start.len) == 0;
 }
 
-/* Called when key was not found: checks whether the entry is there under a damaged key. Such an
- * entry would be next to the place of key, because keys are in order, and its checksum would be
- * wrong, because it covers the key. */
+/* Called when key was not found, to check whether the row exists under a damaged key. Such a row
+ * would be adjacent to key's position, because rows stay in order. Its checksum would be wrong,
+ * because the checksum covers the key. */
 static meshsync_status view_absent(struct msy_view *view, meshsync_bytes key,
                                    const struct msy_store_beside *beside)
 {
@@ -103,9 +104,10 @@ meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, m
     return msy_without(view->without, key, leaf);
 }
 
-/* A collection gets its number with its first data. For own writes before that, this assigns a
- * provisional number that the store never uses, so that two new collections do not share paths. */
-static meshsync_status view_own_number(struct msy_view *view, meshsync_bytes name)
+/* A collection is assigned its number when its first data is committed. For uncommitted writes
+ * before that, this assigns a provisional number that the store never uses, so that two new
+ * collections do not share paths. */
+static meshsync_status view_provisional_number(struct msy_view *view, meshsync_bytes name)
 {
     uint8_t key[5 + MESHSYNC_NAME_BYTES_MAX];
     uint8_t number_key[9];
@@ -113,7 +115,7 @@ static meshsync_status view_own_number(struct msy_view *view, meshsync_bytes nam
     struct msy_store_iter *iter = NULL;
     meshsync_bytes last;
     meshsync_bytes last_name;
-    uint32_t number = VIEW_OWN_NUMBER_FIRST;
+    uint32_t number = VIEW_PROVISIONAL_FIRST;
     meshsync_status status =
         msy_control_number(view->over, view->space, name, &view->schema.collection);
     if (status != MESHSYNC_E_NOT_FOUND) {
@@ -152,15 +154,15 @@ meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection
     }
     view->schema_known = false;
     if (view->cut != NULL) {
-        view->without->from = view->cut->from; /* It was that of the last path. */
+        view->without->from = view->cut->from; /* Undo msy_cut_enter() for the last path. */
     }
     meshsync_status status = msy_schema_find_past(view->txn, view->space, collection,
                                                   view->then ? view->without : NULL, &view->schema);
     if (status == MESHSYNC_OK && view->over != NULL && view->schema.collection == 0) {
-        status = view_own_number(view, collection);
+        status = view_provisional_number(view, collection);
     }
     if (status == MESHSYNC_OK) {
-        /* Others may keep a longer history than this one. */
+        /* Retention differs between collections, so check this collection's history. */
         status = view->cut != NULL && view->schema.collection != 0
                      ? msy_since_check_cut(view->txn, view->space, view->schema.collection,
                                            view->cut, error)
@@ -190,7 +192,7 @@ static meshsync_status view_context(struct msy_view *view)
     at += 8;
     for (uint32_t i = 0; i < view->leaf.entries_count; i++) {
         const struct msy_leaf_entry *entry = &view->leaf.entries[i];
-        if (entry->lsn != UINT64_MAX) { /* An own write has no dot yet. */
+        if (entry->lsn != UINT64_MAX) { /* An uncommitted write has no dot yet. */
             at += msy_put_varint(at, entry->lsn);
             at += msy_put_varint(at, entry->index);
         }
@@ -303,7 +305,7 @@ meshsync_status msy_view_get(struct msy_view *view, meshsync_bytes collection, m
         }
         status = status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
     }
-    return status == MESHSYNC_E_NOT_FOUND ? msy_fail(error, status, "nothing lives at the path")
+    return status == MESHSYNC_E_NOT_FOUND ? msy_fail(error, status, "no value at this path")
                                           : status;
 }
 
