@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the causal graph of a suffix of the log and answers happened-before queries on it. */
 #include "undo/causality.h"
 
 #include "base/array.h"
 #include "leaf/control.h"
 
-enum { SEEN_NONE = -1 };
+enum { CAUSALITY_NONE = -1 };
 
 void msy_seen_fini(struct msy_seen *seen)
 {
@@ -23,20 +24,21 @@ void msy_seen_fini(struct msy_seen *seen)
     seen->tails = NULL;
 }
 
-struct seen_read {
+struct causality_read {
     struct msy_seen *seen;
     struct msy_store_txn *txn;
     uint32_t space;
     struct msy_change_header *header; /* Owned: too large for a stack frame. */
 };
 
-/* Notes a cause; *number: its number, or SEEN_NONE when it came before all. */
-static meshsync_status seen_cause(const struct seen_read *at, const struct msy_tip *cause,
-                                  int64_t *number)
+/* Records a causal dependency and sets *number to its number, or to CAUSALITY_NONE if it precedes
+ * `from`. */
+static meshsync_status causality_add_dependency(const struct causality_read *at,
+                                                const struct msy_tip *cause, int64_t *number)
 {
     struct msy_seen *seen = at->seen;
     uint64_t lsn = 0;
-    *number = SEEN_NONE;
+    *number = CAUSALITY_NONE;
     meshsync_status status =
         msy_history_find(at->txn, at->space, &cause->actor, cause->seq, cause->hash, &lsn);
     if (status != MESHSYNC_OK || lsn < seen->from) {
@@ -52,10 +54,11 @@ static meshsync_status seen_cause(const struct seen_read *at, const struct msy_t
     return MESHSYNC_OK;
 }
 
-/* A change goes on with the line of the one before it, unless another one did so already. */
-static meshsync_status seen_place(struct msy_seen *seen, uint32_t number, int64_t before)
+/* Assigns a change to a line. It extends its predecessor's line unless another change already
+ * has. */
+static meshsync_status causality_assign_line(struct msy_seen *seen, uint32_t number, int64_t before)
 {
-    if (before != SEEN_NONE && seen->tails[seen->line[before]] == (uint32_t)before) {
+    if (before != CAUSALITY_NONE && seen->tails[seen->line[before]] == (uint32_t)before) {
         seen->line[number] = seen->line[before];
         seen->tails[seen->line[before]] = number;
         return MESHSYNC_OK;
@@ -70,15 +73,16 @@ static meshsync_status seen_place(struct msy_seen *seen, uint32_t number, int64_
     return MESHSYNC_OK;
 }
 
-static meshsync_status seen_change(const struct seen_read *at, uint32_t number)
+static meshsync_status causality_change(const struct causality_read *at, uint32_t number)
 {
     const struct msy_change_header *header = at->header;
     struct msy_record record;
-    int64_t before = SEEN_NONE;
-    int64_t ignored = SEEN_NONE;
+    int64_t before = CAUSALITY_NONE;
+    int64_t ignored = CAUSALITY_NONE;
     meshsync_status status = msy_history_record_raw(at->txn, at->seen->from + number, &record);
     if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && record.space != at->space)) {
-        return seen_place(at->seen, number, SEEN_NONE); /* Of a space that nobody asks about. */
+        return causality_assign_line(at->seen, number,
+                                     CAUSALITY_NONE); /* Another space; never queried. */
     }
     if (status == MESHSYNC_OK) {
         status = msy_store_suspect(at->txn, at->seen->from + number,
@@ -87,20 +91,20 @@ static meshsync_status seen_change(const struct seen_read *at, uint32_t number)
     if (status == MESHSYNC_OK && header->seq > 1) {
         struct msy_tip prev = {.actor = header->actor, .seq = header->seq - 1};
         memcpy(prev.hash, header->prev, sizeof prev.hash);
-        status = seen_cause(at, &prev, &before);
+        status = causality_add_dependency(at, &prev, &before);
     } else if (status == MESHSYNC_OK && header->has_predecessor) {
-        status = seen_cause(at, &header->predecessor, &before);
+        status = causality_add_dependency(at, &header->predecessor, &before);
     }
     for (uint32_t i = 0; i < header->heads_count && status == MESHSYNC_OK; i++) {
-        status = seen_cause(at, &header->heads[i], &ignored);
+        status = causality_add_dependency(at, &header->heads[i], &ignored);
     }
-    return status == MESHSYNC_OK ? seen_place(at->seen, number, before) : status;
+    return status == MESHSYNC_OK ? causality_assign_line(at->seen, number, before) : status;
 }
 
 meshsync_status msy_seen_init(struct msy_seen *seen, struct msy_alloc *alloc,
                               struct msy_store_txn *txn, uint32_t space, uint64_t from)
 {
-    struct seen_read at = {.seen = seen, .txn = txn, .space = space};
+    struct causality_read at = {.seen = seen, .txn = txn, .space = space};
     uint64_t last = 0;
     memset(seen, 0, sizeof *seen);
     seen->alloc = alloc;
@@ -120,15 +124,16 @@ meshsync_status msy_seen_init(struct msy_seen *seen, struct msy_alloc *alloc,
                                                                             : MESHSYNC_E_NO_MEMORY;
     for (uint32_t i = 0; i < seen->count && status == MESHSYNC_OK; i++) {
         seen->first[i] = seen->causes_count;
-        status = seen_change(&at, i);
+        status = causality_change(&at, i);
         seen->first[i + 1] = seen->causes_count;
     }
     msy_free(alloc, at.header, sizeof *at.header);
     return status;
 }
 
-/* Causes come first in the log, so that one pass is enough. */
-static void seen_pass(const struct msy_seen *seen, uint32_t line, uint32_t *numbers)
+/* Computes the progress array of one line. Dependencies precede their dependents in the log, so one
+ * pass is enough. */
+static void causality_pass(const struct msy_seen *seen, uint32_t line, uint32_t *numbers)
 {
     for (uint32_t i = 0; i < seen->count; i++) {
         uint32_t most = 0;
@@ -140,7 +145,7 @@ static void seen_pass(const struct msy_seen *seen, uint32_t line, uint32_t *numb
     }
 }
 
-static const uint32_t *seen_line(struct msy_seen *seen, uint32_t line)
+static const uint32_t *causality_line(struct msy_seen *seen, uint32_t line)
 {
     for (uint32_t i = 0; i < MSY_SEEN_LINES; i++) {
         if (seen->lines[i].seen != NULL && seen->lines[i].line == line) {
@@ -156,7 +161,7 @@ static const uint32_t *seen_line(struct msy_seen *seen, uint32_t line)
     }
     seen->next += 1;
     place->line = line;
-    seen_pass(seen, line, place->seen);
+    causality_pass(seen, line, place->seen);
     return place->seen;
 }
 
@@ -171,7 +176,7 @@ meshsync_status msy_seen_follows(struct msy_seen *seen, uint64_t later, uint64_t
         return MESHSYNC_E_INTERNAL;
     }
     const uint32_t number = (uint32_t)(earlier - seen->from);
-    const uint32_t *line = seen_line(seen, seen->line[number]);
+    const uint32_t *line = causality_line(seen, seen->line[number]);
     if (line == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }

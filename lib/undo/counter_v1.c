@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The counter at one path in a space of version 1. What a reset says of an actor is a sum, and of
- * two only the greater one counts. So the numbers of the chosen changes are taken off as a reset of
- * just these: two undos at once say the same, and take them off once. The op names the first and
- * the last of each run of numbers, and the resets that it goes on from, so that a later undo knows
- * what is off.
+ * Undoes changes to a counter in a version 1 space.
  *
- * Its seq is that of the reset before, or the smallest. So a reset that this node has not seen
- * wins, and nothing comes back that it took off.
+ * A reset states a sum for each actor, and only the greatest reset of an actor takes effect. The
+ * undone increments are therefore cancelled by a reset that adds just these increments to the
+ * previous reset. Two concurrent undos write the same reset, so the increments are cancelled only
+ * once. The reset references the resets that it extends and the first and last increment of each
+ * cancelled run, so a later undo can tell which increments are already cancelled.
  *
- * What a chosen reset took off comes back as a number that is added, since no reset can say less
- * than one before. Two undos at once add it twice; the next one sees that by the names, and takes
- * it off again.
+ * The new reset keeps the seq of the previous reset, or uses 1 if there is none. A reset that this
+ * node has not seen therefore wins, and the increments that it cancelled never reappear.
+ *
+ * A reset cannot state less than an earlier one, so undoing a reset adds a compensating increment
+ * instead. Two concurrent undos add it twice. The next undo detects this from the references and
+ * cancels the duplicate.
  */
 #include "undo/path.h"
 
@@ -20,8 +22,8 @@
 #include "base/array.h"
 #include "wire/msgpack_check.h"
 
-/* The last number of an actor that a reset had seen. In the change of the reset itself these are
- * the ops before it. */
+/* The last op of an actor that a reset covers. Within the reset's own change, it covers the ops
+ * that precede it. */
 struct counter_end {
     uint64_t seq;
     uint32_t index;
@@ -29,33 +31,39 @@ struct counter_end {
 
 struct counter_actor {
     struct msy_actor actor;
-    struct msy_leaf_reset now, then; /* Resets that count, with and without the chosen changes. */
-    struct counter_end now_end, then_end; /* Up to here all is off. */
-    struct msy_undo_dot now_dot;          /* Of the reset `now`; LSN 0: not met yet. */
-    struct msy_undo_dot said_by;          /* The last reset that spoke of the actor, */
-    bool said_now, said_then;             /* and whether that counts. */
-    bool takes, runs;                     /* Some is to be taken off; a run has begun. */
+    struct msy_leaf_reset now, then; /* The effective reset with (now) and without (then) the undone
+                                        changes. */
+    struct counter_end now_end, then_end; /* All increments up to these ops are cancelled. */
+    struct msy_undo_dot now_dot;          /* Dot of the reset `now`; its LSN is 0 until the walk
+                                             finds it. */
+    struct msy_undo_dot said_by;          /* The most recently visited reset that lists this
+                                             actor. */
+    bool said_now, said_then;             /* Whether said_by is in effect with and without the
+                                             undone changes. */
+    bool takes, runs;                     /* takes: there are increments to cancel. runs: a run is
+                                             open. */
     uint64_t plus, minus;
-    struct msy_undo_dot high, low; /* Of the run. */
+    struct msy_undo_dot high, low; /* Last and first op of the open run. */
 };
 
-/* Numbers of one actor that a reset of an undo names, or a reset that it goes on from. */
+/* A range that an undo's reset references: a run of one actor's increments, or a reset that it
+ * extends. */
 struct counter_span {
     struct msy_ref low, high;
     uint32_t low_index, high_index;
-    bool now, then; /* Off with, and without the chosen changes. */
+    bool now, then; /* In effect with (now) and without (then) the undone changes. */
 };
 
-/* A number that an undo added to make up for resets. */
-struct counter_back {
+/* A compensating increment that an earlier undo added for resets. */
+struct counter_compensation {
     struct msy_actor actor;
     struct msy_undo_dot dot;
     int64_t delta;
-    bool chosen; /* The undo at hand makes up for one of them, too. */
+    bool chosen; /* The current undo also reverts one of those resets. */
 };
 
-/* One of these resets. */
-struct counter_name {
+/* A reset that a compensating increment references. */
+struct counter_reset_ref {
     struct msy_ref ref;
     uint32_t index;
     uint32_t back;
@@ -67,17 +75,20 @@ struct counter {
     uint32_t actors_count, actors_cap;
     struct counter_span *spans; /* Owned. */
     uint32_t spans_count, spans_cap;
-    struct counter_back *backs; /* Owned. */
+    struct counter_compensation *backs; /* Owned. */
     uint32_t backs_count, backs_cap;
-    struct counter_name *names; /* Owned. */
+    struct counter_reset_ref *names; /* Owned. */
     uint32_t names_count, names_cap;
-    struct msy_undo_dots resets; /* That were chosen. */
-    struct msy_undo_dots runs;   /* In pairs: first and last. */
-    uint32_t unmet;              /* Actors that take, and whose reset `now` was not met yet. */
-    uint64_t plus, minus;        /* What the chosen resets took off, and should not have. */
-    int64_t back;                /* What came back already. */
+    struct msy_undo_dots resets; /* The resets being undone. */
+    struct msy_undo_dots runs;   /* First and last op of each run to cancel, in pairs. */
+    uint32_t unmet;              /* Actors with increments to cancel whose reset `now` is not found
+                                    yet. */
+    uint64_t plus, minus;        /* Sums that the undone resets cancelled and that must be
+                                    restored. */
+    int64_t back;                /* Amount that earlier undos already restored. */
     bool touched, was_back;
-    bool exists, differs; /* After the undo: reads show the counter; its sum is another. */
+    bool exists, differs; /* After the undo: whether the counter exists, and whether its sum has
+                             changed. */
 };
 
 static void counter_fini(struct counter *counter)
@@ -103,7 +114,7 @@ static void counter_find_reset(const struct msy_leaf *leaf, const struct msy_act
     }
 }
 
-/* NULL: it was not met yet. */
+/* Returns the state for an actor, or NULL if the walk has not met the actor yet. */
 static struct counter_actor *counter_known(const struct counter *counter,
                                            const struct msy_actor *actor)
 {
@@ -115,7 +126,7 @@ static struct counter_actor *counter_known(const struct counter *counter,
     return NULL;
 }
 
-/* NULL: no memory. */
+/* Finds or creates the state for an actor. Returns NULL if allocation fails. */
 static struct counter_actor *counter_actor(struct counter *counter, const struct msy_actor *actor)
 {
     struct msy_undo_path *at = counter->at;
@@ -144,7 +155,8 @@ static bool counter_ref_is(const struct msy_ref *ref, const struct msy_ref *othe
            msy_actor_equal(&ref->actor, &other->actor);
 }
 
-/* Does a reset that counts go on from this one? */
+/* Determines whether an effective reset extends this reset, with (*now) and without (*then) the
+ * undone changes. */
 static void counter_chained(const struct counter *counter, const struct msy_ref *ref,
                             uint32_t index, bool *now, bool *then)
 {
@@ -165,12 +177,13 @@ static bool counter_up_to(const struct counter_end *end, uint64_t seq, uint32_t 
     return seq < end->seq || (seq == end->seq && index <= end->index);
 }
 
-static bool counter_says(const struct msy_leaf_reset *reset, const struct msy_leaf_reset *other)
+static bool counter_reset_equal(const struct msy_leaf_reset *reset,
+                                const struct msy_leaf_reset *other)
 {
     return reset->seq == other->seq && reset->plus == other->plus && reset->minus == other->minus;
 }
 
-/* What an undo's reset names, in pairs. */
+/* Records the ranges that an undo's reset references as pairs of dots. */
 static meshsync_status counter_spans(struct counter *counter, struct msy_undo_op *op, bool now,
                                      bool then)
 {
@@ -194,13 +207,13 @@ static meshsync_status counter_spans(struct counter *counter, struct msy_undo_op
     return MESHSYNC_OK;
 }
 
-/* A chosen reset: was it made up for? */
+/* Records a reset that is being undone, and any earlier compensation for it. */
 static meshsync_status counter_chosen_reset(struct counter *counter, const struct msy_ref *ref,
                                             const struct msy_undo_dot *dot)
 {
     for (uint32_t i = 0; i < counter->names_count; i++) {
-        const struct counter_name *name = &counter->names[i];
-        struct counter_back *back = &counter->backs[name->back];
+        const struct counter_reset_ref *name = &counter->names[i];
+        struct counter_compensation *back = &counter->backs[name->back];
         if (name->index == dot->index && counter_ref_is(&name->ref, ref) && !back->chosen) {
             back->chosen = true;
             counter->back += back->delta;
@@ -235,18 +248,20 @@ static meshsync_status counter_reset(struct counter *counter, struct msy_undo_op
         if (of == NULL) {
             return good ? MESHSYNC_E_NO_MEMORY : MESHSYNC_E_STORE_CORRUPT;
         }
-        const bool is_now = counter_says(&reset, &of->now);
+        const bool is_now = counter_reset_equal(&reset, &of->now);
         if (is_now && of->now_dot.lsn == 0) {
             of->now_dot = self;
             counter->unmet -= of->takes ? 1 : 0;
         }
         of->said_by = self;
-        /* That of an undo only counts while no greater one does without it. */
+        /* An undo's reset is in effect only if it is the greatest, or an effective reset extends
+         * it. */
         of->said_now = now || is_now || op->said.kills_count == 0;
-        of->said_then = !op->chosen && (then || of->said_now || counter_says(&reset, &of->then));
+        of->said_then =
+            !op->chosen && (then || of->said_now || counter_reset_equal(&reset, &of->then));
         now_any = now_any || of->said_now;
         then_any = then_any || of->said_then;
-        if (op->said.kills_count == 0) { /* Everything that its author had seen. */
+        if (op->said.kills_count == 0) { /* An ordinary reset covers all its author saw. */
             const bool own = reset.seq == ref.seq && msy_actor_equal(&reset.actor, &ref.actor);
             const struct counter_end end = {reset.seq, own ? self.index : UINT32_MAX};
             of->now_end = of->said_now && !counter_up_to(&of->now_end, end.seq, end.index)
@@ -266,10 +281,10 @@ static meshsync_status counter_reset(struct counter *counter, struct msy_undo_op
     return counter_spans(counter, op, now_any, then_any);
 }
 
-/* ---- Numbers ---- */
+/* ---- Increments ---- */
 
-static void counter_is_off(const struct counter *counter, const struct counter_actor *of,
-                           const struct msy_undo_op *op, bool *now, bool *then)
+static void counter_is_cancelled(const struct counter *counter, const struct counter_actor *of,
+                                 const struct msy_undo_op *op, bool *now, bool *then)
 {
     const uint64_t seq = op->change->seq;
     const uint32_t index = op->op->index;
@@ -308,8 +323,9 @@ static void counter_sum(int64_t delta, uint64_t *plus, uint64_t *minus)
     }
 }
 
-/* Notes which resets a number makes up for. */
-static meshsync_status counter_names(struct counter *counter, struct msy_undo_op *op, int64_t delta)
+/* Records the resets that an increment compensates for, if any. */
+static meshsync_status counter_add_compensation(struct counter *counter, struct msy_undo_op *op,
+                                                int64_t delta)
 {
     struct msy_alloc *alloc = counter->at->alloc;
     const uint32_t kills = op->said.kills_count;
@@ -322,10 +338,10 @@ static meshsync_status counter_names(struct counter *counter, struct msy_undo_op
                         sizeof *counter->names)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    counter->backs[counter->backs_count] = (struct counter_back){
+    counter->backs[counter->backs_count] = (struct counter_compensation){
         .actor = op->change->actor, .dot = {op->change->lsn, op->op->index}, .delta = delta};
     for (uint32_t i = 0; i < kills; i++) {
-        struct counter_name *name = &counter->names[counter->names_count];
+        struct counter_reset_ref *name = &counter->names[counter->names_count];
         msy_back_kill(op->change, &op->said, &name->ref, &name->index);
         name->back = counter->backs_count;
         counter->names_count += 1;
@@ -334,7 +350,7 @@ static meshsync_status counter_names(struct counter *counter, struct msy_undo_op
     return MESHSYNC_OK;
 }
 
-static meshsync_status counter_number(struct counter *counter, struct msy_undo_op *op)
+static meshsync_status counter_increment(struct counter *counter, struct msy_undo_op *op)
 {
     struct counter_actor *of = counter_known(counter, &op->change->actor);
     struct msy_cursor cursor;
@@ -343,7 +359,7 @@ static meshsync_status counter_number(struct counter *counter, struct msy_undo_o
     bool now = false;
     bool then = false;
     if (of == NULL && !op->chosen && op->said.kills_count == 0) {
-        return MESHSYNC_OK; /* No reset speaks of it: it counts, and goes on to. */
+        return MESHSYNC_OK; /* No reset covers the increment, and it stays in effect. */
     }
     of = of != NULL ? of : counter_actor(counter, &op->change->actor);
     if (of == NULL) {
@@ -354,13 +370,14 @@ static meshsync_status counter_number(struct counter *counter, struct msy_undo_o
         return MESHSYNC_E_STORE_CORRUPT;
     }
     memcpy(&delta, &head.number, sizeof delta);
-    counter_is_off(counter, of, op, &now, &then);
+    counter_is_cancelled(counter, of, op, &now, &then);
     if (!op->chosen) {
         meshsync_status status = counter_end_run(counter, of);
         if (now && !then) {
             counter_sum(delta, &counter->plus, &counter->minus);
         }
-        return status == MESHSYNC_OK && !now ? counter_names(counter, op, delta) : status;
+        return status == MESHSYNC_OK && !now ? counter_add_compensation(counter, op, delta)
+                                             : status;
     }
     counter->touched = true;
     if (now) {
@@ -384,7 +401,7 @@ static meshsync_status counter_visit(void *user, struct msy_undo_op *op, bool *s
         return MESHSYNC_OK;
     }
     switch (op->said.kind) {
-    case MSY_OP_ADD: return counter_number(counter, op);
+    case MSY_OP_ADD: return counter_increment(counter, op);
     case MSY_OP_RESET: return counter_reset(counter, op);
     default: return MESHSYNC_OK;
     }
@@ -412,7 +429,7 @@ static meshsync_status counter_put_actor(struct msy_buf *out, const struct count
     return status;
 }
 
-static meshsync_status counter_take_off(struct counter *counter, uint32_t takes)
+static meshsync_status counter_cancel(struct counter *counter, uint32_t takes)
 {
     struct msy_undo_path *at = counter->at;
     msy_buf_reset(&at->payload);
@@ -436,7 +453,7 @@ static meshsync_status counter_take_off(struct counter *counter, uint32_t takes)
                                  : status;
 }
 
-/* Adds a number that makes up for the chosen resets. */
+/* Writes an increment that compensates for the undone resets. */
 static meshsync_status counter_add(struct counter *counter, int64_t delta)
 {
     struct msy_undo_path *at = counter->at;
@@ -452,12 +469,13 @@ static meshsync_status counter_add(struct counter *counter, int64_t delta)
                                  : status;
 }
 
-/* Nothing is to come back, and something did: it is taken off like a number of a chosen change. */
-static meshsync_status counter_drop_backs(struct counter *counter)
+/* Cancels earlier compensating increments like undone increments. Called when nothing should be
+ * restored. */
+static meshsync_status counter_cancel_compensations(struct counter *counter)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < counter->backs_count && status == MESHSYNC_OK; i++) {
-        const struct counter_back *back = &counter->backs[i];
+        const struct counter_compensation *back = &counter->backs[i];
         struct counter_actor *of = counter_known(counter, &back->actor);
         if (!back->chosen || of == NULL) {
             continue;
@@ -476,7 +494,7 @@ static meshsync_status counter_write(struct counter *counter)
 {
     const struct msy_leaf *now = &counter->at->now;
     uint64_t off = 0;
-    uint64_t plus = now->plus; /* What will be left of all numbers. */
+    uint64_t plus = now->plus; /* Sums that will remain after all resets. */
     uint64_t minus = now->minus;
     uint32_t takes = 0;
     for (uint32_t i = 0; i < now->resets_count; i++) {
@@ -495,11 +513,11 @@ static meshsync_status counter_write(struct counter *counter)
     const bool shows_zero = !remains && missing == 0 && counter->plus != 0 && !counter->was_back;
     const bool exists = remains || missing != 0 || shows_zero;
     if (missing == off && (msy_leaf_sum(now) != 0 || exists == counter->exists)) {
-        return MESHSYNC_OK; /* It shows already what it should. */
+        return MESHSYNC_OK; /* The counter already has the target value. */
     }
     counter->exists = exists;
     counter->differs = missing != off;
-    meshsync_status status = takes > 0 ? counter_take_off(counter, takes) : MESHSYNC_OK;
+    meshsync_status status = takes > 0 ? counter_cancel(counter, takes) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && missing != 0) {
         int64_t delta = 0;
         memcpy(&delta, &missing, sizeof delta);
@@ -522,7 +540,7 @@ static meshsync_status counter_run(struct counter *counter)
         status = counter_end_run(counter, &counter->actors[i]);
     }
     if (status == MESHSYNC_OK && counter->plus == 0 && counter->minus == 0 && counter->was_back) {
-        status = counter_drop_backs(counter);
+        status = counter_cancel_compensations(counter);
     }
     return status == MESHSYNC_OK && counter->touched ? counter_write(counter) : status;
 }
@@ -539,7 +557,7 @@ meshsync_status msy_undo_counter(struct msy_undo_path *at)
     meshsync_status status = at->without.by_name
                                  ? msy_undo_names(at, counter.differs || counter.exists != existed)
                                  : counter_run(&counter);
-    /* Some ops only keep the books: the report counts what reads show. */
+    /* Some ops are only bookkeeping. The report counts only changes that reads can observe. */
     at->effect.changed =
         changed || (at->effect.changed && (counter.differs || counter.exists != existed));
     at->effect.exists = at->effect.exists || counter.exists;

@@ -1,92 +1,95 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The counter at one path in a space of version 2. The undo names the chosen increments and resets,
- * which have no effect then (state/rewind_counter.h). So two undos at once take nothing off twice,
- * and none goes on from what a removed device may have said. Undos can be named as well: then what
- * they named has its effect again.
+ * Undoes changes to a counter in a version 2 space.
+ *
+ * The undo references the increments and resets that it reverts, which disables them
+ * (state/rewind_counter.h). Two concurrent undos therefore never subtract an increment twice, and
+ * no undo builds on sums that a revoked device may have stated. An undo can itself be reverted,
+ * which re-enables the ops that it references.
  */
 #include "base/array.h"
 #include "state/rewind_counter.h"
 #include "undo/path.h"
 
-/* Ops of one actor that follow each other at the path, and are all chosen. */
-struct names_run {
+/* A run of one actor's consecutive ops at the path, all of which are being undone. */
+struct refs_run {
     struct msy_actor actor;
     struct msy_undo_dot low, high;
 };
 
-/* Ops that an undo took back before the space was upgraded, in the way of undo/counter_v1.c: a
- * reset names runs of increments, and an increment names resets. */
-struct names_done {
-    uint32_t kind; /* Of these ops. */
+/* Ops that were undone before the space was upgraded, by the method of undo/counter_v1.c. There, a
+ * reset references runs of increments, and a compensating increment references resets. */
+struct refs_v1_undone {
+    uint32_t kind; /* Op kind of the undone ops. */
     struct msy_ref low, high;
     uint32_t low_index, high_index;
 };
 
-struct names {
+struct refs {
     struct msy_undo_path *at;
-    struct names_run *runs; /* Owned: those that go on, one for each actor. */
+    struct refs_run *runs; /* Owned. The open runs, at most one per actor. */
     uint32_t runs_count, runs_cap;
-    struct names_done *done; /* Owned. */
+    struct refs_v1_undone *done; /* Owned. */
     uint32_t done_count, done_cap;
-    /* Else the chosen undos took back just the other chosen ops, as in a second run. */
+    /* An op must be written. False if the earlier undos that the replay omits already revert
+     * exactly the right ops, as when an undo is repeated. */
     bool needed;
-    bool switches; /* This undo switches one of the ops on or off. */
-    bool restores; /* A reset is among the chosen. */
+    bool switches; /* This undo enables or disables one of the ops. */
+    bool restores; /* The undo reverts a reset or re-enables an increment. */
 };
 
-static struct names_run *names_find(struct names *names, const struct msy_actor *actor)
+static struct refs_run *refs_find(struct refs *refs, const struct msy_actor *actor)
 {
-    for (uint32_t i = 0; i < names->runs_count; i++) {
-        if (msy_actor_equal(&names->runs[i].actor, actor)) {
-            return &names->runs[i];
+    for (uint32_t i = 0; i < refs->runs_count; i++) {
+        if (msy_actor_equal(&refs->runs[i].actor, actor)) {
+            return &refs->runs[i];
         }
     }
     return NULL;
 }
 
-static meshsync_status names_end(struct names *names, struct names_run *run)
+static meshsync_status refs_end(struct refs *refs, struct refs_run *run)
 {
-    struct msy_undo_path *at = names->at;
+    struct msy_undo_path *at = refs->at;
     meshsync_status status = msy_undo_dot_add(at, &at->dots, run->low.lsn, run->low.index);
     if (status == MESHSYNC_OK) {
         status = msy_undo_dot_add(at, &at->dots, run->high.lsn, run->high.index);
     }
-    names->runs_count -= 1;
-    *run = names->runs[names->runs_count];
+    refs->runs_count -= 1;
+    *run = refs->runs[refs->runs_count];
     return status;
 }
 
-/* The way leads back, so that an op is the first of its run so far. */
-static meshsync_status names_put(struct names *names, const struct msy_back_change *change,
-                                 uint32_t index)
+/* Adds an op to its actor's run. The walk goes backwards, so the op becomes the run's first. */
+static meshsync_status refs_put(struct refs *refs, const struct msy_back_change *change,
+                                uint32_t index)
 {
     const struct msy_undo_dot dot = {change->lsn, index};
-    struct names_run *run = names_find(names, &change->actor);
+    struct refs_run *run = refs_find(refs, &change->actor);
     if (run == NULL) {
-        if (!msy_array_grow(names->at->alloc, &names->runs, &names->runs_cap, names->runs_count + 1,
-                            sizeof *names->runs)) {
+        if (!msy_array_grow(refs->at->alloc, &refs->runs, &refs->runs_cap, refs->runs_count + 1,
+                            sizeof *refs->runs)) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        run = &names->runs[names->runs_count];
-        *run = (struct names_run){.actor = change->actor, .high = dot};
-        names->runs_count += 1;
+        run = &refs->runs[refs->runs_count];
+        *run = (struct refs_run){.actor = change->actor, .high = dot};
+        refs->runs_count += 1;
     }
     run->low = dot;
-    /* Where actors forked a number does not say whose it is: each is named alone. */
-    return msy_store_forked(names->at->txn) ? names_end(names, run) : MESHSYNC_OK;
+    /* After a fork a seq is ambiguous, so each op is referenced individually. */
+    return msy_store_forked(refs->at->txn) ? refs_end(refs, run) : MESHSYNC_OK;
 }
 
-static meshsync_status names_note_done(struct names *names, const struct msy_back_change *change,
-                                       struct msy_back_said *said)
+static meshsync_status refs_add_v1_undone(struct refs *refs, const struct msy_back_change *change,
+                                          struct msy_back_said *said)
 {
     const bool pairs = said->kind == MSY_OP_RESET;
     for (uint32_t i = pairs ? 1 : 0; i < said->kills_count; i += pairs ? 2 : 1) {
-        if (!msy_array_grow(names->at->alloc, &names->done, &names->done_cap, names->done_count + 1,
-                            sizeof *names->done)) {
+        if (!msy_array_grow(refs->at->alloc, &refs->done, &refs->done_cap, refs->done_count + 1,
+                            sizeof *refs->done)) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        struct names_done *done = &names->done[names->done_count++];
+        struct refs_v1_undone *done = &refs->done[refs->done_count++];
         done->kind = pairs ? MSY_OP_ADD : MSY_OP_RESET;
         msy_back_kill(change, said, &done->low, &done->low_index);
         done->high = done->low;
@@ -98,11 +101,11 @@ static meshsync_status names_note_done(struct names *names, const struct msy_bac
     return MESHSYNC_OK;
 }
 
-static bool names_is_done(const struct names *names, const struct msy_back_change *change,
-                          uint32_t index, uint32_t kind)
+static bool refs_is_v1_undone(const struct refs *refs, const struct msy_back_change *change,
+                              uint32_t index, uint32_t kind)
 {
-    for (uint32_t i = 0; i < names->done_count; i++) {
-        const struct names_done *done = &names->done[i];
+    for (uint32_t i = 0; i < refs->done_count; i++) {
+        const struct refs_v1_undone *done = &refs->done[i];
         const uint64_t seq = change->seq;
         if (done->kind == kind && msy_actor_equal(&done->low.actor, &change->actor) &&
             (seq > done->low.seq || (seq == done->low.seq && index >= done->low_index)) &&
@@ -113,10 +116,10 @@ static bool names_is_done(const struct names *names, const struct msy_back_chang
     return false;
 }
 
-static meshsync_status names_op(struct names *names, const struct msy_back_change *change,
-                                const struct msy_back_op *op)
+static meshsync_status refs_op(struct refs *refs, const struct msy_back_change *change,
+                               const struct msy_back_op *op)
 {
-    struct msy_undo_path *at = names->at;
+    struct msy_undo_path *at = refs->at;
     struct msy_back_said said;
     bool named = false;
     bool freed = false;
@@ -124,38 +127,38 @@ static meshsync_status names_op(struct names *names, const struct msy_back_chang
     if (said.kind != MSY_OP_ADD && said.kind != MSY_OP_RESET) {
         return MESHSYNC_OK;
     }
-    names->switches = names->switches || msy_undo_switches(at->undo, change->lsn);
-    /* An undo that stays may have named it already. */
+    refs->switches = refs->switches || msy_undo_switches(at->undo, change->lsn);
+    /* An undo that stays in effect may already revert this op. */
     meshsync_status status = msy_without_named(&at->without, change, op->index, &named);
     if (status == MESHSYNC_OK) {
         status = msy_without_freed(&at->without, change, op->index, &freed);
     }
-    const bool stands = status == MESHSYNC_OK && !named && change->counts;
+    const bool in_effect = status == MESHSYNC_OK && !named && change->counts;
     const bool undoes = msy_without_is_undo(said.kind, said.kills_count, said.payload);
     if (!msy_undo_has(at->undo, change->lsn) ||
-        names_is_done(names, change, op->index, said.kind)) {
-        struct names_run *run = names_find(names, &change->actor);
-        names->needed = names->needed || freed;
-        names->restores = names->restores || (freed && said.kind == MSY_OP_ADD);
-        if (stands && !undoes) {
-            status = names_note_done(names, change, &said);
+        refs_is_v1_undone(refs, change, op->index, said.kind)) {
+        struct refs_run *run = refs_find(refs, &change->actor);
+        refs->needed = refs->needed || freed;
+        refs->restores = refs->restores || (freed && said.kind == MSY_OP_ADD);
+        if (in_effect && !undoes) {
+            status = refs_add_v1_undone(refs, change, &said);
         }
-        return status == MESHSYNC_OK && run != NULL ? names_end(names, run) : status;
+        return status == MESHSYNC_OK && run != NULL ? refs_end(refs, run) : status;
     }
-    if (!stands) {
+    if (!in_effect) {
         return status;
     }
-    names->needed = names->needed || (!freed && !undoes);
-    names->restores = names->restores || (said.kind == MSY_OP_RESET && !undoes && !freed);
-    return names_put(names, change, op->index);
+    refs->needed = refs->needed || (!freed && !undoes);
+    refs->restores = refs->restores || (said.kind == MSY_OP_RESET && !undoes && !freed);
+    return refs_put(refs, change, op->index);
 }
 
-/* Did a chosen undo take back something from before the first chosen change? */
-static meshsync_status names_look_before(struct names *names)
+/* Sets names->needed if an undo that is being reverted references an op before undo->from. */
+static meshsync_status refs_check_older(struct refs *refs)
 {
-    const struct msy_undo_path *at = names->at;
+    const struct msy_undo_path *at = refs->at;
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < at->without.runs_count && !names->needed; i++) {
+    for (uint32_t i = 0; i < at->without.runs_count && !refs->needed; i++) {
         const struct msy_without_run *run = &at->without.runs[i];
         uint8_t prefix[8];
         uint64_t lsn = 0;
@@ -163,15 +166,15 @@ static meshsync_status names_look_before(struct names *names)
             msy_put_be64(prefix, run->low.hash_prefix);
             status = msy_history_find(at->txn, at->without.back.space, &run->low.actor,
                                       run->low.seq, prefix, &lsn);
-            names->needed = status != MESHSYNC_OK || lsn < at->undo->from;
+            refs->needed = status != MESHSYNC_OK || lsn < at->undo->from;
         }
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-static meshsync_status names_find_all(struct names *names)
+static meshsync_status refs_find_all(struct refs *refs)
 {
-    struct msy_undo_path *at = names->at;
+    struct msy_undo_path *at = refs->at;
     uint64_t lsn = at->now.last_lsn;
     meshsync_status status = MESHSYNC_OK;
     while (lsn >= at->undo->from && lsn != 0 && status == MESHSYNC_OK) {
@@ -185,30 +188,30 @@ static meshsync_status names_find_all(struct names *names)
         }
         for (uint32_t i = count; i > 0 && status == MESHSYNC_OK; i--) {
             lsn = ops[i - 1].before > lsn ? ops[i - 1].before : lsn;
-            status = names_op(names, found, &ops[i - 1]);
+            status = refs_op(refs, found, &ops[i - 1]);
         }
     }
-    while (names->runs_count > 0 && status == MESHSYNC_OK) {
-        status = names_end(names, names->runs);
+    while (refs->runs_count > 0 && status == MESHSYNC_OK) {
+        status = refs_end(refs, refs->runs);
     }
     return status;
 }
 
 meshsync_status msy_undo_names(struct msy_undo_path *at, bool differs)
 {
-    static const uint8_t nothing = 0x90; /* An empty array: it states no sums. */
-    struct names names = {.at = at};
+    static const uint8_t nothing = 0x90; /* An empty array: the reset states no sums. */
+    struct refs refs = {.at = at};
     at->dots.count = 0;
-    meshsync_status status = names_find_all(&names);
+    meshsync_status status = refs_find_all(&refs);
     if (status == MESHSYNC_OK) {
-        status = names_look_before(&names);
+        status = refs_check_older(&refs);
     }
-    at->dots.count = names.needed && (names.switches || differs) ? at->dots.count : 0;
+    at->dots.count = refs.needed && (refs.switches || differs) ? at->dots.count : 0;
     if (status == MESHSYNC_OK && at->dots.count > 0) {
-        at->effect.restored = at->effect.restored || names.restores;
+        at->effect.restored = at->effect.restored || refs.restores;
         status = msy_undo_write(at, MSY_OP_RESET, msy_bytes(&nothing, 1));
     }
-    msy_free(at->alloc, names.done, names.done_cap * sizeof *names.done);
-    msy_free(at->alloc, names.runs, names.runs_cap * sizeof *names.runs);
+    msy_free(at->alloc, refs.done, refs.done_cap * sizeof *refs.done);
+    msy_free(at->alloc, refs.runs, refs.runs_cap * sizeof *refs.runs);
     return status;
 }

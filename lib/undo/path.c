@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Helpers shared by the undo code: per-change flags, writing ops within the limits of a change, and
+ * walking the history of a path. */
 #include "undo/path.h"
 
 #include "base/array.h"
 #include "base/path.h"
 #include "leaf/control.h"
 
-/* Bytes of a change for each other change, and for each dot, that it names. */
-enum { UNDO_REF_BYTES = 40, UNDO_NAME_BYTES = 10, UNDO_ROOM_BYTES = 1 << 20 };
-/* A record that names nothing. */
+/* Estimated bytes that a change needs for each change and for each dot that it references. */
+enum { UNDO_REF_BYTES = 40, UNDO_DOT_BYTES = 10, UNDO_SLACK_BYTES = 1 << 20 };
+/* Maximum size of an undo record without targets. */
 enum { UNDO_RECORD_BYTES = MESHSYNC_PATH_BYTES_MAX + 32 };
 
 uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn)
@@ -69,8 +71,8 @@ bool msy_undo_counts(const struct msy_leaf *leaf)
     return !msy_leaf_empty(&counter);
 }
 
-/* Counts the changes that are named, some of them twice. */
-static void undo_note_ref(struct msy_undo_path *at, uint64_t lsn)
+/* Counts a reference to a change. The count of distinct changes may be an overestimate. */
+static void undo_count_ref(struct msy_undo_path *at, uint64_t lsn)
 {
     uint64_t *slot = &at->refs[lsn % MSY_UNDO_REF_SLOTS];
     at->refs_count += *slot == lsn ? 0 : 1;
@@ -81,9 +83,9 @@ static void undo_note_ref(struct msy_undo_path *at, uint64_t lsn)
 static bool undo_fits(const struct msy_undo_path *at)
 {
     const size_t bytes = at->request->bytes.len + (size_t)at->refs_count * UNDO_REF_BYTES +
-                         (size_t)at->names_count * UNDO_NAME_BYTES;
+                         (size_t)at->names_count * UNDO_DOT_BYTES;
     const uint32_t ops = at->request->intents_count;
-    /* Data ops leave room for the step's record. */
+    /* Data ops must leave space for the step's undo record. */
     const bool spare =
         at->schema.name[0] == '\0' ||
         (ops < MESHSYNC_TXN_OPS_MAX && at->collections_count < MSY_CHANGE_COLLECTIONS_MAX &&
@@ -91,7 +93,7 @@ static bool undo_fits(const struct msy_undo_path *at)
     return spare && at->refs_count <= MSY_CHANGE_REFS_MAX &&
            at->names_count <= MSY_CHANGE_KILLS_MAX &&
            (ops <= at->undo->ops_max || at->request_begun == 0) &&
-           bytes <= MESHSYNC_TXN_BYTES_MAX + UNDO_ROOM_BYTES / 2;
+           bytes <= MESHSYNC_TXN_BYTES_MAX + UNDO_SLACK_BYTES / 2;
 }
 
 meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync_bytes payload)
@@ -106,12 +108,12 @@ meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync
     msy_buf_reset(context);
     const size_t start = msy_buf_begin(context);
     (void)msy_buf_append_varint(context, kind);
-    /* Concurrent records do not conflict. */
+    /* Concurrent undo records do not conflict, so the record has no precondition. */
     (void)msy_buf_append_varint(context, intent.collection.len > 0 ? at->looked_lsn : INT64_MAX);
     for (uint32_t i = 0; i < at->dots.count; i++) {
         (void)msy_buf_append_varint(context, at->dots.items[i].lsn);
         (void)msy_buf_append_varint(context, at->dots.items[i].index);
-        undo_note_ref(at, at->dots.items[i].lsn);
+        undo_count_ref(at, at->dots.items[i].lsn);
     }
     at->dots.count = 0;
     meshsync_status status = msy_buf_end(context, start);
@@ -185,7 +187,7 @@ meshsync_status msy_undo_ops(struct msy_undo_path *at, meshsync_bytes path, uint
                 .change = found, .op = &ops[i - 1], .chosen = msy_undo_has(at->undo, lsn)};
             msy_back_read(found, op.op, &op.said);
             before = op.op->before > before ? op.op->before : before;
-            /* What does not count anyway says nothing. */
+            /* Skip excluded changes. */
             status = found->counts ? visit(user, &op, &stop) : MESHSYNC_OK;
         }
         lsn = before;

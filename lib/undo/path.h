@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the files of an undo share: one step in one transaction, and the path at hand. */
+/* State and helpers that are internal to lib/undo. struct msy_undo_path holds the state of one
+ * step, which runs in one transaction, and of the path being processed. */
 #ifndef MSY_UNDO_PATH_H
 #define MSY_UNDO_PATH_H
 
@@ -10,12 +11,12 @@
 
 enum { MSY_UNDO_REF_SLOTS = 4096 };
 
-/* What happened at the path at hand. */
+/* The effect of the undo on the current path. */
 struct msy_undo_effect {
     bool changed, restored, lost, added;
-    bool superseded;      /* A newer write kept a value from coming back. */
-    bool existed, exists; /* The path has data before the undo, and after it. */
-    bool scalar;          /* A value came back. */
+    bool superseded;      /* A newer write prevented a value from being restored. */
+    bool existed, exists; /* Whether the path has data before and after the undo. */
+    bool scalar;          /* A scalar value was restored. */
 };
 
 struct msy_undo_path {
@@ -23,63 +24,67 @@ struct msy_undo_path {
     struct msy_alloc *alloc;
     struct msy_store_txn *txn;
     struct msy_request *request;
-    uint64_t looked_lsn; /* The last of the log. */
+    uint64_t looked_lsn; /* Last LSN of the log when the step began. */
     struct msy_without without;
-    struct msy_seen seen; /* Made when it is needed first. */
+    struct msy_seen seen; /* Built on first use. */
     bool has_seen;
-    uint32_t collection;       /* Number of the collection at hand, */
-    struct msy_schema schema;  /* and its schema. */
-    meshsync_bytes key, path;  /* State key, and the path in it. */
-    struct msy_leaf now, then; /* As it is, and without the chosen changes. */
+    uint32_t collection;       /* Number of the current collection. */
+    struct msy_schema schema;  /* Schema of the current collection. */
+    meshsync_bytes key, path;  /* The state key, and the path within it. */
+    struct msy_leaf now, then; /* The current leaf, and the leaf without the undone changes. */
     struct msy_undo_effect effect;
-    uint32_t request_begun;              /* Intents of the paths before. */
-    uint8_t full_key[MSY_KEY_BYTES_MAX]; /* Where the request was full; 0 bytes: it was not. */
+    uint32_t request_begun;              /* Number of intents written for earlier paths. */
+    uint8_t full_key[MSY_KEY_BYTES_MAX]; /* Key at which the request became full, if full_len >
+                                            0. */
     size_t full_len;
-    uint8_t scalar[MSY_KEY_BYTES_MAX]; /* The last state key where a value came back. */
+    uint8_t scalar[MSY_KEY_BYTES_MAX]; /* Last state key at which a scalar was restored. */
     size_t scalar_len;
 
-    struct msy_undo_dots dots;    /* For the op at hand. */
-    struct msy_undo_dots killers; /* Scratch of undo_values.c: changes, index unused. */
+    struct msy_undo_dots dots;    /* Dots that the next op will reference. */
+    struct msy_undo_dots killers; /* Scratch list of changes; index is unused. */
     struct msy_undo_dots later;
     struct msy_buf context, payload;
-    uint64_t refs[MSY_UNDO_REF_SLOTS]; /* LSNs that the request names, at most as many as count. */
+    uint64_t refs[MSY_UNDO_REF_SLOTS]; /* Hash table of the LSNs that the request references. */
     uint32_t refs_count, names_count;
-    uint32_t collections_count, collection_written; /* Those of the request, and its last. */
-    struct msy_change_header *header;               /* Owned: too large for a stack frame. */
-    uint64_t header_lsn;                            /* Of the change in header; 0: none. */
-    uint64_t header_hash;                           /* The first bytes of its hash. */
+    uint32_t collections_count, collection_written; /* Number of collections in the request, and the
+                                                       last one written. */
+    struct msy_change_header *header;               /* Owned; too large for a stack frame. */
+    uint64_t header_lsn;                            /* LSN of the change in `header`, or 0. */
+    uint64_t header_hash;                           /* First bytes of that change's hash. */
 };
 
-/* The flags of the change at an LSN. */
+/* Returns the flags (enum msy_undo_flag) of the change at an LSN. */
 uint8_t msy_undo_flags(const struct msy_undo *undo, uint64_t lsn);
-/* Adds flags to a change, and moves `from` back to it. */
+/* Sets flags on a change, and lowers undo->from to its LSN if necessary. */
 meshsync_status msy_undo_mark(struct msy_undo *undo, uint64_t lsn, uint8_t flags);
-/* Does the replay of the path at hand leave out the change at an LSN? */
+/* Returns true if the replay of the current path omits the change at an LSN. */
 bool msy_undo_has(const struct msy_undo *undo, uint64_t lsn);
-/* Does this undo switch the write at an LSN on or off? */
+/* Returns true if this undo enables or disables the write at an LSN. */
 bool msy_undo_switches(const struct msy_undo *undo, uint64_t lsn);
 meshsync_status msy_undo_dots_add(struct msy_alloc *alloc, struct msy_undo_dots *dots, uint64_t lsn,
                                   uint32_t index);
 
-/* Reads the undos from `from` on, and moves `from` back to the oldest of their targets
- * (undo_record.c). */
-meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_back *back, uint64_t floor);
-/* Sets the OFF flags for the path at hand. */
+/* Loads the earlier undos from undo->from on, and lowers undo->from to their oldest target
+ * (record.c). */
+meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_back *back, uint64_t watermark);
+/* Computes the MSY_UNDO_OFF and MSY_UNDO_WAS_OFF flags for the current path. */
 void msy_undo_resolve(struct msy_undo_path *at);
-/* Prepends this undo's record. complete: it is the last step. E_LIMIT. */
+/* Prepends this undo's record to the request. If complete is set, this is the last step and the
+ * record lists the targets. Returns E_LIMIT if it does not fit. */
 meshsync_status msy_undo_write_record(struct msy_undo_path *at, bool complete);
 
 meshsync_status msy_undo_dot_add(struct msy_undo_path *at, struct msy_undo_dots *dots, uint64_t lsn,
                                  uint32_t index);
-/* Appends one op at the path, which names at->dots and empties them. E_LIMIT: the request is
- * full. */
+/* Appends an op at the current path that references at->dots, then empties at->dots. Returns
+ * E_LIMIT if the request is full. */
 meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync_bytes payload);
 /* Reads the header of a change into at->header. */
 meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn);
-/* Had the author of one change seen another? Both are not older than the first chosen one. */
+/* Sets *follows if the change at `earlier` happened before the change at `later`. Neither LSN may
+ * precede undo->from. */
 meshsync_status msy_undo_follows(struct msy_undo_path *at, uint64_t later, uint64_t earlier,
                                  bool *follows);
-/* Was the change at an LSN written by an undo? */
+/* Sets *wrote if an undo wrote the change at an LSN. */
 meshsync_status msy_undo_wrote(struct msy_undo_path *at, uint64_t lsn, bool *wrote);
 
 /* An op in the history of a path. */
@@ -87,26 +92,29 @@ struct msy_undo_op {
     const struct msy_back_change *change;
     const struct msy_back_op *op;
     struct msy_back_said said;
-    bool chosen; /* The replay leaves it out. */
+    bool chosen; /* The replay omits this op. */
 };
-/* *stop ends the walk. Must not read other changes by way of at->without.back. */
+/* Visitor for the ops of a path. Setting *stop ends the walk. A visitor must not load other changes
+ * through the cache of the rewind. */
 typedef meshsync_status (*msy_undo_visit)(void *user, struct msy_undo_op *op, bool *stop);
-/* Visits the ops of a path, newest first, from one LSN of its history back to another. */
+/* Visits the ops of a path, newest first, from lsn back to down_to. Excluded changes are
+ * skipped. */
 meshsync_status msy_undo_ops(struct msy_undo_path *at, meshsync_bytes path, uint64_t lsn,
                              uint64_t down_to, msy_undo_visit visit, void *user);
-/* The same for the path of a state key, down to `from`. */
+/* Visits the ops at a state key, newest first, back to undo->from. */
 meshsync_status msy_undo_ops_at(struct msy_undo_path *at, meshsync_bytes key, msy_undo_visit visit,
                                 void *user);
-/* The same for each path above the one at hand. */
+/* Calls msy_undo_ops_at() for each ancestor of the current path. */
 meshsync_status msy_undo_ops_above(struct msy_undo_path *at, msy_undo_visit visit, void *user);
 
-/* Values, elements and marks (undo_values.c). */
+/* Writes the ops that undo values, set elements and markers at the current path (values.c). */
 meshsync_status msy_undo_values(struct msy_undo_path *at);
-/* Does a leaf have a counter that reads show? */
+/* Returns true if the leaf has a counter that is visible to reads. */
 bool msy_undo_counts(const struct msy_leaf *leaf);
-/* Counters (undo_counter.c). */
+/* Writes the ops that undo the counter at the current path (counter_v1.c). */
 meshsync_status msy_undo_counter(struct msy_undo_path *at);
-/* The same in a space of version 2 (undo_names.c). differs: the replay reads differently. */
+/* The part of msy_undo_counter() for version 2 spaces (counter_v2.c). differs is true if the
+ * replayed counter reads differently from the current one. */
 meshsync_status msy_undo_names(struct msy_undo_path *at, bool differs);
 
 #endif

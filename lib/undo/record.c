@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which changes are in effect. An undo records its targets in a control op without effect
- * (docs/internals/format.md, section 5). A change is off while an undo that is itself in effect
- * targets it.
+ * Reads and writes undo records, and derives from them which changes are in effect. An undo lists
+ * its targets in a control op that does not affect the state (docs/internals/format.md, section 5).
+ * A change is disabled while an undo that is itself in effect targets it.
  *
- * History before `from` is taken as it is. That is exact because `from` moves back until no later
- * undo has an earlier target. An undo whose targets are unknown or compacted counts as an ordinary
- * write.
+ * History before undo->from is not replayed. The result is still exact, because `from` is lowered
+ * until no later undo has an earlier target. An undo whose targets are unknown or compacted is
+ * treated as an ordinary write.
  */
 #include "undo/path.h"
 
@@ -21,10 +21,11 @@ struct record_read {
     struct msy_undo *undo;
     struct msy_back *back;
     struct msy_undo_record record;
-    uint64_t oldest; /* Of its targets. */
+    uint64_t oldest; /* LSN of the oldest target. */
 };
 
-/* E_NOT_FOUND: the change is missing or not older than the undo. */
+/* Adds a target to the record. Returns E_NOT_FOUND if the change is missing or not older than the
+ * undo. */
 static meshsync_status record_target(struct record_read *at, const struct msy_actor *actor,
                                      uint64_t seq, const uint8_t *hash)
 {
@@ -34,7 +35,7 @@ static meshsync_status record_target(struct record_read *at, const struct msy_ac
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* A faulty record may name a run many times. */
+    /* Bound the count, because a faulty record may list a run many times. */
     if (lsn >= at->record.lsn || at->record.count >= at->record.lsn) {
         return MESHSYNC_E_NOT_FOUND;
     }
@@ -49,7 +50,7 @@ static meshsync_status record_from_op(struct record_read *at, const struct msy_b
     struct msy_back_said said;
     msy_back_read(change, op, &said);
     const meshsync_bytes scope = {said.path.data + word_len, said.path.len - word_len};
-    if (scope.len > 0) { /* Two parts; the prefix is kept without its end mark. */
+    if (scope.len > 0) { /* Collection and key prefix. Lengths exclude the end marks. */
         const size_t len = msy_path_first_bytes(scope);
         at->record.collection_len = (uint16_t)(len - 2);
         at->record.prefix_len = (uint16_t)(scope.len > len ? scope.len - len - 2 : 0);
@@ -70,7 +71,8 @@ static meshsync_status record_from_op(struct record_read *at, const struct msy_b
     return status;
 }
 
-/* Release 0.2 wrote no record, but its note names the target of an undo of whole commits. */
+/* Release 0.2 wrote no undo record. If such an undo reverted whole commits, its lineage note
+ * identifies them. */
 static meshsync_status record_from_note(struct record_read *at, meshsync_bytes note)
 {
     static const char word[] = "commit ";
@@ -94,7 +96,7 @@ static meshsync_status record_from_note(struct record_read *at, meshsync_bytes n
 }
 
 static meshsync_status record_add(struct msy_undo *undo, struct msy_back *back, uint64_t lsn,
-                                  meshsync_bytes note, uint64_t floor)
+                                  meshsync_bytes note, uint64_t watermark)
 {
     const meshsync_bytes word = msy_bytes(MSY_UNDO_NOTE "\0\1", sizeof MSY_UNDO_NOTE + 1);
     struct record_read at = {.undo = undo,
@@ -112,7 +114,7 @@ static meshsync_status record_add(struct msy_undo *undo, struct msy_back *back, 
     }
     msy_back_below(change, msy_key_name(""), word, &ops, &count);
     status = count > 0 ? record_from_op(&at, change, ops, word.len) : record_from_note(&at, note);
-    if (status != MESHSYNC_OK || at.oldest < floor) {
+    if (status != MESHSYNC_OK || at.oldest < watermark) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (!msy_array_grow(undo->alloc, &undo->records, &undo->records_cap, undo->records_count + 1,
@@ -140,7 +142,7 @@ static meshsync_status record_erasures(struct msy_undo *undo, struct msy_store_t
     return status;
 }
 
-meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_back *back, uint64_t floor)
+meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_back *back, uint64_t watermark)
 {
     struct msy_change_header *header =
         (struct msy_change_header *)msy_new(undo->alloc, sizeof *header);
@@ -149,14 +151,14 @@ meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_back *back, uint
         meshsync_bytes note;
         status = msy_undo_note_at(back->txn, undo->space, lsn, header, &note);
         if (status == MESHSYNC_OK && note.data != NULL) {
-            status = record_add(undo, back, lsn, note, floor);
+            status = record_add(undo, back, lsn, note, watermark);
         }
     }
     msy_free(undo->alloc, header, sizeof *header);
     return status == MESHSYNC_OK ? record_erasures(undo, back->txn) : status;
 }
 
-/* ---- At one path ---- */
+/* ---- Per-path evaluation ---- */
 
 static bool record_applies(const struct msy_undo_path *at, const struct msy_undo_record *record)
 {
@@ -194,7 +196,7 @@ void msy_undo_resolve(struct msy_undo_path *at)
         for (uint32_t k = 0; k < record->count; k++) {
             uint8_t *target = &flags[undo->last - undo->targets.items[record->first + k].lsn];
             *target |= on;
-            /* Switching an undo off matters even while another one has the same target. */
+            /* Disabling an undo must be recorded even if another undo has the same target. */
             undo->switches =
                 undo->switches || (on == MSY_UNDO_WAS_OFF && (*target & MSY_UNDO_SELECTED) == 0);
         }
@@ -218,7 +220,7 @@ meshsync_status msy_undo_write_record(struct msy_undo_path *at, bool complete)
     if (status == MESHSYNC_OK) {
         status = msy_undo_write(at, MSY_OP_ERASE, msy_bytes(nil, sizeof nil));
     }
-    /* It goes first, because watchers recognize the end of a commit by its last op. */
+    /* Move the record to the front, because watchers detect the end of a commit by its last op. */
     msy_buf_reset(&at->payload);
     if (status == MESHSYNC_OK) {
         status = msy_buf_append(&at->payload, bytes->data + data_len, bytes->len - data_len);

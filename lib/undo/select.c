@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which changes an undo takes back, and which paths they touched. */
+/* Selects the changes that an undo reverts, and lists the paths that they touched. */
 #include <stdlib.h>
 
 #include "base/array.h"
@@ -10,26 +10,26 @@
 #include "state/compact_horizon.h"
 #include "undo/path.h"
 
-enum { CHOOSE_DEVICES = 256, CHOOSE_HLC_COUNTER_BITS = 16, CHOOSE_LOG_BYTES_MAX = 1 << 30 };
+enum { SELECT_DEVICES = 256, SELECT_HLC_COUNTER_BITS = 16, SELECT_LOG_BYTES_MAX = 1 << 30 };
 
-/* Which device an actor is of. */
-struct choose_device {
+/* Per-actor cache entry: whether the actor belongs to the selected device, and its open run. */
+struct select_device {
     struct msy_actor actor;
     bool known, is;
-    uint32_t run; /* 1 + the place in undo->runs of its last selected change; 0: none. */
-    uint64_t seq; /* Of that change. */
+    uint32_t run; /* 1 + the index in undo->runs of its last selected change, or 0. */
+    uint64_t seq; /* Sequence number of that change. */
 };
 
-struct choose {
+struct selector {
     struct msy_undo *undo;
     struct msy_store_txn *txn;
     const struct msy_undo_choice *choice;
-    struct msy_floor floor;
-    struct msy_change_header *header; /* Owned: too large for a stack frame. */
-    struct choose_device *devices;    /* Owned: CHOOSE_DEVICES of them, by the actor's last byte. */
+    struct msy_floor watermark;
+    struct msy_change_header *header; /* Owned; too large for a stack frame. */
+    struct select_device *devices;    /* Owned. Indexed by the last byte of the actor id. */
     uint8_t prefix[MSY_KEY_BYTES_MAX];
     size_t prefix_len;
-    bool overflows; /* There are too many places to list. */
+    bool overflows; /* There are too many paths to list. */
 };
 
 void msy_undo_init(struct msy_undo *undo, struct msy_alloc *alloc, uint32_t space)
@@ -39,9 +39,9 @@ void msy_undo_init(struct msy_undo *undo, struct msy_alloc *alloc, uint32_t spac
     undo->space = space;
     undo->from = UINT64_MAX;
     undo->ops_max = MESHSYNC_TXN_OPS_MAX;
-    msy_buf_init(&undo->flags, alloc, CHOOSE_LOG_BYTES_MAX);
-    msy_buf_init(&undo->scopes, alloc, CHOOSE_LOG_BYTES_MAX);
-    msy_buf_init(&undo->removals, alloc, CHOOSE_LOG_BYTES_MAX);
+    msy_buf_init(&undo->flags, alloc, SELECT_LOG_BYTES_MAX);
+    msy_buf_init(&undo->scopes, alloc, SELECT_LOG_BYTES_MAX);
+    msy_buf_init(&undo->removals, alloc, SELECT_LOG_BYTES_MAX);
     msy_buf_init(&undo->keys, alloc, (size_t)MSY_UNDO_PATHS_MAX * MSY_KEY_BYTES_MAX);
 }
 
@@ -61,12 +61,12 @@ void msy_undo_fini(struct msy_undo *undo)
 
 /* ---- Changes ---- */
 
-static meshsync_status choose_put(struct msy_undo *undo, uint64_t lsn)
+static meshsync_status select_put(struct msy_undo *undo, uint64_t lsn)
 {
     return msy_undo_mark(undo, lsn, MSY_UNDO_SELECTED | MSY_UNDO_AFFECTED);
 }
 
-static meshsync_status choose_commits(struct choose *at, meshsync_error *error)
+static meshsync_status select_commits(struct selector *at, meshsync_error *error)
 {
     const struct msy_undo_choice *choice = at->choice;
     for (uint32_t i = 0; i < choice->commits_count; i++) {
@@ -74,29 +74,29 @@ static meshsync_status choose_commits(struct choose *at, meshsync_error *error)
         meshsync_status status =
             msy_history_find(at->txn, at->undo->space, &choice->commits[i].actor,
                              choice->commits[i].seq, NULL, &lsn);
-        status = status == MESHSYNC_OK ? choose_put(at->undo, lsn) : status;
+        status = status == MESHSYNC_OK ? select_put(at->undo, lsn) : status;
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_NOT_FOUND
                        ? msy_fail(error, status,
-                                  "this node does not have the commit: it is of another space, or "
-                                  "has not arrived yet; wait for its version first")
+                                  "this node does not have the commit: it belongs to another space "
+                                  "or has not arrived; wait for its version first")
                        : status;
         }
     }
     return MESHSYNC_OK;
 }
 
-static meshsync_status choose_is_of(struct choose *at, bool *is)
+static meshsync_status select_matches_device(struct selector *at, bool *is)
 {
     const struct msy_actor *actor = &at->header->actor;
-    struct choose_device *device = &at->devices[actor->id[sizeof actor->id - 1] % CHOOSE_DEVICES];
+    struct select_device *device = &at->devices[actor->id[sizeof actor->id - 1] % SELECT_DEVICES];
     struct msy_epoch epoch;
     if (!device->known || !msy_actor_equal(&device->actor, actor)) {
         meshsync_status status = msy_history_epoch(at->txn, at->undo->space, actor, &epoch);
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
-        *device = (struct choose_device){
+        *device = (struct select_device){
             .actor = *actor,
             .known = true,
             .is = memcmp(epoch.device, at->choice->device, sizeof epoch.device) == 0};
@@ -105,61 +105,64 @@ static meshsync_status choose_is_of(struct choose *at, bool *is)
     return MESHSYNC_OK;
 }
 
-/* Of which only the name is left. When it was made nobody knows, but whose it is. */
-static meshsync_status choose_name(struct choose *at, uint64_t lsn, const struct msy_record *record)
+/* Considers a stub for selection. Its actor is known, but its timestamp is not. */
+static meshsync_status select_stub(struct selector *at, uint64_t lsn,
+                                   const struct msy_record *record)
 {
     struct msy_tip name;
     bool is = true;
     msy_record_name(record, &name);
     at->header->actor = name.actor;
-    if (lsn >= at->floor.past) {
-        return MESHSYNC_OK; /* Peers had forgotten it, and this node never had it. */
+    if (lsn >= at->watermark.past) {
+        return MESHSYNC_OK; /* A peer compacted the change; this node never had it. */
     }
-    meshsync_status status = at->choice->device != NULL ? choose_is_of(at, &is) : MESHSYNC_OK;
+    meshsync_status status =
+        at->choice->device != NULL ? select_matches_device(at, &is) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && is) {
-        status = choose_put(at->undo, lsn);
+        status = select_put(at->undo, lsn);
     }
     return status;
 }
 
-/* Chooses the change at an LSN or not. E_END: none before it can be meant. */
-static meshsync_status choose_change(struct choose *at, uint64_t lsn)
+/* Selects the change at an LSN if it matches. Returns E_END if no earlier change can match. */
+static meshsync_status select_change(struct selector *at, uint64_t lsn)
 {
     const struct msy_undo_choice *choice = at->choice;
     struct msy_record record;
     bool is = true;
     meshsync_status status = msy_history_record_raw(at->txn, lsn, &record);
-    if (status != MESHSYNC_OK) { /* Of a space that was erased. */
+    if (status != MESHSYNC_OK) { /* The record's space was dropped. */
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    if (lsn < at->floor.past && at->floor.hlc >> CHOOSE_HLC_COUNTER_BITS < choice->since_ms) {
+    if (lsn < at->watermark.past &&
+        at->watermark.hlc >> SELECT_HLC_COUNTER_BITS < choice->since_ms) {
         return MESHSYNC_E_END;
     }
     if (record.space != at->undo->space) {
         return MESHSYNC_OK;
     }
     if (msy_record_forgotten(&record)) {
-        return choose_name(at, lsn, &record);
+        return select_stub(at, lsn, &record);
     }
     status = msy_store_suspect(at->txn, lsn, msy_control_header(&record, at->header));
     if (status != MESHSYNC_OK) {
         return status;
     }
-    const uint64_t ms = at->header->hlc >> CHOOSE_HLC_COUNTER_BITS;
+    const uint64_t ms = at->header->hlc >> SELECT_HLC_COUNTER_BITS;
     if (ms < choice->since_ms) {
-        /* What this node wrote says that all before it was here at its time. */
+        /* All changes before a local change had arrived by its timestamp, so none can match. */
         return (record.flags & MSY_RECORD_LOCAL) != 0 ? MESHSYNC_E_END : MESHSYNC_OK;
     }
     if (choice->device != NULL) {
-        status = choose_is_of(at, &is);
+        status = select_matches_device(at, &is);
     }
     if (status == MESHSYNC_OK && is && ms < choice->until_ms) {
-        status = choose_put(at->undo, lsn);
+        status = select_put(at->undo, lsn);
     }
     return status;
 }
 
-static meshsync_status choose_changes(struct choose *at, meshsync_error *error)
+static meshsync_status select_changes(struct selector *at, meshsync_error *error)
 {
     meshsync_status status = msy_history_last_lsn(at->txn, &at->undo->last);
     uint64_t last = at->undo->last;
@@ -167,21 +170,21 @@ static meshsync_status choose_changes(struct choose *at, meshsync_error *error)
         return status;
     }
     if (at->choice->commits != NULL) {
-        return choose_commits(at, error);
+        return select_commits(at, error);
     }
     const struct msy_cut *cut = at->choice->cut;
     const uint64_t first = cut != NULL && cut->from > 1 ? cut->from : 1;
     for (; last >= first && status == MESHSYNC_OK; last--) {
         if (cut == NULL || !msy_cut_has(cut, last)) {
-            status = choose_change(at, last);
+            status = select_change(at, last);
         }
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* ---- Places ---- */
+/* ---- Paths ---- */
 
-static meshsync_status choose_place(struct msy_undo *undo, meshsync_bytes key, bool below)
+static meshsync_status select_add_range(struct msy_undo *undo, meshsync_bytes key, bool below)
 {
     if (!msy_array_grow(undo->alloc, &undo->places, &undo->places_cap, undo->places_count + 1,
                         sizeof *undo->places)) {
@@ -193,30 +196,32 @@ static meshsync_status choose_place(struct msy_undo *undo, meshsync_bytes key, b
     return msy_buf_append(&undo->keys, key.data, key.len);
 }
 
-/* In a map, a write replaces the values above it and a value replaces the fields below it. It has
- * no op for those that an earlier undo or delete had removed, and they may have to come back. */
-static meshsync_status choose_path(struct choose *at, const struct msy_schema *schema,
-                                   const struct msy_back_said *said)
+/* Lists the paths that one op affects. In a map, a write replaces the values at its ancestors, and
+ * a value replaces the fields below it. The change has no op for entries that an earlier undo or
+ * delete had already removed, but those entries may need to be restored. */
+static meshsync_status select_path(struct selector *at, const struct msy_schema *schema,
+                                   const struct msy_back_said *decoded)
 {
     struct msy_undo *undo = at->undo;
     const bool nested = schema->type == MESHSYNC_MAP && undo->records_count > 0;
     uint8_t key[MSY_KEY_BYTES_MAX];
     meshsync_status status = MESHSYNC_OK;
-    for (size_t len = 0; len < said->path.len && status == MESHSYNC_OK && !at->overflows;) {
-        const meshsync_bytes rest = {said->path.data + len, said->path.len - len};
+    for (size_t len = 0; len < decoded->path.len && status == MESHSYNC_OK && !at->overflows;) {
+        const meshsync_bytes rest = {decoded->path.data + len, decoded->path.len - len};
         len += nested ? msy_path_first_bytes(rest) : rest.len;
-        status = choose_place(
+        status = select_add_range(
             undo,
-            msy_key_state(key, undo->space, schema->collection, msy_bytes(said->path.data, len)),
-            len == said->path.len &&
-                (said->kind == MSY_OP_CLEAR || (nested && said->kind == MSY_OP_VALUE)));
+            msy_key_state(key, undo->space, schema->collection, msy_bytes(decoded->path.data, len)),
+            len == decoded->path.len &&
+                (decoded->kind == MSY_OP_CLEAR || (nested && decoded->kind == MSY_OP_VALUE)));
         at->overflows = undo->places_count >= MSY_UNDO_PATHS_MAX;
     }
     return status;
 }
 
-/* Lists the paths that one change touched. *any: some are in the collection and prefix. */
-static meshsync_status choose_ops(struct choose *at, const struct msy_back_change *change,
+/* Lists the paths that one change touched. Sets *any if one of them matches the collection and
+ * prefix. */
+static meshsync_status select_ops(struct selector *at, const struct msy_back_change *change,
                                   bool *any)
 {
     const meshsync_bytes only = at->choice->collection;
@@ -226,32 +231,32 @@ static meshsync_status choose_ops(struct choose *at, const struct msy_back_chang
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
         const struct msy_back_op *op = &change->ops[i];
         const meshsync_bytes name = change->collections[op->collection];
-        struct msy_back_said said;
+        struct msy_back_said decoded;
         if (name.len == 0 || (only.len > 0 && !msy_bytes_equal(name, only))) {
             continue;
         }
         if (op->collection != collection) {
             status = msy_schema_find(at->txn, at->undo->space, name, &schema);
             schema.collection = status == MESHSYNC_OK ? schema.collection : 0;
-            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* No read shows it. */
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Not readable. */
             collection = op->collection;
         }
-        msy_back_read(change, op, &said);
-        if (schema.collection != 0 && said.path.len >= at->prefix_len &&
-            memcmp(said.path.data, at->prefix, at->prefix_len) == 0) {
+        msy_back_read(change, op, &decoded);
+        if (schema.collection != 0 && decoded.path.len >= at->prefix_len &&
+            memcmp(decoded.path.data, at->prefix, at->prefix_len) == 0) {
             *any = true;
-            status = choose_path(at, &schema, &said);
+            status = select_path(at, &schema, &decoded);
         }
     }
     return status;
 }
 
-/* Adds a selected change to the runs that the record names. */
-static meshsync_status choose_extend(struct choose *at, const struct msy_back_change *change)
+/* Adds a selected change to the runs that the undo record lists. */
+static meshsync_status select_extend(struct selector *at, const struct msy_back_change *change)
 {
     struct msy_undo_dots *runs = &at->undo->runs;
-    struct choose_device *device =
-        &at->devices[change->actor.id[sizeof change->actor.id - 1] % CHOOSE_DEVICES];
+    struct select_device *device =
+        &at->devices[change->actor.id[sizeof change->actor.id - 1] % SELECT_DEVICES];
     meshsync_status status = MESHSYNC_OK;
     /* Where actors forked, a sequence number does not identify a change. */
     if (device->run == 0 || device->seq + 1 != change->seq || msy_store_forked(at->txn) ||
@@ -259,7 +264,7 @@ static meshsync_status choose_extend(struct choose *at, const struct msy_back_ch
         for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) {
             status = msy_undo_dots_add(at->undo->alloc, runs, change->lsn, 0);
         }
-        *device = (struct choose_device){.actor = change->actor, .run = runs->count};
+        *device = (struct select_device){.actor = change->actor, .run = runs->count};
     }
     if (status == MESHSYNC_OK) {
         device->seq = change->seq;
@@ -268,12 +273,12 @@ static meshsync_status choose_extend(struct choose *at, const struct msy_back_ch
     return status;
 }
 
-static meshsync_status choose_places(struct choose *at)
+static meshsync_status select_ranges(struct selector *at)
 {
     struct msy_undo *undo = at->undo;
     struct msy_back back;
     msy_back_init(&back, undo->alloc, at->txn, undo->space);
-    meshsync_status status = msy_undo_load(undo, &back, at->floor.past);
+    meshsync_status status = msy_undo_load(undo, &back, at->watermark.past);
     for (uint64_t lsn = undo->from; lsn <= undo->last && status == MESHSYNC_OK; lsn++) {
         const uint8_t flags = msy_undo_flags(undo, lsn);
         struct msy_back_change *change = NULL;
@@ -283,19 +288,19 @@ static meshsync_status choose_places(struct choose *at)
             continue;
         }
         status = msy_back_change(&back, lsn, &change);
-        status = status == MESHSYNC_OK ? choose_ops(at, change, &any) : status;
+        status = status == MESHSYNC_OK ? select_ops(at, change, &any) : status;
         if (status == MESHSYNC_OK && (flags & MSY_UNDO_SELECTED) != 0) {
             undo->told.changes += any ? 1 : 0;
-            status = choose_extend(at, change);
+            status = select_extend(at, change);
         }
     }
     msy_back_fini(&back);
     return status;
 }
 
-/* The path of the record: "undo", then the collection and the prefix if there is either. An undo
- * that no record can describe writes none. */
-static void choose_record(struct msy_undo *undo, const struct msy_undo_choice *choice)
+/* Builds the path of the undo record: "undo", followed by the collection and the prefix if either
+ * is set. No record is written if the path or the list of runs is too long. */
+static void select_record(struct msy_undo *undo, const struct msy_undo_choice *choice)
 {
     const meshsync_bytes parts[] = {msy_key_name(MSY_UNDO_NOTE), choice->collection,
                                     choice->prefix};
@@ -306,8 +311,9 @@ static void choose_record(struct msy_undo *undo, const struct msy_undo_choice *c
     undo->path_len = fits ? undo->path_len : 0;
 }
 
-/* Every collection, from the prefix on. */
-static meshsync_status choose_whole(struct choose *at)
+/* Replaces the list of paths with one range per matching collection, covering all keys with the
+ * prefix. */
+static meshsync_status select_whole_collections(struct selector *at)
 {
     struct msy_undo *undo = at->undo;
     struct msy_schema schema;
@@ -327,49 +333,49 @@ static meshsync_status choose_whole(struct choose *at)
             (at->choice->collection.len > 0 && !msy_bytes_equal(name, at->choice->collection))) {
             continue;
         }
-        status = choose_place(undo,
-                              msy_key_state(key, undo->space, schema.collection,
-                                            msy_bytes(at->prefix, at->prefix_len)),
-                              true);
+        status = select_add_range(undo,
+                                  msy_key_state(key, undo->space, schema.collection,
+                                                msy_bytes(at->prefix, at->prefix_len)),
+                                  true);
         if (status != MESHSYNC_OK) {
             return status;
         }
     }
 }
 
-/* qsort() gives its function nothing but the items. */
-struct choose_sorted {
+/* Holds the key itself, because qsort() passes no context to its comparator. */
+struct select_sorted {
     meshsync_bytes key;
     bool below;
 };
 
-static int choose_order(const void *a, const void *b)
+static int select_order(const void *a, const void *b)
 {
-    const struct choose_sorted *left = (const struct choose_sorted *)a;
-    const struct choose_sorted *right = (const struct choose_sorted *)b;
+    const struct select_sorted *left = (const struct select_sorted *)a;
+    const struct select_sorted *right = (const struct select_sorted *)b;
     const int order = msy_bytes_compare(left->key, right->key);
     return order != 0 ? order : (int)right->below - (int)left->below;
 }
 
-/* Each place once, and none below another that has all below it. */
-static meshsync_status choose_sort(struct msy_undo *undo)
+/* Sorts the paths, and removes duplicates and paths that another range already covers. */
+static meshsync_status select_sort(struct msy_undo *undo)
 {
     const uint32_t count = undo->places_count;
     meshsync_bytes all_below = {NULL, 0};
     if (count < 2) {
         return MESHSYNC_OK;
     }
-    struct choose_sorted *sorted =
-        (struct choose_sorted *)msy_new_array(undo->alloc, count, sizeof *sorted);
+    struct select_sorted *sorted =
+        (struct select_sorted *)msy_new_array(undo->alloc, count, sizeof *sorted);
     if (sorted == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < count; i++) {
         const struct msy_undo_place *place = &undo->places[i];
-        sorted[i] = (struct choose_sorted){.key = {undo->keys.data + place->at, place->len},
+        sorted[i] = (struct select_sorted){.key = {undo->keys.data + place->at, place->len},
                                            .below = place->below};
     }
-    qsort(sorted, count, sizeof *sorted, choose_order);
+    qsort(sorted, count, sizeof *sorted, select_order);
     undo->places_count = 0;
     for (uint32_t i = 0; i < count; i++) {
         const meshsync_bytes key = sorted[i].key;
@@ -389,7 +395,7 @@ static meshsync_status choose_sort(struct msy_undo *undo)
     return MESHSYNC_OK;
 }
 
-static meshsync_status choose_run(struct choose *at, meshsync_error *error)
+static meshsync_status select_run(struct selector *at, meshsync_error *error)
 {
     const struct msy_undo_choice *choice = at->choice;
     struct msy_schema schema;
@@ -407,37 +413,37 @@ static meshsync_status choose_run(struct choose *at, meshsync_error *error)
     if (choice->prefix.len > 0 &&
         !msy_path_append_prefix(at->prefix, &at->prefix_len, MESHSYNC_PATH_BYTES_MAX,
                                 choice->prefix)) {
-        return msy_fail(error, MESHSYNC_E_LIMIT, "the prefix is longer than a key can be");
+        return msy_fail(error, MESHSYNC_E_LIMIT, "the prefix is longer than any key");
     }
-    meshsync_status status = msy_floor_read(at->txn, at->undo->space, &at->floor);
+    meshsync_status status = msy_floor_read(at->txn, at->undo->space, &at->watermark);
     if (status == MESHSYNC_OK) {
-        status = choose_changes(at, error);
+        status = select_changes(at, error);
     }
     if (status != MESHSYNC_OK || at->undo->flags.len == 0) {
         return status;
     }
-    /* What a change had replaced is forgotten where the change itself may be. */
+    /* Reject changes before the watermark: the values that they replaced may be compacted. */
     status = msy_since_check(at->txn, at->undo->space, MSY_FLOORS_ALL, at->undo->from, error);
     if (status == MESHSYNC_OK) {
-        status = choose_places(at);
+        status = select_ranges(at);
     }
     if (status == MESHSYNC_OK && at->overflows) {
-        status = choose_whole(at);
+        status = select_whole_collections(at);
     }
-    choose_record(at->undo, choice);
-    return status == MESHSYNC_OK ? choose_sort(at->undo) : status;
+    select_record(at->undo, choice);
+    return status == MESHSYNC_OK ? select_sort(at->undo) : status;
 }
 
 meshsync_status msy_undo_choose(struct msy_undo *undo, struct msy_store_txn *txn,
                                 const struct msy_undo_choice *choice, meshsync_error *error)
 {
-    struct choose at = {.undo = undo, .txn = txn, .choice = choice};
+    struct selector at = {.undo = undo, .txn = txn, .choice = choice};
     at.header = (struct msy_change_header *)msy_new(undo->alloc, sizeof *at.header);
     at.devices =
-        (struct choose_device *)msy_new_array(undo->alloc, CHOOSE_DEVICES, sizeof *at.devices);
+        (struct select_device *)msy_new_array(undo->alloc, SELECT_DEVICES, sizeof *at.devices);
     meshsync_status status =
-        at.header != NULL && at.devices != NULL ? choose_run(&at, error) : MESHSYNC_E_NO_MEMORY;
+        at.header != NULL && at.devices != NULL ? select_run(&at, error) : MESHSYNC_E_NO_MEMORY;
     msy_free(undo->alloc, at.header, sizeof *at.header);
-    msy_free(undo->alloc, at.devices, CHOOSE_DEVICES * sizeof *at.devices);
+    msy_free(undo->alloc, at.devices, SELECT_DEVICES * sizeof *at.devices);
     return status;
 }

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the steps of an undo. Each step replays the affected paths without the undone changes,
+ * writes the differences and counts them for the report. */
 #include "undo/undo.h"
 
 #include "base/path.h"
 #include "leaf/control.h"
 #include "undo/path.h"
 
-static bool undo_counts(const void *user, uint64_t lsn, bool holds)
+static bool undo_includes(const void *user, uint64_t lsn, bool holds)
 {
     return holds && !msy_undo_has((const struct msy_undo *)user, lsn);
 }
@@ -31,9 +33,9 @@ static meshsync_status undo_enter(struct msy_undo_path *at, meshsync_bytes key)
 
 /* ---- Counters in maps ---- */
 
-/* NOLINTBEGIN(readability-non-const-parameter): the type of msy_undo_visit. */
-/* Lists the ops in effect that replace all at and below their path. */
-static meshsync_status undo_look_replacing(void *user, struct msy_undo_op *op, bool *stop)
+/* NOLINTBEGIN(readability-non-const-parameter): the signature is that of msy_undo_visit. */
+/* Collects in at->later the effective ops that replace their path and all its descendants. */
+static meshsync_status undo_visit_replacing(void *user, struct msy_undo_op *op, bool *stop)
 {
     struct msy_undo_path *at = (struct msy_undo_path *)user;
     (void)stop;
@@ -42,8 +44,9 @@ static meshsync_status undo_look_replacing(void *user, struct msy_undo_op *op, b
                : MESHSYNC_OK;
 }
 
-/* Keeps what had emptied the counter before such an op, which therefore has no reset of its own. */
-static meshsync_status undo_look_kept(void *user, struct msy_undo_op *op, bool *stop)
+/* Collects in at->killers the undone ops that had emptied the counter before a replacing op. The
+ * replacing op found nothing to reset, so these ops must stay in the replay. */
+static meshsync_status undo_visit_kept(void *user, struct msy_undo_op *op, bool *stop)
 {
     struct msy_undo_path *at = (struct msy_undo_path *)user;
     const uint64_t lsn = op->change->lsn;
@@ -81,9 +84,9 @@ static meshsync_status undo_counter(struct msy_undo_path *at, meshsync_bytes val
     at->later.count = 0;
     at->killers.count = 0;
     if (at->schema.type == MESHSYNC_MAP) {
-        status = msy_undo_ops_at(at, at->key, undo_look_replacing, at);
-        status = status == MESHSYNC_OK ? msy_undo_ops_above(at, undo_look_replacing, at) : status;
-        status = status == MESHSYNC_OK ? msy_undo_ops_at(at, at->key, undo_look_kept, at) : status;
+        status = msy_undo_ops_at(at, at->key, undo_visit_replacing, at);
+        status = status == MESHSYNC_OK ? msy_undo_ops_above(at, undo_visit_replacing, at) : status;
+        status = status == MESHSYNC_OK ? msy_undo_ops_at(at, at->key, undo_visit_kept, at) : status;
     }
     undo_toggle_kept(at, MSY_UNDO_KEPT);
     if (status == MESHSYNC_OK && at->killers.count > 0) {
@@ -95,18 +98,19 @@ static meshsync_status undo_counter(struct msy_undo_path *at, meshsync_bytes val
     return status;
 }
 
-/* ---- Counting ---- */
+/* ---- Reporting ---- */
 
-/* The history of the path at hand, as far as the report needs it. */
+/* The facts about the current path's history that the report needs. */
 struct undo_history {
     struct msy_undo *undo;
-    uint64_t selected; /* The newest selected op; 0: none. */
-    uint64_t standing; /* The newest op in effect that replaces the data, other than an erasure. */
-    bool value;        /* It wrote a value. */
-    uint64_t erasure;  /* The newest erasure. */
+    uint64_t selected; /* LSN of the newest selected op, or 0. */
+    uint64_t standing; /* LSN of the newest effective op that replaces the data, ignoring
+                          erasures. */
+    bool value;        /* That op wrote a value. */
+    uint64_t erasure;  /* LSN of the newest erasure. */
 };
 
-static meshsync_status undo_look_history(void *user, struct msy_undo_op *op, bool *stop)
+static meshsync_status undo_visit_history(void *user, struct msy_undo_op *op, bool *stop)
 {
     struct undo_history *history = (struct undo_history *)user;
     struct msy_undo *undo = history->undo;
@@ -127,16 +131,16 @@ static meshsync_status undo_look_history(void *user, struct msy_undo_op *op, boo
     return MESHSYNC_OK;
 }
 
-/* Adds a path that the undo empties to the count of its collection. */
-static meshsync_status undo_note_removal(struct msy_undo_path *at)
+/* Counts a path that the undo empties toward its collection's removals. */
+static meshsync_status undo_count_removal(struct msy_undo_path *at)
 {
     struct msy_buf *removals = &at->undo->removals;
     struct msy_removal removal = {.count = 0};
     if (at->scalar_len > 0 && at->key.len > at->scalar_len &&
         memcmp(at->key.data, at->scalar, at->scalar_len) == 0) {
-        return MESHSYNC_OK; /* As for a put, fields that one value replaces do not count. */
+        return MESHSYNC_OK; /* As with a put, fields that a scalar replaces are not counted. */
     }
-    if (removals->len > 0) { /* Paths come in order of their collections. */
+    if (removals->len > 0) { /* Paths are processed in collection order. */
         memcpy(&removal, removals->data + removals->len - sizeof removal, sizeof removal);
     }
     const bool same = strcmp(removal.collection, at->schema.name) == 0;
@@ -146,15 +150,15 @@ static meshsync_status undo_note_removal(struct msy_undo_path *at)
     return msy_buf_append(removals, &removal, sizeof removal);
 }
 
-static meshsync_status undo_tell(struct msy_undo_path *at, struct msy_undo_told *told)
+static meshsync_status undo_report(struct msy_undo_path *at, struct msy_undo_told *report)
 {
     const struct msy_undo_effect *effect = &at->effect;
     struct undo_history history = {.undo = at->undo};
     at->later.count = 0;
     meshsync_status status =
-        msy_undo_ops(at, at->path, at->now.last_lsn, 0, undo_look_history, &history);
+        msy_undo_ops(at, at->path, at->now.last_lsn, 0, undo_visit_history, &history);
     if (status == MESHSYNC_OK && (!effect->changed || !effect->exists)) {
-        status = msy_undo_ops_above(at, undo_look_replacing, at);
+        status = msy_undo_ops_above(at, undo_visit_replacing, at);
     }
     uint64_t newest = history.standing;
     for (uint32_t i = 0; i < at->later.count; i++) {
@@ -163,7 +167,8 @@ static meshsync_status undo_tell(struct msy_undo_path *at, struct msy_undo_told 
             (msy_undo_flags(at->undo, lsn) & MSY_UNDO_ERASURE) != 0 ? &history.erasure : &newest;
         *max = lsn > *max ? lsn : *max;
     }
-    /* A value would come back, but for an erasure that is selected or followed the selection. */
+    /* True if a value would be restored but was erased, either by a selected erasure or by one that
+     * follows the selection. */
     const bool erased = history.value && newest == history.standing && history.erasure > newest &&
                         ((msy_undo_flags(at->undo, history.erasure) & MSY_UNDO_SELECTED) != 0 ||
                          history.erasure > history.selected);
@@ -171,23 +176,24 @@ static meshsync_status undo_tell(struct msy_undo_path *at, struct msy_undo_told 
     const bool left =
         effect->superseded || (history.selected != 0 &&
                                (newest > history.selected || history.erasure > history.selected));
-    told->lost += lost ? 1 : 0;
-    told->left += left && !lost && !effect->changed ? 1 : 0;
-    told->changed += effect->changed ? 1 : 0;
-    told->restored += effect->changed && effect->restored && effect->exists ? 1 : 0;
-    told->added += effect->changed && effect->added ? 1 : 0;
+    report->lost += lost ? 1 : 0;
+    report->left += left && !lost && !effect->changed ? 1 : 0;
+    report->changed += effect->changed ? 1 : 0;
+    report->restored += effect->changed && effect->restored && effect->exists ? 1 : 0;
+    report->added += effect->changed && effect->added ? 1 : 0;
     if (effect->scalar) {
         memcpy(at->scalar, at->key.data, at->key.len);
         at->scalar_len = at->key.len;
     }
     return status == MESHSYNC_OK && effect->changed && effect->existed && !effect->exists
-               ? undo_note_removal(at)
+               ? undo_count_removal(at)
                : status;
 }
 
 /* ---- One path ---- */
 
-/* Is a removal of a path above left out, or selected? The latter may be an erasure. */
+/* Returns true if a CLEAR at an ancestor path is omitted from the replay or selected. A selected
+ * CLEAR that is not omitted is an erasure. */
 static bool undo_removed_above(const struct msy_undo_path *at)
 {
     const struct msy_without_clears *removals = &at->without.removals;
@@ -199,19 +205,19 @@ static bool undo_removed_above(const struct msy_undo_path *at)
 }
 
 static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, meshsync_bytes value,
-                                 struct msy_undo_told *told)
+                                 struct msy_undo_told *report)
 {
     const size_t bytes = at->request->bytes.len;
     const uint32_t intents = at->request->intents_count;
     at->request_begun = intents;
     meshsync_status status = undo_enter(at, key);
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* No program knows it. */
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* It has no schema. */
     }
     status = msy_store_doubt_leaf(at->txn, key, msy_leaf_read(&at->now, key, value));
     if (status == MESHSYNC_OK && at->now.last_lsn < at->undo->from &&
         msy_path_first_bytes(at->path) == at->path.len) {
-        return MESHSYNC_OK; /* Nobody touched it, and nothing is above it. */
+        return MESHSYNC_OK; /* The path is unchanged and has no ancestors. */
     }
     if (status == MESHSYNC_OK) {
         msy_undo_resolve(at);
@@ -226,15 +232,15 @@ static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, m
     if (status == MESHSYNC_OK && (at->now.has_counter || at->then.has_counter)) {
         status = undo_counter(at, value);
     }
-    if (status == MESHSYNC_E_LIMIT && intents > 0) { /* It belongs to the next change, whole. */
+    if (status == MESHSYNC_E_LIMIT && intents > 0) { /* Defer the whole path to the next step. */
         at->request->bytes.len = bytes;
         at->request->intents_count = intents;
         return MESHSYNC_E_END;
     }
-    return status == MESHSYNC_OK ? undo_tell(at, told) : status;
+    return status == MESHSYNC_OK ? undo_report(at, report) : status;
 }
 
-/* ---- A step ---- */
+/* ---- Steps ---- */
 
 static meshsync_status undo_path_init(struct msy_undo_path *at, struct msy_undo *undo,
                                       struct msy_store_txn *txn, struct msy_request *request)
@@ -251,13 +257,13 @@ static meshsync_status undo_path_init(struct msy_undo_path *at, struct msy_undo 
     at->header = (struct msy_change_header *)msy_new(undo->alloc, sizeof *at->header);
     meshsync_status status = msy_without_init(&at->without, undo->alloc, txn, undo->space);
     at->without.from = undo->from;
-    at->without.counts = undo_counts;
+    at->without.counts = undo_includes;
     at->without.user = undo;
     if (status != MESHSYNC_OK || at->header == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     if (undo->from < at->without.past) {
-        return MESHSYNC_E_FORGOTTEN; /* Since the changes were chosen. */
+        return MESHSYNC_E_FORGOTTEN; /* Compacted since the changes were selected. */
     }
     return msy_history_last_lsn(txn, &at->looked_lsn);
 }
@@ -280,7 +286,7 @@ static void undo_path_free(struct msy_undo_path *at)
     msy_free(alloc, at, sizeof *at);
 }
 
-/* All paths at and below a place, from undo->next on. */
+/* Processes all paths with this prefix, starting at undo->next. */
 static meshsync_status undo_below(struct msy_undo *undo, struct msy_undo_path *at,
                                   meshsync_bytes prefix)
 {
@@ -300,7 +306,7 @@ static meshsync_status undo_below(struct msy_undo *undo, struct msy_undo_path *a
     return row.status == MESHSYNC_OK && full ? MESHSYNC_E_END : row.status;
 }
 
-static meshsync_status undo_place(struct msy_undo *undo, struct msy_undo_path *at)
+static meshsync_status undo_range(struct msy_undo *undo, struct msy_undo_path *at)
 {
     const struct msy_undo_place *place = &undo->places[undo->place];
     const meshsync_bytes key = {undo->keys.data + place->at, place->len};
@@ -316,8 +322,8 @@ static meshsync_status undo_place(struct msy_undo *undo, struct msy_undo_path *a
     return undo_path(at, key, value, &undo->step);
 }
 
-/* Every step has a record, and only the last one names the selection. So an interrupted undo has
- * switched nothing off, and undoing the last step undoes all of them. */
+/* Every step writes an undo record, but only the last one lists the selected changes. An
+ * interrupted undo has therefore disabled nothing, and undoing the last step undoes all steps. */
 static meshsync_status undo_finish_step(struct msy_undo *undo, struct msy_undo_path *at)
 {
     struct msy_request *request = at->request;
@@ -334,11 +340,11 @@ static meshsync_status undo_finish_step(struct msy_undo *undo, struct msy_undo_p
         if (status != MESHSYNC_E_LIMIT || intents == 0) {
             return status;
         }
-        request->bytes.len = bytes; /* It gets a step of its own. */
+        request->bytes.len = bytes; /* The record gets a step of its own. */
         request->intents_count = intents;
         undo->finished = false;
     }
-    at->refs_count = 0; /* The room for an empty record was reserved. */
+    at->refs_count = 0; /* Space for an empty record was reserved. */
     at->names_count = 0;
     return intents > 0 ? msy_undo_write_record(at, false) : MESHSYNC_OK;
 }
@@ -357,7 +363,7 @@ meshsync_status msy_undo_step(struct msy_undo *undo, struct msy_store_txn *txn,
     memset(&undo->step, 0, sizeof undo->step);
     meshsync_status status = undo_path_init(at, undo, txn, request);
     while (status == MESHSYNC_OK && undo->place < undo->places_count) {
-        status = undo_place(undo, at);
+        status = undo_range(undo, at);
         undo->next_len = at->full_len;
         memcpy(undo->next, at->full_key, at->full_len);
         undo->place += status == MESHSYNC_OK ? 1 : 0;

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Undo switches changes off, and writes the difference between the current state and a replay of
- * the changes in effect as an ordinary transaction. Undoing an undo switches its changes on.
+ * Module header of lib/undo. An undo disables a set of changes. It replays the changes that remain
+ * in effect, and commits the difference from the current state as an ordinary transaction. Undoing
+ * an undo re-enables the changes that it disabled.
  *
- * The work is done in steps, each in a transaction of its own, so that no reader holds the store
- * for long and no change becomes too large. Doing it again does nothing twice: a step looks at what
- * is there, and an undo names what it took away.
+ * The work is divided into steps, each with its own transaction, so that no read transaction stays
+ * open for long and no change becomes too large. An undo is idempotent: each step compares against
+ * the current state, and the ops of an undo reference the dots that they remove.
  */
 #ifndef MSY_UNDO_UNDO_H
 #define MSY_UNDO_UNDO_H
@@ -15,46 +16,47 @@
 #include "state/cut.h"
 #include "state/undo_note.h"
 
-/* Which changes are taken back. All that is set must hold. */
+/* Selects the changes to undo. A change must match every filter that is set. */
 struct msy_undo_choice {
-    const struct msy_tip *commits; /* These; NULL: any. */
+    const struct msy_tip *commits; /* Only these commits; NULL for any. */
     uint32_t commits_count;
-    const struct msy_cut *cut; /* Only those that are not in it; NULL: any. */
-    const uint8_t *device;     /* Only of this device; NULL: any. */
-    uint64_t since_ms;         /* Only stamped at or after, */
-    uint64_t until_ms;         /* and before; UINT64_MAX: any. */
-    meshsync_bytes collection; /* Only what they did here; empty: everywhere. */
-    meshsync_bytes prefix;     /* Only at keys that begin with it. */
+    const struct msy_cut *cut; /* Only changes outside this cut; NULL for any. */
+    const uint8_t *device;     /* Only changes by this device; NULL for any. */
+    uint64_t since_ms;         /* Only changes with a timestamp at or after this time. */
+    uint64_t until_ms;         /* Only changes with a timestamp before this time; UINT64_MAX for
+                                  any. */
+    meshsync_bytes collection; /* Only ops in this collection; empty for all. */
+    meshsync_bytes prefix;     /* Only ops whose key has this prefix. */
 };
 
 /* `changes` counts changes; the other fields count paths. */
 struct msy_undo_told {
-    uint64_t changes;  /* Selected, with data in the collection and prefix. */
-    uint64_t changed;  /* Something was taken away or brought back. */
-    uint64_t restored; /* Of these: something came back. */
-    uint64_t left;     /* Nothing was done, because newer writes stand. */
-    uint64_t lost;     /* The old value was erased, has expired or is of an unknown kind. */
-    uint64_t added;    /* Of those changed: counters that got back what a reset took away. */
+    uint64_t changes;  /* Selected changes with data in the collection and prefix. */
+    uint64_t changed;  /* Paths where data was removed or restored. */
+    uint64_t restored; /* Changed paths where data was restored. */
+    uint64_t left;     /* Paths left unchanged because of newer writes. */
+    uint64_t lost;     /* Paths whose old value is erased, expired or of an unknown kind. */
+    uint64_t added;    /* Changed counters where an amount that a reset cancelled was restored. */
 };
 
-/* What an undo knows about a change. The last three depend on the path at hand. */
+/* Per-change flags of an undo. The last three are recomputed for each path. */
 enum msy_undo_flag {
     MSY_UNDO_SELECTED = 1,
     MSY_UNDO_AFFECTED = 2, /* Selected, or a target of an affected undo. */
-    MSY_UNDO_RECORDED = 4, /* An undo with known targets. The replay leaves out its own ops. */
-    MSY_UNDO_ERASURE = 8,  /* Never switched off. */
-    MSY_UNDO_WAS_OFF = 16, /* Before this undo, */
-    MSY_UNDO_OFF = 32,     /* and after it. */
-    MSY_UNDO_KEPT = 64     /* Replayed regardless: a later write replaced the counter. */
+    MSY_UNDO_RECORDED = 4, /* An undo with known targets. The replay omits its ops. */
+    MSY_UNDO_ERASURE = 8,  /* An erasure, which is never disabled. */
+    MSY_UNDO_WAS_OFF = 16, /* Disabled before this undo. */
+    MSY_UNDO_OFF = 32,     /* Disabled after this undo. */
+    MSY_UNDO_KEPT = 64     /* Replayed even if disabled: a later write replaced the counter. */
 };
 
 /* An earlier undo. */
 struct msy_undo_record {
     uint64_t lsn;
-    uint32_t first, count; /* Its targets, in msy_undo.targets. */
-    uint32_t scope_at;     /* Its encoded collection and prefix, in msy_undo.scopes. */
+    uint32_t first, count; /* Range of its targets in msy_undo.targets. */
+    uint32_t scope_at;     /* Offset of its encoded collection and prefix in msy_undo.scopes. */
     uint16_t collection_len, prefix_len;
-    bool applies; /* To the path at hand. */
+    bool applies; /* Its scope includes the current path. */
 };
 
 struct msy_undo_dot {
@@ -67,9 +69,9 @@ struct msy_undo_dots {
     uint32_t count, cap;
 };
 
-/* A path, or all paths from one on down. */
+/* A path to process, or all paths with a prefix if `below` is set. */
 struct msy_undo_place {
-    uint32_t at; /* Of its state key, in keys. */
+    uint32_t at; /* Offset of the state key in msy_undo.keys. */
     uint16_t len;
     bool below;
 };
@@ -77,48 +79,53 @@ struct msy_undo_place {
 struct msy_undo {
     struct msy_alloc *alloc;
     uint32_t space;
-    uint64_t now_ms;      /* Set by the caller: values that expired by then are not restored. */
-    struct msy_buf flags; /* A byte of msy_undo_flag for each LSN, backwards from `last`. */
-    uint64_t from, last;  /* The replay starts at `from`; `last` ended the log at selection. */
+    uint64_t now_ms;      /* Set by the caller. Values that have expired by then are not
+                             restored. */
+    struct msy_buf flags; /* One byte of msy_undo_flag per LSN, descending from `last`. */
+    uint64_t from, last;  /* First LSN of the replay, and last LSN of the log at selection. */
     struct msy_undo_record *records; /* Owned; newest first. */
     uint32_t records_count, records_cap;
-    struct msy_undo_dots targets; /* Of the records; index unused. */
+    struct msy_undo_dots targets; /* Targets of all records; index is unused. */
     struct msy_buf scopes;
-    bool resolved;             /* The OFF flags match the `applies` of the records. */
-    struct msy_undo_dots runs; /* The selection: the first and last change of each run. */
-    uint8_t path[MESHSYNC_PATH_BYTES_MAX]; /* Of this undo's record. */
-    size_t path_len;                       /* 0: it writes none. */
-    bool switches; /* It switches a change on or off, so its record must name the selection. */
+    bool resolved;             /* The OFF flags are up to date with each record's `applies`. */
+    struct msy_undo_dots runs; /* The selected changes, as the first and last change of each run. */
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX]; /* Path of this undo's record. */
+    size_t path_len;                       /* 0 if no record is written. */
+    bool switches; /* The undo enables or disables a change, so its record must list the
+                      selection. */
     bool finished, was_finished;
-    struct msy_buf removals; /* Of all steps so far, as in struct msy_request. */
+    struct msy_buf removals; /* Array of struct msy_removal, over all steps so far. */
     struct msy_buf keys;
     struct msy_undo_place *places; /* Owned; ascending. */
     uint32_t places_count, places_cap;
-    uint32_t place; /* The next one, */
+    uint32_t place; /* Index of the next item of `places`. */
     uint8_t next[MSY_KEY_BYTES_MAX + 1];
-    size_t next_len;       /* from this key on; 0: from its beginning. */
-    uint32_t place_before; /* The same before the last step. */
+    size_t next_len;       /* Length of `next`, the key at which to resume; 0 starts at the
+                              beginning. */
+    uint32_t place_before; /* `place` before the last step; `before` is the matching `next`. */
     uint8_t before[MSY_KEY_BYTES_MAX + 1];
     size_t before_len;
-    uint32_t ops_max; /* Of one step. */
+    uint32_t ops_max; /* Maximum number of ops in one step. */
     struct msy_undo_told told, step;
 };
 
 void msy_undo_init(struct msy_undo *undo, struct msy_alloc *alloc, uint32_t space);
 void msy_undo_fini(struct msy_undo *undo);
-/* Finds the changes and the paths that they touched. E_NOT_FOUND: a commit that is not here, or no
- * such collection. */
+/* Selects the changes and lists the paths that they touched. Returns E_NOT_FOUND if this node lacks
+ * one of the commits or the collection does not exist. */
 meshsync_status msy_undo_choose(struct msy_undo *undo, struct msy_store_txn *txn,
                                 const struct msy_undo_choice *choice, meshsync_error *error);
-/* Appends what is to be written next to an empty request. It stays empty when all is done. */
+/* Appends the intents of the next step to an empty request. The request stays empty when the undo
+ * is complete. */
 meshsync_status msy_undo_step(struct msy_undo *undo, struct msy_store_txn *txn,
                               struct msy_request *request);
-/* What the last step gave was written, or is only told: it counts in told. */
+/* Adds the last step's counts to the report. Call this after the step was committed, or in a dry
+ * run. */
 void msy_undo_done(struct msy_undo *undo);
-/* Somebody else wrote first (E_CONFLICT): the next step begins where the last one did, and is
- * smaller. */
+/* Prepares a retry after a step failed with E_CONFLICT because of a concurrent write. The next step
+ * starts at the same position and is smaller. */
 void msy_undo_again(struct msy_undo *undo);
-/* Starts over at the first step, after a pass that only counted. */
+/* Restarts at the first step, after a pass that only counted. */
 void msy_undo_rewind(struct msy_undo *undo);
 
 #endif

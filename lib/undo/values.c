@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Values, elements and marks at one path. What the chosen changes put goes. What only they had
- * removed or replaced comes back as a new op, which names the old one first, so that the old one
- * stays dead whatever becomes of the chosen changes.
+ * Undoes changes to the values, set elements and markers at one path. Entries that the undone
+ * changes wrote are removed. An entry that only the undone changes had superseded is restored by a
+ * new op. That op references the old dot first, so the old dot stays dead even if the undone
+ * changes are later excluded.
  *
- * A value that comes back has a new stamp, though it is old. So the siblings that stood behind it
- * are written again after it, and a view that goes by stamps shows what it would have shown. Of
- * what an undo wrote, the stamp of the old value counts here. So a second run puts in order what
- * had not arrived at the first.
+ * A restored value gets a new timestamp. The siblings that sorted after the original are therefore
+ * rewritten after it, so that a last-writer-wins view picks the same winner as the replay. For this
+ * ordering, a value that an undo wrote takes the timestamp of its original. Repeating the undo thus
+ * also orders siblings that arrived after the first run.
  */
 #include "undo/path.h"
 
@@ -21,35 +22,35 @@
 #include "wire/timed.h"
 
 enum {
-    UNDO_STEPS_MAX = 64,  /* Undone undos that are followed to the first value. */
-    UNDO_BELOW_MAX = 4096 /* Paths below a value that are looked at. */
+    UNDO_STEPS_MAX = 64,  /* Maximum chain of restored copies followed to the original. */
+    UNDO_BELOW_MAX = 4096 /* Maximum number of descendant paths examined for one value. */
 };
 
 struct values_item {
-    struct msy_sibling_order order; /* By the value that it stands for. */
-    struct msy_sibling_order stamp; /* By its own op. */
-    uint64_t lsn;                   /* Its dot. */
+    struct msy_sibling_order order; /* Sort key of the original value. */
+    struct msy_sibling_order stamp; /* Sort key of the op itself. */
+    uint64_t lsn;                   /* lsn and index form the value's dot. */
     uint32_t index;
     meshsync_bytes payload;
-    bool back; /* It does not live now. */
+    bool back; /* The value is in only one of the current leaf and the replayed leaf. */
 };
 
 struct values {
     struct msy_undo_path *at;
     struct values_item *items; /* Owned. */
     uint32_t count, cap;
-    bool alone; /* There is never more than one: no order is needed. */
+    bool alone; /* The list has at most one item, so no sort keys are needed. */
 };
 
-/* ---- Following names ---- */
+/* ---- Following references ---- */
 
-/* The dot that the op at a dot names first. */
+/* An op, identified by `dot`, and the first dot that it references. */
 struct values_first {
     struct msy_undo_dot dot;
     struct msy_ref ref;
     uint32_t index;
     bool found;
-    bool deletes_one; /* It does nothing else. */
+    bool deletes_one; /* The op only deletes that one dot. */
     meshsync_bytes payload;
 };
 
@@ -68,10 +69,10 @@ static meshsync_status values_read_first(void *user, struct msy_undo_op *op, boo
     return MESHSYNC_OK;
 }
 
-/* Reads the op at first->dot, and the one that it names first. older->payload stays empty if either
- * is not at the path. */
-static meshsync_status values_named(struct msy_undo_path *at, struct values_first *first,
-                                    struct values_first *older)
+/* Reads the op at first->dot into *first, and the first op that it references into *older.
+ * older->payload stays empty if either op is not at the current path. */
+static meshsync_status values_read_referenced(struct msy_undo_path *at, struct values_first *first,
+                                              struct values_first *older)
 {
     uint8_t prefix[8];
     meshsync_status status =
@@ -95,13 +96,14 @@ static bool values_expired(meshsync_bytes payload, uint64_t now_ms)
     return due_ms != 0 && due_ms <= now_ms;
 }
 
-/* Did the op only clean up a value that had expired? That is nobody's decision about the path. */
+/* Sets *is if the op only deleted an expired value. Such an automatic delete does not count as a
+ * newer write. */
 static meshsync_status values_is_expiry(struct msy_undo_path *at, struct msy_undo_dot dot, bool *is)
 {
     struct values_first first = {.dot = dot};
     struct values_first older = {.found = false};
     meshsync_status status =
-        msy_store_timed(at->txn) ? values_named(at, &first, &older) : MESHSYNC_OK;
+        msy_store_timed(at->txn) ? values_read_referenced(at, &first, &older) : MESHSYNC_OK;
     *is = false;
     if (status == MESHSYNC_OK && first.deletes_one) {
         status = msy_undo_header(at, dot.lsn);
@@ -110,67 +112,68 @@ static meshsync_status values_is_expiry(struct msy_undo_path *at, struct msy_und
     return status;
 }
 
-/* ---- Does something newer stand in its place? ---- */
+/* ---- Checking for newer writes ---- */
 
-struct values_stand {
+struct values_check {
     struct msy_undo_path *at;
-    const struct msy_leaf_entry *entry; /* That would come back. */
-    struct msy_ref ref;                 /* Its change. */
-    struct msy_vector vector;           /* Of the removal at hand. */
-    bool above;                         /* The path at hand is above that of the entry. */
-    bool dead;                          /* A change in effect removed it. */
-    bool affected;                      /* A selected change removed it. */
+    const struct msy_leaf_entry *entry; /* The entry that would be restored. */
+    struct msy_ref ref;                 /* The entry's change. */
+    struct msy_vector vector;           /* Vector of the CLEAR op being examined. */
+    bool above;                         /* The walk is at an ancestor of the entry's path. */
+    bool dead;                          /* A change that stays in effect removed the entry. */
+    bool affected;                      /* A selected change removed the entry. */
 };
 
-/* Does an op remove the entry: by its name, or with all that is here and below? */
-static meshsync_status values_removes(struct values_stand *stand, struct msy_undo_op *op,
+/* Sets *removes if the op supersedes the entry, either by reference or as a CLEAR. */
+static meshsync_status values_removes(struct values_check *check, struct msy_undo_op *op,
                                       bool *removes)
 {
-    const struct msy_undo_path *at = stand->at;
+    const struct msy_undo_path *at = check->at;
     *removes = false;
     if (op->said.kind == MSY_OP_CLEAR) {
-        meshsync_status status = msy_past_read_clear(op->said.payload, &stand->vector);
+        meshsync_status status = msy_past_read_clear(op->said.payload, &check->vector);
         return status == MESHSYNC_OK
-                   ? msy_history_includes(at->txn, at->undo->space, &stand->vector,
-                                          &stand->ref.actor, stand->ref.seq, removes)
+                   ? msy_history_includes(at->txn, at->undo->space, &check->vector,
+                                          &check->ref.actor, check->ref.seq, removes)
                    : status;
     }
-    for (uint32_t i = 0; i < op->said.kills_count && !stand->above && !*removes; i++) {
+    for (uint32_t i = 0; i < op->said.kills_count && !check->above && !*removes; i++) {
         struct msy_ref ref;
         uint32_t index = 0;
         msy_back_kill(op->change, &op->said, &ref, &index);
-        *removes = index == stand->entry->index && ref.seq == stand->ref.seq &&
-                   ref.hash_prefix == stand->ref.hash_prefix &&
-                   msy_actor_equal(&ref.actor, &stand->ref.actor);
+        *removes = index == check->entry->index && ref.seq == check->ref.seq &&
+                   ref.hash_prefix == check->ref.hash_prefix &&
+                   msy_actor_equal(&ref.actor, &check->ref.actor);
     }
     return MESHSYNC_OK;
 }
 
-/* NOLINTBEGIN(readability-non-const-parameter): the type of msy_undo_visit. */
-static meshsync_status values_look(void *user, struct msy_undo_op *op, bool *stop)
+/* NOLINTBEGIN(readability-non-const-parameter): the signature is that of msy_undo_visit. */
+static meshsync_status values_visit(void *user, struct msy_undo_op *op, bool *stop)
 {
-    struct values_stand *stand = (struct values_stand *)user;
-    struct msy_undo_path *at = stand->at;
+    struct values_check *check = (struct values_check *)user;
+    struct msy_undo_path *at = check->at;
     const uint64_t lsn = op->change->lsn;
-    const bool writes = stand->above ? op->said.kind == MSY_OP_VALUE
-                                     : op->said.kind != MSY_OP_RESET && lsn != stand->entry->lsn;
+    const bool writes = check->above ? op->said.kind == MSY_OP_VALUE
+                                     : op->said.kind != MSY_OP_RESET && lsn != check->entry->lsn;
     bool removes = false;
     (void)stop;
-    meshsync_status status = values_removes(stand, op, &removes);
+    meshsync_status status = values_removes(check, op, &removes);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (op->chosen) {
-        stand->affected = stand->affected ||
+        check->affected = check->affected ||
                           (removes && (msy_undo_flags(at->undo, lsn) & MSY_UNDO_SELECTED) != 0);
         return removes ? msy_undo_dot_add(at, &at->killers, lsn, 0) : MESHSYNC_OK;
     }
-    stand->dead = stand->dead || removes;
+    check->dead = check->dead || removes;
     return writes ? msy_undo_dot_add(at, &at->later, lsn, op->op->index) : MESHSYNC_OK;
 }
 
-/* Writing a field makes a map of the path, even if the field was deleted since. */
-static meshsync_status values_look_field(void *user, struct msy_undo_op *op, bool *stop)
+/* Collects writes to a field. Such a write turns the parent path into a map, even if the field was
+ * later deleted. */
+static meshsync_status values_visit_field(void *user, struct msy_undo_op *op, bool *stop)
 {
     struct msy_undo_path *at = (struct msy_undo_path *)user;
     const uint32_t kind = op->said.kind;
@@ -181,22 +184,22 @@ static meshsync_status values_look_field(void *user, struct msy_undo_op *op, boo
 }
 /* NOLINTEND(readability-non-const-parameter) */
 
-static meshsync_status values_look_below(struct msy_undo_path *at)
+static meshsync_status values_visit_descendants(struct msy_undo_path *at)
 {
     struct msy_store_each row = {.txn = at->txn, .table = MSY_TABLE_STATE, .prefix = at->key};
     uint32_t seen = 0;
     while (msy_store_each(&row)) {
         if (row.key.len > at->key.len) {
             row.status = seen++ < UNDO_BELOW_MAX
-                             ? msy_undo_ops_at(at, row.key, values_look_field, at)
+                             ? msy_undo_ops_at(at, row.key, values_visit_field, at)
                              : MESHSYNC_E_END;
         }
     }
     return row.status;
 }
 
-/* Had the author of a change seen one that killed the entry? */
-static meshsync_status values_knew(struct msy_undo_path *at, uint64_t lsn, bool *knew)
+/* Sets *knew if the author of the change at lsn had seen a change that superseded the entry. */
+static meshsync_status values_saw_removal(struct msy_undo_path *at, uint64_t lsn, bool *knew)
 {
     meshsync_status status = MESHSYNC_OK;
     *knew = false;
@@ -208,44 +211,45 @@ static meshsync_status values_knew(struct msy_undo_path *at, uint64_t lsn, bool 
     return status;
 }
 
-/* A write made after the entry was removed would have replaced it in the replay. */
-static meshsync_status values_stands(struct msy_undo_path *at, const struct msy_leaf_entry *entry,
-                                     bool *stands)
+/* Sets *stands if a newer write prevents the entry from being restored. A write whose author had
+ * seen the entry's removal would have replaced the entry in the replay. */
+static meshsync_status values_blocked(struct msy_undo_path *at, const struct msy_leaf_entry *entry,
+                                      bool *blocked)
 {
-    struct values_stand stand = {.at = at, .entry = entry};
-    msy_vector_init(&stand.vector, at->alloc);
+    struct values_check check = {.at = at, .entry = entry};
+    msy_vector_init(&check.vector, at->alloc);
     at->killers.count = 0;
     at->later.count = 0;
     meshsync_status status = msy_undo_header(at, entry->lsn);
-    stand.ref = (struct msy_ref){
+    check.ref = (struct msy_ref){
         .actor = at->header->actor, .seq = at->header->seq, .hash_prefix = at->header_hash};
     if (status == MESHSYNC_OK) {
-        status = msy_undo_ops(at, at->path, at->now.last_lsn, at->undo->from, values_look, &stand);
+        status = msy_undo_ops(at, at->path, at->now.last_lsn, at->undo->from, values_visit, &check);
     }
-    stand.above = true;
+    check.above = true;
     if (status == MESHSYNC_OK) {
-        status = msy_undo_ops_above(at, values_look, &stand);
+        status = msy_undo_ops_above(at, values_visit, &check);
     }
     if (status == MESHSYNC_OK && at->schema.type == MESHSYNC_MAP && entry->kind == MSY_OP_VALUE) {
-        status = values_look_below(at);
+        status = values_visit_descendants(at);
     }
-    *stands = stand.dead;
-    for (uint32_t i = 0; i < at->later.count && !*stands && status == MESHSYNC_OK; i++) {
+    *blocked = check.dead;
+    for (uint32_t i = 0; i < at->later.count && !*blocked && status == MESHSYNC_OK; i++) {
         bool expiry = false;
         status = values_is_expiry(at, at->later.items[i], &expiry);
         if (status == MESHSYNC_OK && !expiry) {
-            status = values_knew(at, at->later.items[i].lsn, stands);
+            status = values_saw_removal(at, at->later.items[i].lsn, blocked);
         }
     }
-    at->effect.superseded = at->effect.superseded || (*stands && stand.affected);
-    msy_vector_fini(&stand.vector);
+    at->effect.superseded = at->effect.superseded || (*blocked && check.affected);
+    msy_vector_fini(&check.vector);
     return status;
 }
 
-/* ---- The order of siblings ---- */
+/* ---- Ordering siblings ---- */
 
-static meshsync_status values_stamp(struct msy_undo_path *at, uint64_t lsn, uint32_t index,
-                                    struct msy_sibling_order *order)
+static meshsync_status values_sort_key(struct msy_undo_path *at, uint64_t lsn, uint32_t index,
+                                       struct msy_sibling_order *order)
 {
     meshsync_status status = msy_undo_header(at, lsn);
     *order = (struct msy_sibling_order){.hlc = at->header->hlc,
@@ -256,7 +260,7 @@ static meshsync_status values_stamp(struct msy_undo_path *at, uint64_t lsn, uint
     return status;
 }
 
-/* Goes from what an undo wrote to the value that it brought back. */
+/* Follows a value that an undo restored back to the dot of its original. */
 static meshsync_status values_origin(struct msy_undo_path *at, struct msy_undo_dot *dot)
 {
     for (uint32_t step = 0; step < UNDO_STEPS_MAX; step++) {
@@ -265,7 +269,7 @@ static meshsync_status values_origin(struct msy_undo_path *at, struct msy_undo_d
         bool wrote = false;
         meshsync_status status = msy_undo_wrote(at, dot->lsn, &wrote);
         if (status == MESHSYNC_OK && wrote) {
-            status = values_named(at, &first, &older);
+            status = values_read_referenced(at, &first, &older);
         }
         if (status != MESHSYNC_OK || !first.found ||
             !msy_bytes_equal(older.payload, first.payload)) {
@@ -313,12 +317,12 @@ static meshsync_status values_push(struct values *list, const struct msy_leaf_en
         list->count += status == MESHSYNC_OK ? 1 : 0;
         return status;
     }
-    status = values_stamp(at, entry->lsn, entry->index, &item->stamp);
+    status = values_sort_key(at, entry->lsn, entry->index, &item->stamp);
     if (status == MESHSYNC_OK) {
         status = values_origin(at, &origin);
     }
     if (status == MESHSYNC_OK) {
-        status = values_stamp(at, origin.lsn, origin.index, &item->order);
+        status = values_sort_key(at, origin.lsn, origin.index, &item->order);
     }
     list->count += status == MESHSYNC_OK ? 1 : 0;
     return status;
@@ -331,8 +335,8 @@ static void values_fini(struct values *list)
 
 /* ---- Siblings ---- */
 
-/* Two undos at once bring one value back twice: one of them is enough. */
-static meshsync_status values_once(struct values *list)
+/* Removes duplicates, which arise when concurrent undos restore the same value. */
+static meshsync_status values_deduplicate(struct values *list)
 {
     meshsync_status status = MESHSYNC_OK;
     uint32_t kept = 0;
@@ -359,14 +363,15 @@ static bool values_same(const struct values *a, const struct values *b)
     return same;
 }
 
-/* From which item on the siblings are written: those before it stand in order already. */
-static uint32_t values_first_written(const struct values *wanted, const struct values *living)
+/* Returns the index of the first wanted sibling that must be written. The siblings before it are
+ * already live and in order. */
+static uint32_t values_first_written(const struct values *wanted, const struct values *live)
 {
     uint32_t first = 0;
-    for (uint32_t i = 0; i < living->count && first < wanted->count; i++) {
-        const struct values_item *item = &living->items[i];
+    for (uint32_t i = 0; i < live->count && first < wanted->count; i++) {
+        const struct values_item *item = &live->items[i];
         if (item->back) {
-            continue; /* It goes. */
+            continue; /* This value will be removed. */
         }
         if (wanted->items[first].back || wanted->items[first].lsn != item->lsn ||
             wanted->items[first].index != item->index) {
@@ -377,13 +382,13 @@ static uint32_t values_first_written(const struct values *wanted, const struct v
     return first;
 }
 
-static meshsync_status values_write(struct values *wanted, const struct values *living)
+static meshsync_status values_write(struct values *wanted, const struct values *live)
 {
     struct msy_undo_path *at = wanted->at;
     const bool ordered =
         at->schema.view != MESHSYNC_VIEW_MAX && at->schema.view != MESHSYNC_VIEW_MIN;
-    const uint32_t first = ordered ? values_first_written(wanted, living) : 0;
-    struct msy_undo_dots gone = at->dots; /* Named by the first op, behind its own value. */
+    const uint32_t first = ordered ? values_first_written(wanted, live) : 0;
+    struct msy_undo_dots gone = at->dots; /* The first op written also supersedes these. */
     meshsync_status status = MESHSYNC_OK;
     at->dots = (struct msy_undo_dots){.items = NULL};
     for (uint32_t i = first; i < wanted->count && status == MESHSYNC_OK; i++) {
@@ -401,14 +406,14 @@ static meshsync_status values_write(struct values *wanted, const struct values *
         }
         at->effect.restored = at->effect.restored || item->back;
     }
-    for (uint32_t k = 0; k < gone.count && status == MESHSYNC_OK; k++) { /* No value came after. */
+    for (uint32_t k = 0; k < gone.count && status == MESHSYNC_OK; k++) { /* No value was written. */
         status = msy_undo_dot_add(at, &at->dots, gone.items[k].lsn, gone.items[k].index);
     }
     msy_free(at->alloc, gone.items, gone.cap * sizeof *gone.items);
     return status;
 }
 
-/* The values of the replay. */
+/* Collects the values that the path should have after the undo. */
 static meshsync_status values_gather_wanted(struct values *wanted)
 {
     struct msy_undo_path *at = wanted->at;
@@ -416,12 +421,12 @@ static meshsync_status values_gather_wanted(struct values *wanted)
     for (uint32_t i = 0; i < at->then.entries_count && status == MESHSYNC_OK; i++) {
         const struct msy_leaf_entry *entry = &at->then.entries[i];
         const bool back = msy_leaf_find(&at->now, entry->lsn, entry->index) < 0;
-        bool stands = entry->kind != MSY_OP_VALUE;
-        status = back && !stands ? values_stands(at, entry, &stands) : MESHSYNC_OK;
-        if (status == MESHSYNC_OK && !stands) {
+        bool blocked = entry->kind != MSY_OP_VALUE;
+        status = back && !blocked ? values_blocked(at, entry, &blocked) : MESHSYNC_OK;
+        if (status == MESHSYNC_OK && !blocked) {
             status = values_push(wanted, entry, back);
         }
-        if (status == MESHSYNC_OK && !stands &&
+        if (status == MESHSYNC_OK && !blocked &&
             values_expired(wanted->items[wanted->count - 1].payload, at->undo->now_ms)) {
             wanted->count -= 1;
             at->effect.lost = at->effect.lost || back;
@@ -430,9 +435,9 @@ static meshsync_status values_gather_wanted(struct values *wanted)
     return status;
 }
 
-/* The live values; `back` marks those that go. A copy by an earlier undo stands in for its
- * original. */
-static meshsync_status values_gather_living(struct values *living, struct values *wanted)
+/* Collects the live values and sets `back` on those to be removed. A copy that an earlier undo
+ * restored takes the place of its original in `wanted`. */
+static meshsync_status values_gather_live(struct values *live, struct values *wanted)
 {
     struct msy_undo_path *at = wanted->at;
     meshsync_status status = MESHSYNC_OK;
@@ -441,16 +446,16 @@ static meshsync_status values_gather_living(struct values *living, struct values
         if (entry->kind != MSY_OP_VALUE) {
             continue;
         }
-        status = values_push(living, entry, msy_leaf_find(&at->then, entry->lsn, entry->index) < 0);
+        status = values_push(live, entry, msy_leaf_find(&at->then, entry->lsn, entry->index) < 0);
         if (status != MESHSYNC_OK) {
             return status;
         }
-        struct values_item *item = &living->items[living->count - 1];
+        struct values_item *item = &live->items[live->count - 1];
         if (values_expired(item->payload, at->undo->now_ms)) {
-            living->count -= 1; /* Expiry deletes it. */
+            live->count -= 1; /* TTL expiry will delete it. */
             continue;
         }
-        for (uint32_t k = 0; k < wanted->count && item->back && !living->alone; k++) {
+        for (uint32_t k = 0; k < wanted->count && item->back && !live->alone; k++) {
             if (wanted->items[k].back &&
                 msy_sibling_compare(&wanted->items[k].order, &item->order) == 0) {
                 item->back = false;
@@ -465,31 +470,31 @@ static meshsync_status values_gather_living(struct values *living, struct values
 static meshsync_status values_siblings(struct msy_undo_path *at)
 {
     const bool alone = at->now.entries_count <= 1 && at->then.entries_count <= 1;
-    struct values living = {.at = at, .alone = alone};
+    struct values live = {.at = at, .alone = alone};
     struct values wanted = {.at = at, .alone = alone};
     meshsync_status status = values_gather_wanted(&wanted);
     if (status == MESHSYNC_OK) {
-        status = values_gather_living(&living, &wanted);
+        status = values_gather_live(&live, &wanted);
     }
-    at->effect.existed = living.count > 0;
+    at->effect.existed = live.count > 0;
     at->effect.exists = wanted.count > 0;
     if (status == MESHSYNC_OK) {
-        values_sort(&living, values_by_stamp);
+        values_sort(&live, values_by_stamp);
         values_sort(&wanted, values_by_order);
-        status = values_once(&wanted);
+        status = values_deduplicate(&wanted);
     }
-    if (status == MESHSYNC_OK && values_same(&living, &wanted)) {
-        at->dots.count = 0; /* It shows already what it should. */
+    if (status == MESHSYNC_OK && values_same(&live, &wanted)) {
+        at->dots.count = 0; /* The path already has the target values. */
     } else if (status == MESHSYNC_OK) {
-        status = values_write(&wanted, &living);
+        status = values_write(&wanted, &live);
         at->effect.scalar = at->effect.restored;
     }
-    values_fini(&living);
+    values_fini(&live);
     values_fini(&wanted);
     return status;
 }
 
-/* ---- Elements and marks: there or not ---- */
+/* ---- Set elements and markers ---- */
 
 static meshsync_status values_presence(struct msy_undo_path *at, uint32_t kind)
 {
@@ -511,12 +516,12 @@ static meshsync_status values_presence(struct msy_undo_path *at, uint32_t kind)
     const bool goes = at->dots.count > dots_before;
     for (uint32_t i = 0; i < at->then.entries_count && !lives && status == MESHSYNC_OK; i++) {
         const struct msy_leaf_entry *entry = &at->then.entries[i];
-        bool stands = false;
+        bool blocked = false;
         if (entry->kind != kind || msy_leaf_find(&at->now, entry->lsn, entry->index) >= 0) {
             continue;
         }
-        status = values_stands(at, entry, &stands);
-        if (status == MESHSYNC_OK && !stands) {
+        status = values_blocked(at, entry, &blocked);
+        if (status == MESHSYNC_OK && !blocked) {
             back = true;
             status = msy_undo_dot_add(at, &at->dots, entry->lsn, entry->index);
         }
@@ -526,7 +531,7 @@ static meshsync_status values_presence(struct msy_undo_path *at, uint32_t kind)
     if (status != MESHSYNC_OK || !back) {
         return status;
     }
-    if (goes) { /* It is there, and would be. */
+    if (goes) { /* Present both before and after the undo, so nothing is written. */
         at->dots.count = dots_before;
         return MESHSYNC_OK;
     }
@@ -534,7 +539,8 @@ static meshsync_status values_presence(struct msy_undo_path *at, uint32_t kind)
     return msy_undo_write(at, kind, msy_bytes(nil, sizeof nil));
 }
 
-/* Kinds of a later version go, and cannot come back: nobody here knows what they mean. */
+/* Handles op kinds from a later release. Their entries can be removed but not restored, because
+ * their meaning is unknown. */
 static meshsync_status values_unknown(struct msy_undo_path *at)
 {
     meshsync_status status = MESHSYNC_OK;
