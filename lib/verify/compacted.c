@@ -1,20 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The parts of verification that apply to compacted stores: tolerated leaf differences, and checks
+ * of the dead marks. */
 #include "verify/compacted.h"
 
 #include "state/state.h"
 #include "wire/change.h"
 
-enum { SPENT_COUNTER = 0x80 }; /* In the version of a leaf (docs/internals/storage.md). */
-static const uint32_t spent_part_count = UINT32_MAX; /* The row with the number of all. */
+enum { COMPACTED_COUNTER = 0x80 }; /* Flag in a leaf's version byte (docs/internals/storage.md). */
+static const uint32_t compacted_part_count = UINT32_MAX; /* Part number of the row with the total
+                                                        count. */
 
-/* A leaf in two parts: who wrote it last, and all else. */
-struct spent_parts {
+/* A stored leaf, split into its version byte, last LSN and remaining bytes. */
+struct compacted_parts {
     uint8_t version;
     uint64_t last_lsn;
     meshsync_bytes rest;
 };
 
-static bool spent_read(meshsync_bytes value, struct spent_parts *parts)
+static bool compacted_read(meshsync_bytes value, struct compacted_parts *parts)
 {
     struct msy_cursor cursor;
     uint32_t crc = 0;
@@ -24,16 +27,16 @@ static bool spent_read(meshsync_bytes value, struct spent_parts *parts)
            msy_cursor_bytes(&cursor, msy_cursor_left(&cursor), &parts->rest);
 }
 
-/* No entry, and no counter. */
-static bool spent_is_empty(const struct spent_parts *parts)
+/* Returns true if the leaf has no entries and no counter. */
+static bool compacted_is_empty(const struct compacted_parts *parts)
 {
-    return (parts->version & SPENT_COUNTER) == 0 && parts->rest.len == 1 &&
+    return (parts->version & COMPACTED_COUNTER) == 0 && parts->rest.len == 1 &&
            parts->rest.data[0] == 0;
 }
 
-/* Or a change of which the op at that path may be gone. */
-static meshsync_status spent_is_name(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                     bool *name)
+/* Sets *name if the record at lsn is a stub or a trimmed change of this space. */
+static meshsync_status compacted_lacks_ops(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                           bool *name)
 {
     struct msy_record record;
     meshsync_status status = msy_history_record(txn, lsn, &record);
@@ -45,21 +48,21 @@ static meshsync_status spent_is_name(struct msy_store_txn *txn, uint32_t space, 
 meshsync_status msy_spent_leaf(struct msy_store_txn *txn, meshsync_bytes key, meshsync_bytes value,
                                bool *spent)
 {
-    struct spent_parts parts;
+    struct compacted_parts parts;
     *spent = false;
-    if (!msy_store_forgot(txn) || !msy_leaf_intact(key, value) || !spent_read(value, &parts) ||
-        !spent_is_empty(&parts)) {
+    if (!msy_store_forgot(txn) || !msy_leaf_intact(key, value) || !compacted_read(value, &parts) ||
+        !compacted_is_empty(&parts)) {
         return MESHSYNC_OK;
     }
-    return spent_is_name(txn, msy_get_be32(key.data), parts.last_lsn, spent);
+    return compacted_lacks_ops(txn, msy_get_be32(key.data), parts.last_lsn, spent);
 }
 
 meshsync_status msy_spent_same(struct msy_store_txn *txn, meshsync_bytes key, meshsync_bytes stored,
                                meshsync_bytes replayed, bool *same)
 {
-    struct spent_parts is;
-    struct spent_parts should;
-    struct msy_floor floor;
+    struct compacted_parts actual;
+    struct compacted_parts expected;
+    struct msy_floor watermark;
     *same = stored.len == replayed.len && msy_bytes_equal(stored, replayed);
     if (*same || !msy_store_forgot(txn)) {
         return MESHSYNC_OK;
@@ -67,71 +70,75 @@ meshsync_status msy_spent_same(struct msy_store_txn *txn, meshsync_bytes key, me
     if (replayed.len == 0) {
         return msy_spent_leaf(txn, key, stored, same);
     }
-    if (!spent_read(replayed, &should)) {
-        return MESHSYNC_E_INTERNAL; /* The replay wrote it. */
+    if (!compacted_read(replayed, &expected)) {
+        return MESHSYNC_E_INTERNAL; /* The replay itself encoded this leaf. */
     }
     if (stored.len == 0) {
-        meshsync_status status = msy_floor_read(txn, msy_get_be32(key.data), &floor);
-        *same = status == MESHSYNC_OK && spent_is_empty(&should) && should.last_lsn < floor.lsn;
+        meshsync_status status = msy_floor_read(txn, msy_get_be32(key.data), &watermark);
+        *same = status == MESHSYNC_OK && compacted_is_empty(&expected) &&
+                expected.last_lsn < watermark.lsn;
         return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
     }
-    if (!msy_leaf_intact(key, stored) || !spent_read(stored, &is) || is.version != should.version ||
-        is.last_lsn < should.last_lsn || !msy_bytes_equal(is.rest, should.rest)) {
+    if (!msy_leaf_intact(key, stored) || !compacted_read(stored, &actual) ||
+        actual.version != expected.version || actual.last_lsn < expected.last_lsn ||
+        !msy_bytes_equal(actual.rest, expected.rest)) {
         return MESHSYNC_OK;
     }
-    return spent_is_name(txn, msy_get_be32(key.data), is.last_lsn, same);
+    return compacted_lacks_ops(txn, msy_get_be32(key.data), actual.last_lsn, same);
 }
 
-/* ---- Notes ---- */
+/* ---- Dead marks ---- */
 
-/* The notes of one change, as far as they were read. */
-struct spent_notes {
-    uint64_t lsn; /* 0: none. */
+/* Summary of the dead-mark rows of one change that have been read so far. */
+struct compacted_marks {
+    uint64_t lsn; /* 0 before the first row. */
     uint32_t count;
     uint32_t said;
     uint32_t index_max;
 };
 
-/* Are they those of a whole change of the space that has these ops? */
-static meshsync_status spent_end(struct msy_store_txn *txn, uint32_t space,
-                                 const struct spent_notes *notes, struct msy_change *change,
-                                 uint64_t *damaged)
+/* Increments *damaged unless the rows belong to a full change of the space, match their stored
+ * count, and refer only to existing ops. */
+static meshsync_status compacted_end(struct msy_store_txn *txn, uint32_t space,
+                                     const struct compacted_marks *marks, struct msy_change *change,
+                                     uint64_t *damaged)
 {
     struct msy_record record;
-    if (notes->lsn == 0) {
+    if (marks->lsn == 0) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_history_record(txn, notes->lsn, &record);
-    bool good = status == MESHSYNC_OK && record.space == space && notes->count > 0 &&
-                notes->count == notes->said;
-    if (good) { /* That of a name cannot be parsed. */
+    meshsync_status status = msy_history_record(txn, marks->lsn, &record);
+    bool good = status == MESHSYNC_OK && record.space == space && marks->count > 0 &&
+                marks->count == marks->said;
+    if (good) { /* A stub fails to parse. */
         status = msy_change_parse(change, record.change, NULL);
-        good = status == MESHSYNC_OK && notes->index_max < change->ops_count;
+        good = status == MESHSYNC_OK && marks->index_max < change->ops_count;
     }
     *damaged += good ? 0 : 1;
     return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK;
 }
 
-static void spent_note(struct spent_notes *notes, uint32_t part, meshsync_bytes value)
+static void compacted_count_marks(struct compacted_marks *marks, uint32_t part,
+                                  meshsync_bytes value)
 {
-    if (part == spent_part_count) {
-        notes->said = value.len == 4 ? msy_get_be32(value.data) : 0;
+    if (part == compacted_part_count) {
+        marks->said = value.len == 4 ? msy_get_be32(value.data) : 0;
         return;
     }
     for (uint32_t bit = 0; value.len == MSY_DEAD_PART_BYTES && bit < MSY_DEAD_PART_OPS; bit++) {
         if ((value.data[bit / 8] & (1U << (bit % 8))) != 0) {
-            notes->count += 1;
-            notes->index_max = part * MSY_DEAD_PART_OPS + bit;
+            marks->count += 1;
+            marks->index_max = part * MSY_DEAD_PART_OPS + bit;
         }
     }
 }
 
-static meshsync_status spent_check_notes(struct msy_store_txn *txn, uint32_t space,
-                                         struct msy_change *change, uint64_t *all,
-                                         uint64_t *damaged)
+static meshsync_status compacted_check_marks(struct msy_store_txn *txn, uint32_t space,
+                                             struct msy_change *change, uint64_t *all,
+                                             uint64_t *damaged)
 {
     uint8_t prefix[5];
-    struct spent_notes notes = {0};
+    struct compacted_marks marks = {0};
     meshsync_status ended = MESHSYNC_OK;
     struct msy_store_each row = {
         .txn = txn, .table = MSY_TABLE_NAMES, .prefix = msy_bytes(prefix, sizeof prefix)};
@@ -143,16 +150,16 @@ static meshsync_status spent_check_notes(struct msy_store_txn *txn, uint32_t spa
             continue;
         }
         const uint64_t lsn = msy_get_be64(row.key.data + 5);
-        if (lsn != notes.lsn) {
-            row.status = spent_end(txn, space, &notes, change, damaged);
-            *all += notes.count;
-            notes = (struct spent_notes){.lsn = lsn};
+        if (lsn != marks.lsn) {
+            row.status = compacted_end(txn, space, &marks, change, damaged);
+            *all += marks.count;
+            marks = (struct compacted_marks){.lsn = lsn};
         }
-        spent_note(&notes, msy_get_be32(row.key.data + 13), row.value);
+        compacted_count_marks(&marks, msy_get_be32(row.key.data + 13), row.value);
     }
     if (row.status == MESHSYNC_OK) {
-        ended = spent_end(txn, space, &notes, change, damaged);
-        *all += notes.count;
+        ended = compacted_end(txn, space, &marks, change, damaged);
+        *all += marks.count;
     }
     return row.status == MESHSYNC_OK ? ended : row.status;
 }
@@ -160,15 +167,17 @@ static meshsync_status spent_check_notes(struct msy_store_txn *txn, uint32_t spa
 meshsync_status msy_spent_check(struct msy_store_txn *txn, uint32_t space,
                                 struct msy_change *change, uint64_t *damaged)
 {
-    struct msy_floor floor;
+    struct msy_floor watermark;
     uint64_t all = 0;
     if (!msy_store_forgot(txn)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_floor_read(txn, space, &floor);
+    meshsync_status status = msy_floor_read(txn, space, &watermark);
     if (status == MESHSYNC_OK) {
-        status = spent_check_notes(txn, space, change, &all, damaged);
-        *damaged += floor.past < floor.lsn || (status == MESHSYNC_OK && all != floor.dead) ? 1 : 0;
+        status = compacted_check_marks(txn, space, change, &all, damaged);
+        *damaged +=
+            watermark.past < watermark.lsn || (status == MESHSYNC_OK && all != watermark.dead) ? 1
+                                                                                               : 0;
     }
     *damaged += status == MESHSYNC_E_STORE_CORRUPT ? 1 : 0;
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;

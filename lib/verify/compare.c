@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A naive replay: op after op, one leaf at a time in a store in memory, in as many passes as bound
- * the memory; each pass takes the paths of one residue of a hash, whose ops are looked up once for
- * many passes (verify_route.h). It knows nothing of write sets, batches or sorting.
+ * Replays the log and compares the result with the stored leaves and digests.
+ *
+ * The replay is deliberately naive: it applies one op at a time to an in-memory store, without
+ * write sets, batches or sorting. To bound memory, the paths are partitioned by hash and each pass
+ * replays one partition. One scan of the log assigns the ops to many passes (verify/passes.h).
  */
 #include "verify/compare.h"
 
@@ -13,8 +15,9 @@
 #include "verify/compacted.h"
 #include "verify/model.h"
 
-/* What a pass takes of memory, some 400 bytes an op, and what the way to the ops of many does. */
-enum { REPLAY_PASS_OPS = 200000, REPLAY_ROUTE_PASSES = 64 };
+/* Memory bounds: the ops in one pass, at about 400 bytes each, and the number of passes whose op
+ * lists are built at once. */
+enum { REPLAY_PASS_OPS = 200000, REPLAY_GROUP_PASSES = 64 };
 
 meshsync_status msy_verify_tell(struct msy_verify_watch *watch, uint32_t from, uint32_t to,
                                 uint64_t done, uint64_t all)
@@ -31,9 +34,9 @@ meshsync_status msy_verify_tell(struct msy_verify_watch *watch, uint32_t from, u
                                                                       : MESHSYNC_E_CANCELLED;
 }
 
-/* ---- The log ---- */
+/* ---- Replaying the log ---- */
 
-/* Of the change at hand: the numbers of its collections, and whether it counts. */
+/* Looks up the local collection numbers of the current change, and whether it is authorized. */
 static meshsync_status replay_numbers(struct msy_model *at)
 {
     struct msy_space_row_descriptor row;
@@ -50,13 +53,13 @@ static meshsync_status replay_numbers(struct msy_model *at)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Ops of one change of this pass. */
+/* Replays the ops of one change that belong to this pass. */
 static meshsync_status replay_some(struct msy_model *at, const struct msy_record *record,
                                    uint32_t count)
 {
     const struct msy_op_place *places = at->route.places;
     meshsync_status status = msy_change_parse_some(at->change, record->change, places, count);
-    if (status != MESHSYNC_OK) { /* It was parsed before. */
+    if (status != MESHSYNC_OK) { /* It parsed successfully before. */
         return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_STORE_CORRUPT;
     }
     msy_buf_reset(&at->hashes);
@@ -73,7 +76,7 @@ static meshsync_status replay_some(struct msy_model *at, const struct msy_record
     return status;
 }
 
-/* All of a change that nobody has looked at before. */
+/* Parses a change, verifies its Merkle root and replays all its ops. */
 static meshsync_status replay_change(struct msy_model *at, const struct msy_record *record)
 {
     uint8_t root[MSY_CHANGE_HASH_BYTES];
@@ -104,13 +107,13 @@ static meshsync_status replay_change(struct msy_model *at, const struct msy_reco
     return status;
 }
 
-/* Puts the ops of a change on the lists of the passes from first on. */
-static meshsync_status replay_lead(struct msy_model *at, const struct msy_record *record,
-                                   uint32_t first)
+/* Adds the ops of a change to the lists of the passes that start at `first`. */
+static meshsync_status replay_assign_ops(struct msy_model *at, const struct msy_record *record,
+                                         uint32_t first)
 {
     meshsync_status status = msy_change_parse(at->change, record->change, NULL);
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK; /* Counted as damaged. */
+        return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK; /* Already counted. */
     }
     status = replay_numbers(at);
     for (uint32_t i = 0; i < at->change->ops_count && status == MESHSYNC_OK; i++) {
@@ -119,7 +122,7 @@ static meshsync_status replay_lead(struct msy_model *at, const struct msy_record
         uint8_t bytes[MSY_KEY_BYTES_MAX];
         uint32_t pass = msy_model_pass_of(
             at, msy_key_state(bytes, at->space, at->numbers[op->collection], op->path));
-        uint32_t from = op->kind == MSY_OP_CLEAR ? first : pass; /* Below it are paths of all. */
+        uint32_t from = op->kind == MSY_OP_CLEAR ? first : pass; /* A CLEAR affects every pass. */
         uint32_t end = op->kind == MSY_OP_CLEAR ? first + at->route.lists_count : pass + 1;
         for (; from < end && op->form != MSY_OP_GONE && status == MESHSYNC_OK; from++) {
             if (from >= first && from - first < at->route.lists_count) {
@@ -130,20 +133,20 @@ static meshsync_status replay_lead(struct msy_model *at, const struct msy_record
     return status;
 }
 
-/* Looks up the ops of the passes from first on. */
-static meshsync_status replay_routes(struct msy_model *at, uint32_t first)
+/* Builds the op lists for the group of passes that starts at `first`. */
+static meshsync_status replay_build_lists(struct msy_model *at, uint32_t first)
 {
     uint32_t left = at->passes - first;
     msy_route_close(&at->route);
     meshsync_status status = msy_route_open(
-        &at->route, at->alloc, left < REPLAY_ROUTE_PASSES ? left : REPLAY_ROUTE_PASSES);
+        &at->route, at->alloc, left < REPLAY_GROUP_PASSES ? left : REPLAY_GROUP_PASSES);
     for (uint64_t lsn = 1; status == MESHSYNC_OK; lsn = at->lsn + 1) {
         struct msy_record record;
         at->lsn = msy_trail_from(at->trail, at->space, lsn);
         status = at->lsn == UINT64_MAX ? MESHSYNC_E_END
                                        : msy_history_record_from(at->txn, &at->lsn, &record);
         if (status == MESHSYNC_OK && record.space == at->space && !msy_record_forgotten(&record)) {
-            status = replay_lead(at, &record, first);
+            status = replay_assign_ops(at, &record, first);
         }
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
@@ -151,7 +154,7 @@ static meshsync_status replay_routes(struct msy_model *at, uint32_t first)
 
 static meshsync_status replay_listed(struct msy_model *at, struct msy_verify_watch *watch)
 {
-    uint32_t list = at->pass % REPLAY_ROUTE_PASSES;
+    uint32_t list = at->pass % REPLAY_GROUP_PASSES;
     uint64_t all = at->route.lists[list].bytes.len;
     uint32_t count = 0;
     msy_route_begin(&at->route, list);
@@ -176,7 +179,7 @@ static meshsync_status replay_listed(struct msy_model *at, struct msy_verify_wat
 
 /* ---- Comparing ---- */
 
-/* Live dots of a replayed leaf enter the digest of its collection. */
+/* Adds the live dots of a replayed leaf to the digest of its collection. */
 static meshsync_status replay_count_leaf(struct msy_model *at, meshsync_bytes key,
                                          meshsync_bytes value)
 {
@@ -193,7 +196,8 @@ static meshsync_status replay_count_leaf(struct msy_model *at, meshsync_bytes ke
     return status == MESHSYNC_OK ? msy_model_count_totals(at, key) : status;
 }
 
-/* One leaf of the replay. *known is increased where the store has a leaf that counts. */
+/* Compares one replayed leaf with the store. Increments *known if the store has this leaf, unless
+ * it is an empty leaf left by compaction. */
 static meshsync_status replay_compare_leaf(struct msy_model *at, meshsync_bytes key,
                                            meshsync_bytes value, uint64_t *known)
 {
@@ -218,7 +222,7 @@ static meshsync_status replay_compare_leaf(struct msy_model *at, meshsync_bytes 
                                                                  : got;
 }
 
-/* *known: how many leaves of the replay the store has. */
+/* Compares all replayed leaves of the pass. *known receives how many of them the store has. */
 static meshsync_status replay_compare_model(struct msy_model *at, uint64_t *known)
 {
     uint8_t prefix[4];
@@ -233,7 +237,7 @@ static meshsync_status replay_compare_model(struct msy_model *at, uint64_t *know
     return row.status;
 }
 
-/* Takes away stored leaves of this pass that the replay does not know. */
+/* Deletes the stored leaves of this pass that the replay did not produce. */
 static meshsync_status replay_drop_stored(struct msy_model *at)
 {
     uint8_t from[MSY_KEY_BYTES_MAX];
@@ -268,7 +272,7 @@ static meshsync_status replay_drop_stored(struct msy_model *at)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Counts the leaves that the store has for each pass. */
+/* Counts the stored leaves that belong to each pass. */
 static meshsync_status replay_count_stored(struct msy_model *at)
 {
     uint8_t prefix[4];
@@ -317,7 +321,8 @@ static meshsync_status replay_put_digest(struct msy_model *at,
     return msy_sums_write(at->txn, at->space, digest->collection, digest->entries, &digest->sum);
 }
 
-/* A collection in which nothing lives has a digest, too: the empty one. */
+/* Ensures that every collection has a digest to compare. A collection without live data has the
+ * empty digest. */
 static meshsync_status replay_all_digests(struct msy_model *at)
 {
     uint8_t key[9];
@@ -340,7 +345,7 @@ static meshsync_status replay_compare_digests(struct msy_model *at)
         uint64_t entries = 0;
         struct msy_model_digest *digest = at->digests[i];
         status = msy_sums_read(at->txn, at->space, digest->collection, &entries, &digest->stored);
-        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Read as empty. */
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Treated as empty. */
         bool same = status == MESHSYNC_OK && entries == digest->entries &&
                     memcmp(&digest->stored, &digest->sum, sizeof digest->sum) == 0;
         if (!same && at->mode == MSY_VERIFY_MEND) {
@@ -400,8 +405,8 @@ meshsync_status msy_verify_state(const struct msy_verify_job *job)
         status = replay_count_stored(&at);
     }
     for (at.pass = 0; at.pass < at.passes && status == MESHSYNC_OK; at.pass++) {
-        if (at.pass % REPLAY_ROUTE_PASSES == 0) {
-            status = replay_routes(&at, at.pass);
+        if (at.pass % REPLAY_GROUP_PASSES == 0) {
+            status = replay_build_lists(&at, at.pass);
         }
         status = status == MESHSYNC_OK ? replay_pass(&at, job->watch) : status;
     }
@@ -414,7 +419,7 @@ meshsync_status msy_verify_state(const struct msy_verify_job *job)
     return status;
 }
 
-/* ---- In steps ---- */
+/* ---- Incremental replay ---- */
 
 struct msy_replay {
     struct msy_model at;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The replay of the log against the stored state and digests. */
+/* Compares the stored state and digests with a replay of the log, and optionally repairs them. */
 #ifndef MSY_VERIFY_COMPARE_H
 #define MSY_VERIFY_COMPARE_H
 
@@ -13,64 +13,67 @@
 
 enum msy_verify_mode {
     MSY_VERIFY_LOOK = 0,
-    MSY_VERIFY_MEND = 1 /* txn is one for writing: leaves and digests become what the log says. */
+    MSY_VERIFY_MEND = 1 /* Rewrite leaves and digests to match the log. Needs a write
+                           transaction. */
 };
 
-/* So many parts of a thousand are for the log, the rest for the state. */
+/* Share of the progress, in thousandths, that the log check accounts for. The state check accounts
+ * for the rest. */
 enum { MSY_VERIFY_LOG_PERMILLE = 300 };
 
-/* Whom to tell how far it is. */
+/* A progress callback and its state. */
 struct msy_verify_watch {
-    meshsync_progress_fn tell; /* NULL: nobody. */
+    meshsync_progress_fn tell; /* May be NULL. */
     void *user;
-    uint32_t permille; /* Told last. */
+    uint32_t permille; /* Last value reported. */
 };
 
-/* done of all, between two parts of a thousand of the whole. E_CANCELLED: it is to end. */
+/* Reports the fraction done / all of a phase that spans `from` to `to` thousandths of the whole
+ * job. Returns E_CANCELLED if the callback cancels the job. */
 meshsync_status msy_verify_tell(struct msy_verify_watch *watch, uint32_t from, uint32_t to,
                                 uint64_t done, uint64_t all);
 
-/* All lent. */
+/* Parameters of msy_verify_state(). All pointers are borrowed. */
 struct msy_verify_job {
     struct msy_alloc *alloc;
     struct msy_store_txn *txn;
     uint32_t space;
     enum msy_verify_mode mode;
-    const struct msy_trail *trail; /* NULL: unknown. */
+    const struct msy_trail *trail; /* Index of the log by space; may be NULL. */
     struct msy_verify_watch *watch;
-    uint32_t pass_ops; /* Ops in one pass; 0: as many as usual. Tests take less. */
+    uint32_t pass_ops; /* Ops per pass; 0 selects the default. Tests use fewer. */
     meshsync_verify_report *report;
 };
 
-/* report->ops tells how many passes there must be; adds leaves, damaged_leaves and the digests that
- * differ. */
+/* Replays the log and compares the result with the store. report->ops must be set, because it
+ * determines the number of passes. Adds to report->leaves, report->damaged_leaves and, for digests
+ * that differ, report->damaged_indexes. */
 meshsync_status msy_verify_state(const struct msy_verify_job *job);
 
-/*
- * The same replay in steps, for who mends a state while writes go on: passes over the paths of one
- * residue each, whose leaves as the log makes them are in the model (table STATE) and whose live
- * dots are summed up over all passes.
- */
+/* An incremental form of the same replay, for repairing the state while writes continue. Each pass
+ * replays one hash partition of the paths into the STATE table of the model. The sums of the live
+ * dots accumulate over all passes. */
 struct msy_replay; /* Opaque. */
 meshsync_status msy_replay_open(struct msy_alloc *alloc, uint32_t space, uint32_t passes,
                                 struct msy_replay **replay);
-/* NULL allowed. */
+/* replay may be NULL. */
 void msy_replay_close(struct msy_replay *replay);
 /* Begins a pass with an empty model. */
 meshsync_status msy_replay_pass(struct msy_replay *replay, uint32_t pass);
-/* The next record of the space; how many ops it has. txn is that of the store, here and below. */
+/* Replays the next record of the space and sets *ops to its number of ops. Here and below, txn is a
+ * transaction on the real store. */
 meshsync_status msy_replay_record(struct msy_replay *replay, struct msy_store_txn *txn,
                                   uint64_t lsn, const struct msy_record *record, uint32_t *ops);
-/* Lent until the next pass. */
+/* Returns the model's transaction, which is valid until the next pass. */
 struct msy_store_txn *msy_replay_model(const struct msy_replay *replay);
-/* Does this pass have the leaf? */
+/* Returns true if the state key belongs to the current pass. */
 bool msy_replay_has(const struct msy_replay *replay, meshsync_bytes key);
-/* Adds the live dots of a leaf of the model to the sums. */
+/* Adds the live dots of a model leaf to the sums. */
 meshsync_status msy_replay_count(struct msy_replay *replay, struct msy_store_txn *txn,
                                  meshsync_bytes key, meshsync_bytes value);
-/* Records that follow in this pass change the sums no more. */
+/* Freezes the sums: records replayed later in this pass do not change them. */
 void msy_replay_counted(struct msy_replay *replay);
-/* The sums of the index-th collection; false past the last. */
+/* Gets the sum of the collection at this index. Returns false if index is out of range. */
 bool msy_replay_digest(const struct msy_replay *replay, uint32_t index, uint32_t *collection,
                        uint64_t *entries, struct msy_lthash *sum);
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Where the records of each space are in the log: who looks at all spaces one after the other would
- * read the whole log for each without it.
- */
+/* An in-memory index of the log records of each space. Without it, verifying all spaces would read
+ * the whole log once per space. */
 #ifndef MSY_VERIFY_LOG_INDEX_H
 #define MSY_VERIFY_LOG_INDEX_H
 
@@ -14,16 +12,18 @@ struct msy_trail_step {
 };
 
 struct msy_trail {
-    struct msy_trail_step *steps; /* Owned, by space and LSN. */
+    struct msy_trail_step *steps; /* Owned; sorted by space, then LSN. */
     uint32_t count, cap;
-    bool known; /* Else every record is to be looked at. */
+    bool known; /* The index is valid. If false, every record must be examined. */
 };
 
-/* Reads the log once. It stays unknown when a record is damaged: whose it is nobody can say. */
-meshsync_status msy_trail_read(struct msy_trail *trail, struct msy_alloc *alloc,
+/* Builds the index in one scan of the log. If a record is damaged, its space is unknown and the
+ * index stays invalid. */
+meshsync_status msy_trail_read(struct msy_trail *log_index, struct msy_alloc *alloc,
                                struct msy_store_txn *txn);
-void msy_trail_fini(struct msy_trail *trail, struct msy_alloc *alloc);
-/* The first LSN >= lsn that may be of the space; UINT64_MAX: none. trail NULL: unknown. */
-uint64_t msy_trail_from(const struct msy_trail *trail, uint32_t space, uint64_t lsn);
+void msy_trail_fini(struct msy_trail *log_index, struct msy_alloc *alloc);
+/* Returns the first LSN >= lsn that may belong to the space, or UINT64_MAX if there is none.
+ * Returns lsn itself if the index is NULL or invalid. */
+uint64_t msy_trail_from(const struct msy_trail *log_index, uint32_t space, uint64_t lsn);
 
 #endif

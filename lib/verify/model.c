@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Applies ops one at a time to the reference model that verification compares with the stored
+ * state. */
 #include "verify/model.h"
 
 #include "base/array.h"
@@ -17,7 +19,7 @@ bool msy_model_has(const struct msy_model *at, meshsync_bytes key)
     return msy_model_pass_of(at, key) == at->pass;
 }
 
-static int replay_digest_order(const void *item, const void *collection)
+static int model_digest_order(const void *item, const void *collection)
 {
     uint32_t number = (*(struct msy_model_digest *const *)item)->collection;
     uint32_t sought = *(const uint32_t *)collection;
@@ -29,7 +31,7 @@ meshsync_status msy_model_digest_of(struct msy_model *at, uint32_t collection,
 {
     uint32_t index = 0;
     if (msy_array_find(at->digests, at->digests_count, sizeof(struct msy_model_digest *),
-                       &collection, replay_digest_order, &index)) {
+                       &collection, model_digest_order, &index)) {
         *digest = at->digests[index];
         return MESHSYNC_OK;
     }
@@ -84,8 +86,8 @@ meshsync_status msy_model_count_totals(struct msy_model *at, meshsync_bytes key)
     return status;
 }
 
-/* Header of the change at an LSN into at->header. */
-static meshsync_status replay_header(struct msy_model *at, uint64_t lsn)
+/* Reads the header of the change at an LSN into at->header. */
+static meshsync_status model_header(struct msy_model *at, uint64_t lsn)
 {
     struct msy_record record;
     meshsync_bytes header_bytes;
@@ -97,14 +99,13 @@ static meshsync_status replay_header(struct msy_model *at, uint64_t lsn)
                                  : status;
 }
 
-/* Only actor and seq, which are kept: a large change has the dots of many leaves. */
 meshsync_status msy_model_named(struct msy_model *at, uint64_t lsn, struct msy_model_name **name)
 {
     *name = &at->names[lsn & (MSY_MODEL_NAMES - 1)];
     if ((*name)->lsn == lsn) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = replay_header(at, lsn);
+    meshsync_status status = model_header(at, lsn);
     if (status == MESHSYNC_OK) {
         **name =
             (struct msy_model_name){.lsn = lsn, .actor = at->header->actor, .seq = at->header->seq};
@@ -112,11 +113,11 @@ meshsync_status msy_model_named(struct msy_model *at, uint64_t lsn, struct msy_m
     return status;
 }
 
-/* Names the change at an LSN. */
-static meshsync_status replay_tip(struct msy_model *at, uint64_t lsn, struct msy_tip *tip)
+/* Gets the actor, seq and hash of the change at an LSN. */
+static meshsync_status model_tip(struct msy_model *at, uint64_t lsn, struct msy_tip *tip)
 {
     struct msy_record record;
-    meshsync_status status = replay_header(at, lsn);
+    meshsync_status status = model_header(at, lsn);
     tip->actor = at->header->actor;
     tip->seq = at->header->seq;
     if (status == MESHSYNC_OK) {
@@ -128,9 +129,9 @@ static meshsync_status replay_tip(struct msy_model *at, uint64_t lsn, struct msy
     return status;
 }
 
-/* ---- One leaf of the model ---- */
+/* ---- Updating one leaf ---- */
 
-static meshsync_status replay_load(struct msy_model *at, meshsync_bytes key)
+static meshsync_status model_load(struct msy_model *at, meshsync_bytes key)
 {
     meshsync_bytes value;
     msy_buf_reset(&at->value);
@@ -146,7 +147,7 @@ static meshsync_status replay_load(struct msy_model *at, meshsync_bytes key)
                                  : status;
 }
 
-static meshsync_status replay_save(struct msy_model *at, meshsync_bytes key)
+static meshsync_status model_save(struct msy_model *at, meshsync_bytes key)
 {
     struct msy_buf out;
     msy_buf_init(&out, at->alloc, MSY_MODEL_LEAF_BYTES_MAX);
@@ -158,9 +159,10 @@ static meshsync_status replay_save(struct msy_model *at, meshsync_bytes key)
     return status;
 }
 
-/* Key of a kill that waits in the model: be64 LSN, be32 index, CRC of the path's key. */
-static meshsync_bytes replay_kill_key(uint8_t key[16], uint64_t lsn, uint32_t index,
-                                      meshsync_bytes state)
+/* Builds the key for a dot that was superseded before it arrived: be64 LSN, be32 index, CRC of the
+ * state key. */
+static meshsync_bytes model_kill_key(uint8_t key[16], uint64_t lsn, uint32_t index,
+                                     meshsync_bytes state)
 {
     msy_put_be64(key, lsn);
     msy_put_be32(key + 8, index);
@@ -168,8 +170,8 @@ static meshsync_bytes replay_kill_key(uint8_t key[16], uint64_t lsn, uint32_t in
     return msy_bytes(key, 16);
 }
 
-static meshsync_status replay_kill(struct msy_model *at, meshsync_bytes state,
-                                   const struct msy_kill *kill)
+static meshsync_status model_kill(struct msy_model *at, meshsync_bytes state,
+                                  const struct msy_kill *kill)
 {
     uint64_t lsn = at->lsn;
     uint8_t key[16];
@@ -186,7 +188,7 @@ static meshsync_status replay_kill(struct msy_model *at, meshsync_bytes state,
     if (lsn > at->lsn) {
         static const uint8_t mark[1] = {1};
         return msy_store_put(at->model, MSY_TABLE_KILLS,
-                             replay_kill_key(key, lsn, kill->index, state), msy_bytes(mark, 1),
+                             model_kill_key(key, lsn, kill->index, state), msy_bytes(mark, 1),
                              MSY_PUT_ANY);
     }
     int64_t found = msy_leaf_find(&at->leaf, lsn, kill->index);
@@ -196,8 +198,8 @@ static meshsync_status replay_kill(struct msy_model *at, meshsync_bytes state,
     return MESHSYNC_OK;
 }
 
-static meshsync_status replay_entry(struct msy_model *at, meshsync_bytes state,
-                                    const struct msy_op *op, uint32_t index, const uint8_t *op_hash)
+static meshsync_status model_entry(struct msy_model *at, meshsync_bytes state,
+                                   const struct msy_op *op, uint32_t index, const uint8_t *op_hash)
 {
     uint8_t key[16];
     meshsync_bytes mark;
@@ -209,12 +211,12 @@ static meshsync_status replay_entry(struct msy_model *at, meshsync_bytes state,
                                    .payload_len = (uint32_t)op->payload.len};
     meshsync_status status = msy_history_dead(at->txn, at->space, at->lsn, index, &dead);
     if (status != MESHSYNC_OK || dead) {
-        return status; /* Who killed it is forgotten. */
+        return status; /* A compacted change superseded the dot. */
     }
-    status = msy_store_get(at->model, MSY_TABLE_KILLS, replay_kill_key(key, at->lsn, index, state),
+    status = msy_store_get(at->model, MSY_TABLE_KILLS, model_kill_key(key, at->lsn, index, state),
                            &mark);
     if (status != MESHSYNC_E_NOT_FOUND) {
-        return status; /* Killed before it came. */
+        return status; /* The dot was superseded before it arrived. */
     }
     memcpy(entry.op_hash, op_hash, sizeof entry.op_hash);
     if (entry.payload_len > MSY_LEAF_INLINE_BYTES_MAX) {
@@ -225,9 +227,9 @@ static meshsync_status replay_entry(struct msy_model *at, meshsync_bytes state,
     return msy_leaf_add(&at->leaf, &entry);
 }
 
-/* Key of an increment that does not count: 8 bytes for its path, be64 LSN, be32 index. */
-static meshsync_bytes replay_loose_key(uint8_t key[20], meshsync_bytes state, uint64_t lsn,
-                                       uint32_t index)
+/* Builds the key for an excluded increment: 8-byte hash of the state key, be64 LSN, be32 index. */
+static meshsync_bytes model_excluded_key(uint8_t key[20], meshsync_bytes state, uint64_t lsn,
+                                         uint32_t index)
 {
     static const uint8_t seed[16] = "loose-increments";
     msy_put_be64(key, msy_hash_short(seed, state));
@@ -236,9 +238,9 @@ static meshsync_bytes replay_loose_key(uint8_t key[20], meshsync_bytes state, ui
     return msy_bytes(key, 20);
 }
 
-/* An increment that does not count is in the sums all the same once a reset says it. */
-static meshsync_status replay_loose(struct msy_model *at, meshsync_bytes state,
-                                    const struct msy_op *op, uint32_t index)
+/* Saves an excluded increment. It must still be added to the sums once a reset covers it. */
+static meshsync_status model_save_excluded(struct msy_model *at, meshsync_bytes state,
+                                           const struct msy_op *op, uint32_t index)
 {
     const struct msy_change_header *header = &at->change->header;
     uint8_t key[20];
@@ -258,14 +260,14 @@ static meshsync_status replay_loose(struct msy_model *at, meshsync_bytes state,
         return status;
     }
     memcpy(value + 32, record.hash, 8);
-    return msy_store_put(at->model, MSY_TABLE_PEERS, replay_loose_key(key, state, at->lsn, index),
+    return msy_store_put(at->model, MSY_TABLE_PEERS, model_excluded_key(key, state, at->lsn, index),
                          msy_bytes(value, sizeof value), MSY_PUT_ANY);
 }
 
-/* Did the author of the change at hand know the one that is noted? Only where actors forked it may
- * have known another with the same name. */
-static meshsync_status replay_knew(struct msy_model *at, meshsync_bytes key, meshsync_bytes value,
-                                   bool *knew)
+/* Sets *knew if a reset covers the saved increment. After a fork another change may have the same
+ * actor and seq, so the increment must also be a causal ancestor of the current change. */
+static meshsync_status model_reset_covers(struct msy_model *at, meshsync_bytes key,
+                                          meshsync_bytes value, bool *knew)
 {
     struct msy_tip tip = {.seq = msy_get_be64(value.data + 16)};
     struct msy_past past = {.txn = at->txn,
@@ -285,17 +287,17 @@ static meshsync_status replay_knew(struct msy_model *at, meshsync_bytes key, mes
     return status;
 }
 
-/* Takes the first increment that does not count and that the leaf's resets say into the sums.
- * E_END: there is none. */
-static meshsync_status replay_tighten(struct msy_model *at, meshsync_bytes state)
+/* Moves the first saved increment that the leaf's resets cover into the sums. Returns E_END if
+ * there is none. */
+static meshsync_status model_apply_excluded(struct msy_model *at, meshsync_bytes state)
 {
     uint8_t key[20];
     struct msy_store_each row = {.txn = at->model, .table = MSY_TABLE_PEERS};
     bool found = false;
-    row.prefix = msy_bytes(replay_loose_key(key, state, 0, 0).data, 8);
+    row.prefix = msy_bytes(model_excluded_key(key, state, 0, 0).data, 8);
     while (msy_store_each(&row)) {
         bool knew = false;
-        row.status = replay_knew(at, row.key, row.value, &knew);
+        row.status = model_reset_covers(at, row.key, row.value, &knew);
         if (row.status == MESHSYNC_OK && knew) {
             uint64_t bits = msy_get_be64(row.value.data + 24);
             int64_t delta = 0;
@@ -312,7 +314,7 @@ static meshsync_status replay_tighten(struct msy_model *at, meshsync_bytes state
     return msy_store_del(at->model, MSY_TABLE_PEERS, msy_bytes(key, sizeof key));
 }
 
-static meshsync_status replay_reset(struct msy_model *at, meshsync_bytes payload)
+static meshsync_status model_reset(struct msy_model *at, meshsync_bytes payload)
 {
     struct msy_cursor cursor;
     uint32_t count = 0;
@@ -333,7 +335,7 @@ static meshsync_status replay_reset(struct msy_model *at, meshsync_bytes payload
     return status;
 }
 
-static meshsync_status replay_delta(struct msy_model *at, meshsync_bytes payload)
+static meshsync_status model_delta(struct msy_model *at, meshsync_bytes payload)
 {
     struct msy_cursor cursor;
     struct msy_msgpack_head head;
@@ -347,19 +349,19 @@ static meshsync_status replay_delta(struct msy_model *at, meshsync_bytes payload
     return MESHSYNC_OK;
 }
 
-/* ---- Counters of which an undo took something back ---- */
+/* ---- Counters affected by an undo ---- */
 
-static meshsync_bytes replay_undone_key(uint8_t key[20], meshsync_bytes state)
+static meshsync_bytes model_undone_key(uint8_t key[20], meshsync_bytes state)
 {
     static const uint8_t seed[16] = "undone-counters!";
     msy_put_be64(key, msy_hash_short(seed, state));
     return msy_bytes(key, 8);
 }
 
-/* Does the change at hand have a reset at the path of one of its ops? *undone: an undo took
- * something of the counter back, in this change or before. */
-static meshsync_status replay_look(struct msy_model *at, meshsync_bytes state,
-                                   const struct msy_op *op, bool *reset, bool *undone)
+/* Sets *undone if this change or an earlier one contains an undo of the counter. In that case, also
+ * sets *reset if the current change has a reset at the op's path. */
+static meshsync_status model_check_undo(struct msy_model *at, meshsync_bytes state,
+                                        const struct msy_op *op, bool *reset, bool *undone)
 {
     static const uint8_t mark[1] = {1};
     uint8_t key[20];
@@ -370,11 +372,11 @@ static meshsync_status replay_look(struct msy_model *at, meshsync_bytes state,
         return MESHSYNC_OK;
     }
     meshsync_status status =
-        msy_store_get(at->model, MSY_TABLE_PEERS, replay_undone_key(key, state), &found);
+        msy_store_get(at->model, MSY_TABLE_PEERS, model_undone_key(key, state), &found);
     *undone = status == MESHSYNC_OK;
     if (status == MESHSYNC_E_NOT_FOUND &&
         msy_without_is_undo(op->kind, op->kills_count, op->payload)) {
-        status = msy_store_put(at->model, MSY_TABLE_PEERS, replay_undone_key(key, state),
+        status = msy_store_put(at->model, MSY_TABLE_PEERS, model_undone_key(key, state),
                                msy_bytes(mark, 1), MSY_PUT_ANY);
         *undone = true;
     }
@@ -386,16 +388,16 @@ static meshsync_status replay_look(struct msy_model *at, meshsync_bytes state,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Reads the counter anew from the path's history, with all of the change at hand. */
-static meshsync_status replay_counter(struct msy_model *at, meshsync_bytes state)
+/* Rebuilds the counter from the history of its path, including the whole current change. */
+static meshsync_status model_counter(struct msy_model *at, meshsync_bytes state)
 {
-    struct msy_without without;
+    struct msy_without rewind;
     struct msy_leaf sums;
     msy_leaf_init(&sums, at->alloc);
     sums.last_lsn = at->lsn;
-    meshsync_status status = msy_without_init(&without, at->alloc, at->txn, at->space);
+    meshsync_status status = msy_without_init(&rewind, at->alloc, at->txn, at->space);
     if (status == MESHSYNC_OK) {
-        status = msy_without_counter(&without, state, &sums);
+        status = msy_without_counter(&rewind, state, &sums);
     }
     at->leaf.resets_count = 0;
     for (uint32_t i = 0; i < sums.resets_count && status == MESHSYNC_OK; i++) {
@@ -404,17 +406,17 @@ static meshsync_status replay_counter(struct msy_model *at, meshsync_bytes state
     at->leaf.plus = sums.plus;
     at->leaf.minus = sums.minus;
     at->leaf.has_counter = sums.has_counter;
-    msy_without_fini(&without);
+    msy_without_fini(&rewind);
     msy_leaf_fini(&sums);
     return status;
 }
 
-/* ---- CLEAR: every leaf of this pass at and below the path ---- */
+/* ---- CLEAR: all leaves of this pass at the path and its descendants ---- */
 
-static meshsync_status replay_clear_leaf(struct msy_model *at, meshsync_bytes key,
-                                         const struct msy_vector *vector, struct msy_past *past)
+static meshsync_status model_clear_leaf(struct msy_model *at, meshsync_bytes key,
+                                        const struct msy_vector *vector, struct msy_past *past)
 {
-    meshsync_status status = replay_load(at, key);
+    meshsync_status status = model_load(at, key);
     for (uint32_t i = at->leaf.entries_count; i > 0 && status == MESHSYNC_OK; i--) {
         const uint64_t lsn = at->leaf.entries[i - 1].lsn;
         struct msy_tip tip;
@@ -422,7 +424,7 @@ static meshsync_status replay_clear_leaf(struct msy_model *at, meshsync_bytes ke
         if (lsn == at->lsn) {
             continue;
         }
-        status = replay_tip(at, lsn, &tip);
+        status = model_tip(at, lsn, &tip);
         if (status == MESHSYNC_OK) {
             status = msy_past_clears(past, vector, &tip, lsn, &covers);
         }
@@ -430,11 +432,11 @@ static meshsync_status replay_clear_leaf(struct msy_model *at, meshsync_bytes ke
             msy_leaf_remove(&at->leaf, i - 1);
         }
     }
-    return status == MESHSYNC_OK ? replay_save(at, key) : status;
+    return status == MESHSYNC_OK ? model_save(at, key) : status;
 }
 
-static meshsync_status replay_clear_vector(struct msy_model *at, meshsync_bytes payload,
-                                           struct msy_vector *vector)
+static meshsync_status model_clear_vector(struct msy_model *at, meshsync_bytes payload,
+                                          struct msy_vector *vector)
 {
     struct msy_cursor cursor;
     uint32_t count = 0;
@@ -454,9 +456,10 @@ static meshsync_status replay_clear_vector(struct msy_model *at, meshsync_bytes 
     return status;
 }
 
-/* The first leaf of the model with the prefix, from a key on. E_END: there is none. */
-static meshsync_status replay_next(struct msy_model *at, meshsync_bytes prefix, meshsync_bytes from,
-                                   uint8_t found[MSY_KEY_BYTES_MAX], size_t *found_len)
+/* Finds the model's first leaf at or after `from` that has the prefix. Returns E_END if there is
+ * none. */
+static meshsync_status model_next(struct msy_model *at, meshsync_bytes prefix, meshsync_bytes from,
+                                  uint8_t found[MSY_KEY_BYTES_MAX], size_t *found_len)
 {
     struct msy_store_each row = {
         .txn = at->model, .table = MSY_TABLE_STATE, .prefix = prefix, .from = from};
@@ -469,8 +472,8 @@ static meshsync_status replay_next(struct msy_model *at, meshsync_bytes prefix, 
     return row.status == MESHSYNC_OK && *found_len == 0 ? MESHSYNC_E_END : row.status;
 }
 
-static meshsync_status replay_clear(struct msy_model *at, meshsync_bytes prefix,
-                                    meshsync_bytes payload)
+static meshsync_status model_clear(struct msy_model *at, meshsync_bytes prefix,
+                                   meshsync_bytes payload)
 {
     uint8_t from[MSY_KEY_BYTES_MAX + 1];
     size_t from_len = prefix.len;
@@ -483,13 +486,13 @@ static meshsync_status replay_clear(struct msy_model *at, meshsync_bytes prefix,
     msy_vector_init(&vector, at->alloc);
     msy_past_init(&past, at->alloc);
     memcpy(from, prefix.data, prefix.len);
-    meshsync_status status = replay_clear_vector(at, payload, &vector);
+    meshsync_status status = model_clear_vector(at, payload, &vector);
     while (status == MESHSYNC_OK) {
         uint8_t found[MSY_KEY_BYTES_MAX];
         size_t found_len = 0;
-        status = replay_next(at, prefix, msy_bytes(from, from_len), found, &found_len);
+        status = model_next(at, prefix, msy_bytes(from, from_len), found, &found_len);
         if (status == MESHSYNC_OK) {
-            status = replay_clear_leaf(at, msy_bytes(found, found_len), &vector, &past);
+            status = model_clear_leaf(at, msy_bytes(found, found_len), &vector, &past);
             memcpy(from, found, found_len);
             from[found_len] = 0;
             from_len = found_len + 1;
@@ -500,28 +503,27 @@ static meshsync_status replay_clear(struct msy_model *at, meshsync_bytes prefix,
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* What an op does to the leaf at its path. */
-static meshsync_status replay_effect(struct msy_model *at, meshsync_bytes key,
-                                     const struct msy_op *op, uint32_t index,
-                                     const uint8_t *op_hash)
+/* Applies an op's own effect to the leaf at its path. */
+static meshsync_status model_effect(struct msy_model *at, meshsync_bytes key,
+                                    const struct msy_op *op, uint32_t index, const uint8_t *op_hash)
 {
     meshsync_status status = MESHSYNC_OK;
     if (op->kind == MSY_OP_ERASE || op->kind == MSY_OP_CLEAR) {
         return MESHSYNC_OK;
     }
     if (op->kind != MSY_OP_ADD && op->kind != MSY_OP_RESET) {
-        return replay_entry(at, key, op, index, op_hash);
+        return model_entry(at, key, op, index, op_hash);
     }
     bool reset = false;
     bool undone = false;
-    status = replay_look(at, key, op, &reset, &undone);
+    status = model_check_undo(at, key, op, &reset, &undone);
     if (status == MESHSYNC_OK && undone && reset) {
-        status = replay_counter(at, key);
+        status = model_counter(at, key);
     } else if (status == MESHSYNC_OK) {
         status =
-            op->kind == MSY_OP_ADD ? replay_delta(at, op->payload) : replay_reset(at, op->payload);
+            op->kind == MSY_OP_ADD ? model_delta(at, op->payload) : model_reset(at, op->payload);
         while (status == MESHSYNC_OK && op->kind == MSY_OP_RESET) {
-            status = replay_tighten(at, key);
+            status = model_apply_excluded(at, key);
         }
         status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
@@ -532,42 +534,42 @@ static meshsync_status replay_effect(struct msy_model *at, meshsync_bytes key,
                                at->change->header.seq, index, op_hash);
 }
 
-static meshsync_status replay_op(struct msy_model *at, meshsync_bytes key, const struct msy_op *op,
-                                 uint32_t index, const uint8_t *op_hash)
+static meshsync_status model_op(struct msy_model *at, meshsync_bytes key, const struct msy_op *op,
+                                uint32_t index, const uint8_t *op_hash)
 {
-    meshsync_status status = replay_load(at, key);
+    meshsync_status status = model_load(at, key);
     for (uint32_t k = 0; k < op->kills_count && status == MESHSYNC_OK; k++) {
-        status = replay_kill(at, key, &at->change->kills[op->kills_first + k]);
+        status = model_kill(at, key, &at->change->kills[op->kills_first + k]);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     at->leaf.last_lsn = at->lsn;
-    status = replay_effect(at, key, op, index, op_hash);
-    return status == MESHSYNC_OK ? replay_save(at, key) : status;
+    status = model_effect(at, key, op, index, op_hash);
+    return status == MESHSYNC_OK ? model_save(at, key) : status;
 }
 
-/* An op that does not count leaves only its place in the path's history. */
-static meshsync_status replay_hole(struct msy_model *at, meshsync_bytes key,
-                                   const struct msy_op *op, uint32_t index)
+/* Replays an excluded op. It updates the path's last LSN, and an increment is saved for later
+ * resets. */
+static meshsync_status model_excluded_op(struct msy_model *at, meshsync_bytes key,
+                                         const struct msy_op *op, uint32_t index)
 {
-    meshsync_status status = replay_load(at, key);
+    meshsync_status status = model_load(at, key);
     at->leaf.last_lsn = at->lsn;
     bool reset = false;
     bool undone = false;
     if (status == MESHSYNC_OK && op->kind == MSY_OP_ADD) {
-        status = replay_look(at, key, op, &reset, &undone);
+        status = model_check_undo(at, key, op, &reset, &undone);
     }
     if (status == MESHSYNC_OK && op->kind == MSY_OP_ADD && !undone) {
-        status = replay_loose(at, key, op, index);
+        status = model_save_excluded(at, key, op, index);
         while (status == MESHSYNC_OK && !msy_store_forked(at->txn)) {
-            status = replay_tighten(at, key);
+            status = model_apply_excluded(at, key);
         }
     }
-    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? replay_save(at, key) : status;
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? model_save(at, key) : status;
 }
 
-/* The i-th op that was parsed, whose index in its change is given. */
 meshsync_status msy_model_op(struct msy_model *at, uint32_t i, uint32_t index)
 {
     const struct msy_op *op = &at->change->ops[i];
@@ -581,10 +583,10 @@ meshsync_status msy_model_op(struct msy_model *at, uint32_t i, uint32_t index)
         at->counts || msy_control_always(at->change->collections[op->collection], op->path);
     if (msy_model_has(at, key)) {
         meshsync_status status =
-            counts ? replay_op(at, key, op, index, op_hash) : replay_hole(at, key, op, index);
+            counts ? model_op(at, key, op, index, op_hash) : model_excluded_op(at, key, op, index);
         if (status != MESHSYNC_OK) {
             return status;
         }
     }
-    return op->kind == MSY_OP_CLEAR && counts ? replay_clear(at, key, op->payload) : MESHSYNC_OK;
+    return op->kind == MSY_OP_CLEAR && counts ? model_clear(at, key, op->payload) : MESHSYNC_OK;
 }

@@ -1,44 +1,45 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and decodes the per-pass lists of op positions. */
 #include "verify/passes.h"
 
 #include "base/array.h"
 
-/* More than a pass has. */
-enum { ROUTE_LIST_BYTES_MAX = 256 << 20 };
+/* Upper bound, larger than any pass needs. */
+enum { PASS_LIST_BYTES_MAX = 256 << 20 };
 
-meshsync_status msy_route_open(struct msy_route *route, struct msy_alloc *alloc, uint32_t lists)
+meshsync_status msy_route_open(struct msy_route *passes, struct msy_alloc *alloc, uint32_t lists)
 {
-    memset(route, 0, sizeof *route);
-    route->alloc = alloc;
-    route->lists =
+    memset(passes, 0, sizeof *passes);
+    passes->alloc = alloc;
+    passes->lists =
         (struct msy_route_list *)msy_new_array(alloc, lists, sizeof(struct msy_route_list));
-    if (route->lists == NULL) {
+    if (passes->lists == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    route->lists_count = lists;
+    passes->lists_count = lists;
     for (uint32_t i = 0; i < lists; i++) {
-        msy_buf_init(&route->lists[i].bytes, alloc, ROUTE_LIST_BYTES_MAX);
+        msy_buf_init(&passes->lists[i].bytes, alloc, PASS_LIST_BYTES_MAX);
     }
     return MESHSYNC_OK;
 }
 
-void msy_route_close(struct msy_route *route)
+void msy_route_close(struct msy_route *passes)
 {
-    for (uint32_t i = 0; i < route->lists_count; i++) {
-        msy_buf_fini(&route->lists[i].bytes);
+    for (uint32_t i = 0; i < passes->lists_count; i++) {
+        msy_buf_fini(&passes->lists[i].bytes);
     }
-    msy_free(route->alloc, route->lists, route->lists_count * sizeof *route->lists);
-    msy_free(route->alloc, route->places, route->places_cap * sizeof *route->places);
-    route->lists = NULL;
-    route->lists_count = 0;
-    route->places = NULL;
-    route->places_cap = 0;
+    msy_free(passes->alloc, passes->lists, passes->lists_count * sizeof *passes->lists);
+    msy_free(passes->alloc, passes->places, passes->places_cap * sizeof *passes->places);
+    passes->lists = NULL;
+    passes->lists_count = 0;
+    passes->places = NULL;
+    passes->places_cap = 0;
 }
 
-meshsync_status msy_route_add(struct msy_route *route, uint32_t list, uint64_t lsn,
+meshsync_status msy_route_add(struct msy_route *passes, uint32_t list, uint64_t lsn,
                               struct msy_op_place place)
 {
-    struct msy_route_list *to = &route->lists[list];
+    struct msy_route_list *to = &passes->lists[list];
     const struct msy_op_place none = {.index = 0};
     const struct msy_op_place before = lsn == to->lsn ? to->last : none;
     meshsync_status status = msy_buf_append_varint(&to->bytes, lsn - to->lsn);
@@ -53,42 +54,42 @@ meshsync_status msy_route_add(struct msy_route *route, uint32_t list, uint64_t l
     return status;
 }
 
-void msy_route_begin(struct msy_route *route, uint32_t list)
+void msy_route_begin(struct msy_route *passes, uint32_t list)
 {
-    msy_cursor_init(&route->cursor, msy_buf_bytes(&route->lists[list].bytes));
-    route->lsn = 0;
-    route->step = 0;
-    if (msy_cursor_left(&route->cursor) > 0) {
-        (void)msy_cursor_varint(&route->cursor, &route->step);
+    msy_cursor_init(&passes->cursor, msy_buf_bytes(&passes->lists[list].bytes));
+    passes->lsn = 0;
+    passes->step = 0;
+    if (msy_cursor_left(&passes->cursor) > 0) {
+        (void)msy_cursor_varint(&passes->cursor, &passes->step);
     }
 }
 
-meshsync_status msy_route_next(struct msy_route *route, uint64_t *lsn, uint32_t *count)
+meshsync_status msy_route_next(struct msy_route *passes, uint64_t *lsn, uint32_t *count)
 {
     struct msy_op_place place = {.index = 0};
     *count = 0;
-    if (msy_cursor_left(&route->cursor) == 0) {
+    if (msy_cursor_left(&passes->cursor) == 0) {
         return MESHSYNC_E_END;
     }
-    route->lsn += route->step;
-    *lsn = route->lsn;
+    passes->lsn += passes->step;
+    *lsn = passes->lsn;
     do {
         uint64_t index = 0;
         uint64_t at = 0;
-        if (!msy_array_grow(route->alloc, &route->places, &route->places_cap, *count + 1,
-                            sizeof *route->places)) {
+        if (!msy_array_grow(passes->alloc, &passes->places, &passes->places_cap, *count + 1,
+                            sizeof *passes->places)) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        (void)msy_cursor_varint(&route->cursor, &index);
-        (void)msy_cursor_varint(&route->cursor, &at);
+        (void)msy_cursor_varint(&passes->cursor, &index);
+        (void)msy_cursor_varint(&passes->cursor, &at);
         place.index += (uint32_t)index;
         place.at += (uint32_t)at;
-        route->places[*count] = place;
+        passes->places[*count] = place;
         *count += 1;
-        route->step = 0;
-        if (msy_cursor_left(&route->cursor) > 0) {
-            (void)msy_cursor_varint(&route->cursor, &route->step);
+        passes->step = 0;
+        if (msy_cursor_left(&passes->cursor) > 0) {
+            (void)msy_cursor_varint(&passes->cursor, &passes->step);
         }
-    } while (route->step == 0 && msy_cursor_left(&route->cursor) > 0);
-    return route->cursor.failed ? MESHSYNC_E_INTERNAL : MESHSYNC_OK;
+    } while (passes->step == 0 && msy_cursor_left(&passes->cursor) > 0);
+    return passes->cursor.failed ? MESHSYNC_E_INTERNAL : MESHSYNC_OK;
 }

@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Which ops of a log belong to which pass over it, some five bytes each: so that a pass reads its
- * own alone, and many passes cost no more than few.
- */
+/* Lists the ops that belong to each verification pass, at about five bytes per op. Each pass then
+ * parses only its own ops, so the total cost barely depends on the number of passes. */
 #ifndef MSY_VERIFY_PASSES_H
 #define MSY_VERIFY_PASSES_H
 
 #include "wire/change.h"
 
-/* Of one pass, in the order of the log. */
+/* The ops of one pass, in log order. */
 struct msy_route_list {
-    struct msy_buf bytes; /* For each op: what its LSN is more than the last one's, then its place:
-                             as it is in a new change, else what it is more than the last one's. */
+    /* Three varints per op: the LSN delta from the previous op, then the op's index and offset.
+     * Index and offset are absolute for the first op of a change, and deltas otherwise. */
+    struct msy_buf bytes;
     uint64_t lsn;
     struct msy_op_place last;
 };
@@ -20,20 +19,21 @@ struct msy_route {
     struct msy_alloc *alloc;
     struct msy_route_list *lists; /* Owned. */
     uint32_t lists_count;
-    struct msy_cursor cursor; /* In the list that is read, */
-    uint64_t lsn;             /* and what was read there last. */
+    struct msy_cursor cursor; /* Position in the list being read. */
+    uint64_t lsn;             /* Last LSN read from that list. */
     uint64_t step;
-    struct msy_op_place *places; /* Owned: of the change at hand. */
+    struct msy_op_place *places; /* Owned. Positions of the ops in the current change. */
     uint32_t places_cap;
 };
 
-meshsync_status msy_route_open(struct msy_route *route, struct msy_alloc *alloc, uint32_t lists);
-void msy_route_close(struct msy_route *route);
-/* LSNs, and the ops of each, come in ascending order. */
-meshsync_status msy_route_add(struct msy_route *route, uint32_t list, uint64_t lsn,
+meshsync_status msy_route_open(struct msy_route *passes, struct msy_alloc *alloc, uint32_t lists);
+void msy_route_close(struct msy_route *passes);
+/* Appends an op to a list. Ops must be added in ascending order of LSN and index. */
+meshsync_status msy_route_add(struct msy_route *passes, uint32_t list, uint64_t lsn,
                               struct msy_op_place place);
-void msy_route_begin(struct msy_route *route, uint32_t list);
-/* The next change of the list: *count ops at route->places. E_END. */
-meshsync_status msy_route_next(struct msy_route *route, uint64_t *lsn, uint32_t *count);
+void msy_route_begin(struct msy_route *passes, uint32_t list);
+/* Reads the list's next change, and stores the positions of its *count ops in passes->places.
+ * Returns E_END after the last. */
+meshsync_status msy_route_next(struct msy_route *passes, uint64_t *lsn, uint32_t *count);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The checks of the log itself: hashes, signatures, chains, causes, indexes. */
+/* Verifies the log of a space (hashes, signatures, chains, dependencies and indexes), then runs the
+ * comparison of the state. */
 #include "verify/verify.h"
 
 #include "base/error.h"
@@ -15,19 +16,20 @@ struct verify_log {
     uint8_t space_id[MESHSYNC_SPACE_ID_BYTES];
     meshsync_verify_report *report;
     enum msy_verify_mode mode;
-    const struct msy_trail *trail;  /* Lent; may be NULL. */
-    struct msy_verify_watch *watch; /* Lent; may be NULL. */
-    struct msy_verified *verified;  /* Lent; may be NULL. */
-    bool unsigned_too;              /* Signatures are not looked at. */
+    const struct msy_trail *trail;  /* Borrowed; may be NULL. */
+    struct msy_verify_watch *watch; /* Borrowed; may be NULL. */
+    struct msy_verified *verified;  /* Borrowed; may be NULL. */
+    bool unsigned_too;              /* Skip signature checks. */
     struct msy_change *change;
     struct msy_buf hashes;
     struct msy_buf message;
     struct msy_vector tips;
     struct msy_vector heads;
-    struct msy_vector maybe; /* Heads, unless a forgotten change had built on them. */
+    struct msy_vector maybe; /* Changes that are heads unless a compacted change built on them. */
 };
 
-/* What a damaged store says of itself is a finding; anything else ends the check. */
+/* Missing or corrupt data is a finding to report, so the check continues. Any other error aborts
+ * it. */
 static meshsync_status verify_finding(meshsync_status status)
 {
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
@@ -50,8 +52,8 @@ static meshsync_status verify_signature(struct verify_log *at, meshsync_bytes he
     return status;
 }
 
-/* A change whose own signature fails is authentic when a chained successor's verifies. The changes
- * that prove another one are not forgotten. */
+/* A change whose own signature fails is still authentic if the signature of a hash-chained
+ * successor verifies. Compaction keeps the changes that prove another change in this way. */
 static meshsync_status verify_successors(struct verify_log *at, struct msy_tip tip,
                                          const uint8_t device[32], bool *good)
 {
@@ -82,7 +84,7 @@ static meshsync_status verify_successors(struct verify_log *at, struct msy_tip t
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Is a cause here, before lsn, with the hash that was named? */
+/* Sets *good if the causal dependency is in the log before before_lsn and has the expected hash. */
 static meshsync_status verify_cause(struct verify_log *at, const struct msy_tip *cause,
                                     size_t hash_len, uint64_t before_lsn, bool *good)
 {
@@ -118,9 +120,9 @@ static meshsync_status verify_causes(struct verify_log *at, uint64_t lsn, bool *
     return status;
 }
 
-/* Sets of changes by the first bytes of their hashes: so nothing is taken from the names that the
- * store gives to the fork lines of those who forked. */
-static struct msy_actor verify_mark(const uint8_t hash[MSY_HEAD_HASH_BYTES])
+/* Returns a set key for a change, made of the first bytes of its hash. Keying by hash keeps the
+ * check independent of the fork line ids that the store assigned. */
+static struct msy_actor verify_set_key(const uint8_t hash[MSY_HEAD_HASH_BYTES])
 {
     struct msy_actor mark;
     memcpy(mark.id, hash, sizeof mark.id);
@@ -129,28 +131,28 @@ static struct msy_actor verify_mark(const uint8_t hash[MSY_HEAD_HASH_BYTES])
 
 static void verify_builds_on(struct verify_log *at, const uint8_t hash[MSY_HEAD_HASH_BYTES])
 {
-    const struct msy_actor mark = verify_mark(hash);
+    const struct msy_actor mark = verify_set_key(hash);
     msy_vector_drop(&at->heads, &mark);
     msy_vector_drop(&at->maybe, &mark);
 }
 
-/* A change that follows another one: hash of that, or NULL. */
-static meshsync_status verify_follows(struct verify_log *at, const struct msy_tip *tip,
+/* Adds a change to the expected tips and heads. before is the hash of its predecessor, or NULL. */
+static meshsync_status verify_add_tip(struct verify_log *at, const struct msy_tip *tip,
                                       const uint8_t *before)
 {
     struct msy_tip marked = *tip;
     if (before != NULL) {
-        const struct msy_actor mark = verify_mark(before);
+        const struct msy_actor mark = verify_set_key(before);
         msy_vector_drop(&at->tips, &mark);
         verify_builds_on(at, before);
     }
-    marked.actor = verify_mark(tip->hash);
+    marked.actor = verify_set_key(tip->hash);
     meshsync_status status = msy_vector_raise(&at->tips, &marked);
     return status == MESHSYNC_OK ? msy_vector_raise(&at->heads, &marked) : status;
 }
 
-/* The vector and the heads as they follow from the changes alone. */
-static meshsync_status verify_follow(struct verify_log *at, const struct msy_tip *tip)
+/* Updates the expected version vector and heads, which are derived from the changes alone. */
+static meshsync_status verify_update_tips(struct verify_log *at, const struct msy_tip *tip)
 {
     const struct msy_change_header *header = &at->change->header;
     const uint8_t *before = header->seq > 1           ? header->prev
@@ -159,13 +161,11 @@ static meshsync_status verify_follow(struct verify_log *at, const struct msy_tip
     for (uint32_t i = 0; i < header->heads_count; i++) {
         verify_builds_on(at, header->heads[i].hash);
     }
-    return verify_follows(at, tip, before);
+    return verify_add_tip(at, tip, before);
 }
 
-/*
- * Where actors forked: is this change's chain the one that it must have? That of the change before
- * it, or a fork line that it begins itself; and nobody else has its number there.
- */
+/* If the store has forks, checks that the change is on the correct chain: its predecessor's chain,
+ * or a fork line that it starts. No other change on that chain may have the same seq. */
 static meshsync_status verify_chain(struct verify_log *at, const struct msy_tip *tip, uint64_t lsn,
                                     bool *good)
 {
@@ -219,7 +219,8 @@ static meshsync_status verify_authentic(struct verify_log *at, const struct msy_
                                           : verify_successors(at, *tip, epoch.device, good);
 }
 
-/* Is the parsed change of the space, and the one that its record names? tip: its name. */
+/* Sets *same if the parsed change belongs to the space and matches both its record's hash and its
+ * Merkle root. tip receives the change's actor, seq and hash. */
 static meshsync_status verify_content(struct verify_log *at, const struct msy_record *record,
                                       struct msy_tip *tip, bool *same)
 {
@@ -271,27 +272,27 @@ static meshsync_status verify_record(struct verify_log *at, uint64_t lsn,
             return status;
         }
     }
-    status = verify_follow(at, &tip);
+    status = verify_update_tips(at, &tip);
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_history_find(at->txn, at->space, &tip.actor, tip.seq, tip.hash, &indexed);
     at->report->damaged_indexes += status != MESHSYNC_OK || indexed != lsn ? 1 : 0;
     status = verify_finding(status);
-    /* Last: it may parse other headers over this one. */
+    /* Check signatures last, because doing so may overwrite the parsed header. */
     return status == MESHSYNC_OK && *good ? verify_authentic(at, &tip, good) : status;
 }
 
 static bool verify_has(const struct msy_vector *marked, const struct msy_tip *tip)
 {
-    const struct msy_actor mark = verify_mark(tip->hash);
+    const struct msy_actor mark = verify_set_key(tip->hash);
     const struct msy_tip *other = msy_vector_get(marked, &mark);
     return other != NULL && other->seq == tip->seq &&
            memcmp(other->hash, tip->hash, sizeof other->hash) == 0;
 }
 
-/* How many of the stored tips are not what follows from the changes, or not under their name. Those
- * of `maybe` may be there or not; NULL: there are none. */
+/* Counts as damage the stored tips that differ from the expected set `follows` or have the wrong
+ * chain id. Tips in `maybe`, which can be NULL, are optional. */
 static meshsync_status verify_vector_differs(struct verify_log *at, const struct msy_vector *stored,
                                              const struct msy_vector *follows,
                                              const struct msy_vector *maybe)
@@ -314,9 +315,9 @@ static meshsync_status verify_vector_differs(struct verify_log *at, const struct
     return status;
 }
 
-/* ---- Changes of which only the name is left ---- */
+/* ---- Stubs ---- */
 
-/* Hash of the change before a name in its chain, which must be here. */
+/* Gets the hash of a stub's predecessor in its chain, which must be in the log. */
 static meshsync_status verify_before(struct verify_log *at, uint64_t lsn, const struct msy_tip *tip,
                                      uint8_t hash[MSY_CHANGE_HASH_BYTES], bool *good)
 {
@@ -350,9 +351,9 @@ static meshsync_status verify_before(struct verify_log *at, uint64_t lsn, const 
     return status == MESHSYNC_E_STORE_CORRUPT ? status : verify_finding(status);
 }
 
-/* What can still be known: its place in its chain, and that it was first seen here. Which heads it
- * had built on cannot. */
-static meshsync_status verify_name(struct verify_log *at, uint64_t lsn,
+/* Verifies a stub as far as possible: its position in its chain and its index entry. The heads that
+ * the change built on are no longer known. */
+static meshsync_status verify_stub(struct verify_log *at, uint64_t lsn,
                                    const struct msy_record *record, bool *good)
 {
     uint8_t before[MSY_CHANGE_HASH_BYTES];
@@ -361,7 +362,7 @@ static meshsync_status verify_name(struct verify_log *at, uint64_t lsn,
     uint64_t indexed = 0;
     *good = false;
     msy_record_name(record, &tip);
-    if (tip.seq < 2 || tip.seq > MSY_SEQ_MAX) { /* First changes say whose actor it is. */
+    if (tip.seq < 2 || tip.seq > MSY_SEQ_MAX) { /* A first change is never compacted. */
         return MESHSYNC_OK;
     }
     meshsync_status status =
@@ -381,11 +382,12 @@ static meshsync_status verify_name(struct verify_log *at, uint64_t lsn,
         status = msy_vector_raise(&at->maybe, &at->heads.tips[i]);
     }
     msy_vector_reset(&at->heads);
-    return status == MESHSYNC_OK ? verify_follows(at, &tip, before) : status;
+    return status == MESHSYNC_OK ? verify_add_tip(at, &tip, before) : status;
 }
 
-/* The next epoch names the last change of this device: it must be here. Later ones may be too: a
- * restored backup gets what it wrote since from its peers. */
+/* Checks that this device's last recorded change is in the log, because the next epoch will
+ * reference it. Later changes may exist too: a node restored from a backup receives its own newer
+ * changes from peers. */
 static meshsync_status verify_own(struct verify_log *at)
 {
     uint8_t key[5];
@@ -407,7 +409,7 @@ static meshsync_status verify_own(struct verify_log *at)
     return verify_finding(status);
 }
 
-/* Are the stored vector and heads those that follow from the changes? stored: memory for them. */
+/* Compares the stored version vector and heads with the expected ones. stored is scratch space. */
 static meshsync_status verify_vectors(struct verify_log *at, struct msy_vector *stored)
 {
     meshsync_status status = msy_history_tips(at->txn, MSY_TABLE_CLOCK, at->space, stored);
@@ -459,7 +461,8 @@ static meshsync_status verify_log(struct verify_log *at)
 {
     uint64_t lsn = msy_trail_from(at->trail, at->space, 1);
     uint64_t last = 0;
-    /* Where pages of the log are damaged every look at them fails: that must end, too. */
+    /* Bound the loop by the last LSN: if log pages are damaged, every read fails and none returns
+     * E_END. */
     meshsync_status status = msy_history_last_lsn(at->txn, &last);
     while (status == MESHSYNC_OK && lsn <= last) {
         struct msy_record record;
@@ -470,10 +473,10 @@ static meshsync_status verify_log(struct verify_log *at)
             status = MESHSYNC_OK;
         } else if (status == MESHSYNC_OK && record.space == at->space) {
             at->report->changes += 1;
-            status = msy_record_forgotten(&record) ? verify_name(at, lsn, &record, &good)
+            status = msy_record_forgotten(&record) ? verify_stub(at, lsn, &record, &good)
                                                    : verify_record(at, lsn, &record, &good);
             if (status == MESHSYNC_E_STORE_CORRUPT) {
-                /* What it builds on is damaged, and comes before it: that was counted. */
+                /* An earlier change that this one builds on is damaged, and was already counted. */
                 good = at->report->damaged_changes + at->report->damaged_indexes > 0;
                 status = MESHSYNC_OK;
             }
@@ -494,10 +497,10 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
 {
     struct msy_space_row_descriptor row;
     uint32_t number = space - 1;
-    uint64_t notes = 0;
+    uint64_t bad_marks = 0;
     at->change = (struct msy_change *)msy_new(at->alloc, sizeof *at->change);
     if (at->change == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for verifying");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for verification");
     }
     msy_change_init(at->change, at->alloc);
     meshsync_status status = msy_history_next_space(txn, &number, &row);
@@ -510,10 +513,10 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
     memcpy(at->space_id, row.id, sizeof at->space_id);
     status = verify_log(at);
     if (status == MESHSYNC_OK) {
-        status = msy_spent_check(txn, space, at->change, &notes);
+        status = msy_spent_check(txn, space, at->change, &bad_marks);
     }
-    at->report->damaged_indexes += notes;
-    /* Only a log that is whole says what the state should be. */
+    at->report->damaged_indexes += bad_marks;
+    /* Repair the state only if the log is intact. */
     enum msy_verify_mode mode =
         at->report->damaged_changes + at->report->damaged_indexes == 0 ? at->mode : MSY_VERIFY_LOOK;
     const struct msy_verify_job job = {.alloc = at->alloc,
@@ -523,13 +526,13 @@ static meshsync_status verify_run(struct verify_log *at, struct msy_store_txn *t
                                        .trail = at->trail,
                                        .watch = at->watch,
                                        .report = at->report};
-    if (status == MESHSYNC_OK && notes == 0) { /* Without them a replay shows what is dead. */
+    if (status == MESHSYNC_OK && bad_marks == 0) { /* The replay needs intact dead marks. */
         status = msy_verify_state(&job);
-        /* What stops the replay of a damaged log was counted before. */
+        /* Log damage that stops the replay was already counted. */
         status = at->report->damaged_changes > 0 ? verify_finding(status) : status;
     }
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "verifying could not be finished");
+        return msy_fail(error, status, "verification did not finish");
     }
     uint64_t damaged =
         at->report->damaged_changes + at->report->damaged_leaves + at->report->damaged_indexes;
@@ -589,7 +592,7 @@ meshsync_status msy_verify_space_once(struct msy_alloc *alloc, struct msy_store_
 }
 
 static meshsync_status verify_all(struct msy_alloc *alloc, struct msy_store_txn *txn,
-                                  const struct msy_trail *trail, uint64_t *mended,
+                                  const struct msy_trail *trail, uint64_t *repaired,
                                   meshsync_error *error)
 {
     struct msy_space_row_descriptor row;
@@ -607,7 +610,7 @@ static meshsync_status verify_all(struct msy_alloc *alloc, struct msy_store_txn 
         status = verify_space(&at, error);
         if (status == MESHSYNC_E_STORE_CORRUPT &&
             report.damaged_changes + report.damaged_indexes == 0) {
-            *mended += report.damaged_leaves;
+            *repaired += report.damaged_leaves;
             status = MESHSYNC_OK;
         }
         if (status != MESHSYNC_OK) {
@@ -620,12 +623,12 @@ static meshsync_status verify_all(struct msy_alloc *alloc, struct msy_store_txn 
 }
 
 meshsync_status msy_verify_opening(struct msy_alloc *alloc, struct msy_store_txn *txn,
-                                   uint64_t *mended, meshsync_error *error)
+                                   uint64_t *repaired, meshsync_error *error)
 {
     struct msy_trail trail = {.count = 0};
-    *mended = 0;
+    *repaired = 0;
     meshsync_status status = msy_trail_read(&trail, alloc, txn);
-    status = status == MESHSYNC_OK ? verify_all(alloc, txn, &trail, mended, error)
+    status = status == MESHSYNC_OK ? verify_all(alloc, txn, &trail, repaired, error)
                                    : msy_fail(error, status, "the log cannot be read");
     msy_trail_fini(&trail, alloc);
     return status;
