@@ -71,6 +71,47 @@ meshsync_status msy_control_leaf(struct msy_store_txn *txn, uint32_t space, mesh
                                  : status;
 }
 
+meshsync_status msy_control_next(struct msy_store_txn *txn, uint32_t space, const char *word,
+                                 meshsync_bytes after, msy_control_read_fn read_row, void *out)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    uint8_t prefix[MSY_KEY_BYTES_MAX];
+    uint8_t from[MSY_KEY_BYTES_MAX];
+    uint8_t scratch[MSY_KEY_BYTES_MAX];
+    size_t len = 0;
+    uint32_t control = 0;
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
+    bool found = false;
+    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
+
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    }
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(word));
+    row.prefix = msy_key_state(prefix, space, control, msy_bytes(path, len));
+    if (after.len > 0) {
+        (void)msy_path_append(path, &len, sizeof path, after);
+    }
+    row.from = msy_key_state(from, space, control, msy_bytes(path, len));
+    while (msy_store_each(&row)) {
+        struct msy_control_row one = {
+            .txn = txn, .space = space, .key = row.key, .value = row.value};
+        meshsync_bytes rest =
+            msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
+
+        if (!msy_path_next(&rest, scratch, &one.name) || rest.len != 0 ||
+            msy_bytes_compare(one.name, after) <= 0) {
+            continue;
+        }
+        status = read_row(&one, out);
+        if (status != MESHSYNC_E_NOT_FOUND) {
+            found = status == MESHSYNC_OK;
+            row.status = found ? MESHSYNC_E_END : status;
+        }
+    }
+    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+}
+
 meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
                                     meshsync_bytes *payload)
 {

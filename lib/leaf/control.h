@@ -30,6 +30,23 @@ meshsync_status msy_control_name(struct msy_store_txn *txn, uint32_t space, uint
  * has no leaf. */
 meshsync_status msy_control_leaf(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,
                                  struct msy_leaf *leaf);
+
+/* The stored leaf of the control path (word, name). Valid only during the callback. */
+struct msy_control_row {
+    struct msy_store_txn *txn;
+    uint32_t space;
+    meshsync_bytes name; /* Decoded. May be longer than MESHSYNC_NAME_BYTES_MAX. */
+    meshsync_bytes key, value;
+};
+
+/* Parses a row into *out, or returns E_NOT_FOUND to skip the row. */
+typedef meshsync_status (*msy_control_read_fn)(const struct msy_control_row *row, void *out);
+
+/* Finds the first control record at (word, name) whose name sorts after `after` and that read_row
+ * does not skip. Returns the result of read_row, or E_END if there is no such record. */
+meshsync_status msy_control_next(struct msy_store_txn *txn, uint32_t space, const char *word,
+                                 meshsync_bytes after, msy_control_read_fn read_row, void *out);
+
 /* Gets the payload of an entry. A payload that is not inline is read from the log and verified
  * against its checksum. The result points into the leaf or the store. */
 meshsync_status msy_control_payload(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,

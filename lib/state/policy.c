@@ -103,16 +103,13 @@ static meshsync_status policy_read(struct msy_store_txn *txn, meshsync_bytes key
     return status;
 }
 
-/* Builds the state key of a policy. An empty name gives the prefix of all policy keys. */
 static meshsync_bytes policy_key(uint8_t key[MSY_KEY_BYTES_MAX], uint32_t space, uint32_t control,
                                  meshsync_bytes name)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
     (void)msy_path_append(path, &len, sizeof path, msy_key_name("policy"));
-    if (name.len > 0) {
-        (void)msy_path_append(path, &len, sizeof path, name);
-    }
+    (void)msy_path_append(path, &len, sizeof path, name);
     return msy_key_state(key, space, control, msy_bytes(path, len));
 }
 
@@ -134,34 +131,17 @@ meshsync_status msy_policy_find(struct msy_store_txn *txn, uint32_t space, meshs
     return status == MESHSYNC_OK ? policy_read(txn, key, value, name, policy) : status;
 }
 
+static meshsync_status policy_read_row(const struct msy_control_row *row, void *out)
+{
+    return row->name.len > MESHSYNC_NAME_BYTES_MAX
+               ? MESHSYNC_E_NOT_FOUND
+               : policy_read(row->txn, row->key, row->value, row->name, (struct msy_policy *)out);
+}
+
 meshsync_status msy_policy_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
                                 struct msy_policy *policy)
 {
-    uint8_t prefix[MSY_KEY_BYTES_MAX];
-    uint8_t from[MSY_KEY_BYTES_MAX];
-    uint8_t scratch[MSY_KEY_BYTES_MAX];
-    uint32_t control = 0;
-    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
-    bool found = false;
-    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
-    }
-    row.prefix = policy_key(prefix, space, control, msy_bytes(NULL, 0));
-    row.from = policy_key(from, space, control, after);
-    while (msy_store_each(&row)) {
-        meshsync_bytes rest =
-            msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
-        meshsync_bytes name;
-        if (!msy_path_next(&rest, scratch, &name) || rest.len != 0 ||
-            msy_bytes_compare(name, after) <= 0 || name.len > MESHSYNC_NAME_BYTES_MAX) {
-            continue;
-        }
-        status = policy_read(txn, row.key, row.value, name, policy);
-        found = status == MESHSYNC_OK;
-        row.status = found ? MESHSYNC_E_END : status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-    }
-    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+    return msy_control_next(txn, space, "policy", after, policy_read_row, policy);
 }
 
 meshsync_status msy_policy_next_history(struct msy_store_txn *txn, uint32_t space,

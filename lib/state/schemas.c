@@ -182,9 +182,7 @@ static size_t schema_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes 
 {
     size_t len = 0;
     (void)msy_path_append(path, &len, MESHSYNC_PATH_BYTES_MAX, msy_key_name("schema"));
-    if (name.len > 0) {
-        (void)msy_path_append(path, &len, MESHSYNC_PATH_BYTES_MAX, name);
-    }
+    (void)msy_path_append(path, &len, MESHSYNC_PATH_BYTES_MAX, name);
     return len;
 }
 
@@ -241,38 +239,19 @@ meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, 
     return status == MESHSYNC_OK ? schema_name(txn, space, name, schema) : status;
 }
 
+static meshsync_status schema_read_row(const struct msy_control_row *row, void *out)
+{
+    struct msy_schema *schema = (struct msy_schema *)out;
+
+    if (row->name.len > MESHSYNC_NAME_BYTES_MAX) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    meshsync_status status = schema_from_leaf(row->txn, row->key, row->value, NULL, schema);
+    return status == MESHSYNC_OK ? schema_name(row->txn, row->space, row->name, schema) : status;
+}
+
 meshsync_status msy_schema_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
                                 struct msy_schema *schema)
 {
-    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
-    uint8_t scratch[MSY_KEY_BYTES_MAX];
-    uint8_t from[MSY_KEY_BYTES_MAX];
-    uint8_t prefix_key[MSY_KEY_BYTES_MAX];
-    uint32_t control = 0;
-    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
-    bool found = false;
-    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
-    }
-    row.prefix = msy_key_state(prefix_key, space, control,
-                               msy_bytes(path, schema_path(path, msy_bytes(NULL, 0))));
-    row.from = msy_key_state(from, space, control, msy_bytes(path, schema_path(path, after)));
-    while (msy_store_each(&row)) {
-        meshsync_bytes rest =
-            msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
-        meshsync_bytes part;
-        if (!msy_path_next(&rest, scratch, &part) || rest.len != 0 ||
-            msy_bytes_compare(part, after) <= 0 || part.len > MESHSYNC_NAME_BYTES_MAX) {
-            continue;
-        }
-        status = schema_from_leaf(txn, row.key, row.value, NULL, schema);
-        if (status == MESHSYNC_E_NOT_FOUND) {
-            continue;
-        }
-        status = status == MESHSYNC_OK ? schema_name(txn, space, part, schema) : status;
-        found = status == MESHSYNC_OK;
-        row.status = found ? MESHSYNC_E_END : status;
-    }
-    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+    return msy_control_next(txn, space, "schema", after, schema_read_row, schema);
 }

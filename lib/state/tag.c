@@ -182,40 +182,20 @@ meshsync_status msy_tag_find(struct msy_store_txn *txn, uint32_t space, meshsync
     return status == MESHSYNC_OK && !tag_take_name(name, tag->name) ? MESHSYNC_E_NOT_FOUND : status;
 }
 
+/* Skips tags that were deleted, and names that only a later release can have written. */
+static meshsync_status tag_read_row(const struct msy_control_row *row, void *out)
+{
+    struct msy_tag *tag = (struct msy_tag *)out;
+    meshsync_status status = tag_read(row->txn, row->key, row->value, tag);
+
+    return status == MESHSYNC_OK && !tag_take_name(row->name, tag->name) ? MESHSYNC_E_NOT_FOUND
+                                                                         : status;
+}
+
 meshsync_status msy_tag_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
                              struct msy_tag *tag)
 {
-    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
-    uint8_t scratch[MSY_KEY_BYTES_MAX];
-    uint8_t from[MSY_KEY_BYTES_MAX];
-    uint8_t prefix[MSY_KEY_BYTES_MAX];
-    uint32_t control = 0;
-    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
-    bool found = false;
-    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
-    }
-    row.prefix = msy_key_state(prefix, space, control,
-                               msy_bytes(path, msy_tag_path(path, msy_bytes(NULL, 0))));
-    row.from = msy_key_state(from, space, control, msy_bytes(path, msy_tag_path(path, after)));
-    while (msy_store_each(&row)) {
-        meshsync_bytes rest =
-            msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
-        meshsync_bytes part;
-        if (!msy_path_next(&rest, scratch, &part) || rest.len != 0 ||
-            msy_bytes_compare(part, after) <= 0) {
-            continue;
-        }
-        status = tag_read(txn, row.key, row.value, tag);
-        if (status == MESHSYNC_E_NOT_FOUND ||
-            (status == MESHSYNC_OK && !tag_take_name(part, tag->name))) {
-            continue; /* Deleted, or written by a later release. */
-        }
-        found = status == MESHSYNC_OK;
-        row.status = found ? MESHSYNC_E_END : status;
-    }
-    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+    return msy_control_next(txn, space, "tag", after, tag_read_row, tag);
 }
 
 /* ---- Resolving to a cut ---- */
