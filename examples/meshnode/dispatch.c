@@ -23,7 +23,8 @@ enum {
 int cli_run(struct cli_context *ctx)
 {
     if ((ctx->command->flags & CLI_RUNNING) != 0 && !ctx->running) {
-        return cli_fail(ctx, MESHSYNC_E_UNREACHABLE, "no node runs on '%s'", ctx->dir);
+        return cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
+                        "no node is running in '%s'; start one with 'meshnode run'", ctx->dir);
     }
     int code = cli_execute(ctx);
     io_flush(&ctx->io);
@@ -82,14 +83,17 @@ static int dispatch_open_failed(struct cli_context *ctx, meshsync_status status,
     if (status == MESHSYNC_E_NOT_FOUND && (ctx->command->flags & CLI_CREATES) == 0) {
         return cli_fail(ctx, status,
                         dispatch_has_key(ctx)
-                            ? "'%s' has a key and no store, as after 'meshnode repair'; "
-                              "'meshnode init' or 'space join' begins one"
-                            : "there is no node in '%s'; 'meshnode init -d DIR' makes one",
+                            ? "'%s' has a key but no store, as after 'meshnode repair'; create a "
+                              "store with 'meshnode init' or 'meshnode space join'"
+                            : "there is no node in '%s'; create one with 'meshnode init', or "
+                              "select another directory with -d DIR",
                         ctx->dir);
     }
     if (status == MESHSYNC_E_STORE_LOCKED) {
-        return cli_fail(ctx, status, "another process writes to '%s', and did not end within 5 s",
-                        ctx->dir);
+        return cli_fail(
+            ctx, status,
+            "another process is writing to '%s' and did not finish within 5 s; try again later",
+            ctx->dir);
     }
     return cli_error_open(ctx, status, error);
 }
@@ -108,7 +112,9 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
         /* The socket of another user's node, which may be gone: the store knows. */
         bool foreign = errno == EACCES || errno == EPERM;
         if (foreign && (ctx->command->flags & CLI_RUNNING) != 0) {
-            return cli_fail(ctx, MESHSYNC_E_PERMISSION, "'%s', where another user ran a node: %s",
+            return cli_fail(ctx, MESHSYNC_E_PERMISSION,
+                            "cannot connect to the node of another user in '%s': %s; run the "
+                            "command as that user or as root",
                             ctx->dir, strerror(errno));
         }
         if ((ctx->command->flags & CLI_RUNNING) != 0) {
@@ -121,8 +127,10 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
         }
         bool late = monotonic_ms() - begin_ms >= CLI_BUSY_MS_MAX;
         if (status == MESHSYNC_E_STORE_LOCKED && foreign && late) {
-            return cli_fail(ctx, MESHSYNC_E_PERMISSION, "another user runs a node on '%s'",
-                            ctx->dir);
+            return cli_fail(
+                ctx, MESHSYNC_E_PERMISSION,
+                "another user is running a node in '%s'; run the command as that user or as root",
+                ctx->dir);
         }
         if (status != MESHSYNC_E_STORE_LOCKED || late) {
             return dispatch_open_failed(ctx, status, &error);

@@ -11,7 +11,7 @@ int read_span(struct cli_context *ctx, const char *name, const char *text, uint6
         return cli_usage(ctx, "%s: %s", name, error.message);
     }
     return *ms > 0 ? CLI_EXIT_DONE
-                   : cli_usage(ctx, "%s must be more than zero, such as 15min or 30d", name);
+                   : cli_usage(ctx, "%s must be greater than zero, such as 15min or 30d", name);
 }
 
 int read_seconds(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms)
@@ -73,14 +73,16 @@ int read_deadline(struct cli_context *ctx, const char *name, const char *text, u
     if (meshsync_duration_parse(text, 1000, ms, &error) == MESHSYNC_OK) {
         if (*ms >= UINT64_C(1000000000) * 1000 && text[strspn(text, "0123456789.")] == '\0') {
             return cli_usage(ctx,
-                             "%s: '%.80s' looks like a Unix time, but a number is seconds from "
-                             "now; give a date, or time: and Unix milliseconds",
+                             "%s: '%.80s' looks like a Unix time, but a plain number means seconds "
+                             "from now; give a date, or 'time:' followed by Unix milliseconds",
                              name, text);
         }
         *ms += now_ms;
     } else if (meshsync_time_parse(text, ms, NULL) != MESHSYNC_OK) {
         return cli_usage(ctx, "%s: %s, and times like 2026-07-01T12:00Z", name, error.message);
     }
-    return *ms > now_ms ? CLI_EXIT_DONE
-                        : cli_usage(ctx, "%s: '%.80s' is not in the future", name, text);
+    return *ms > now_ms
+               ? CLI_EXIT_DONE
+               : cli_usage(ctx, "%s: '%.80s' is not in the future; give a later time or a duration",
+                           name, text);
 }

@@ -80,7 +80,9 @@ static int files_rename(struct cli_context *ctx, struct files *files, bool strea
     const int errno_value = errno;
     free(folder);
     if (len < 0) {
-        return cli_fail(ctx, MESHSYNC_E_IO, "the working folder: %s", strerror(errno_value));
+        return cli_fail(ctx, MESHSYNC_E_IO,
+                        "cannot determine the working directory: %s; use an absolute path",
+                        strerror(errno_value));
     }
     files->names[files->names_count++] = renamed;
     *name = renamed;
@@ -226,7 +228,7 @@ static int files_argument(struct cli_context *ctx, struct files *files)
     char **argument = &ctx->args.argv[(flags & CLI_FILE_1) != 0 ? 1 : 0];
     const char *name = *argument;
     if (name[0] == '\0') {
-        return cli_usage(ctx, "the name of the file is empty");
+        return cli_usage(ctx, "the file name is empty; give a path, or '-' for a standard stream");
     }
     int code = reads ? files_read(ctx, files, &name) : files_write(ctx, files, &name);
     if (code == CLI_EXIT_DONE) {

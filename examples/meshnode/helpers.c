@@ -32,8 +32,9 @@ int find_space(struct cli_context *ctx, const char *name, meshsync_space **space
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status = meshsync_space_find(ctx->node, name, space, &error);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        return cli_fail(ctx, status,
-                        "there is no space '%s' here; 'meshnode space list' lists them", name);
+        return cli_fail(
+            ctx, status,
+            "there is no space '%s' on this node; 'meshnode space list' shows the spaces", name);
     }
     ctx->space = status == MESHSYNC_OK ? *space : NULL;
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
@@ -47,8 +48,8 @@ int find_collection(struct cli_context *ctx, meshsync_space *space, const char *
     meshsync_status status = meshsync_collection_find(space, name, info, &error);
     if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_INVALID) {
         return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
-                        "there is no collection '%s' in this space; 'meshnode collection list' "
-                        "lists them",
+                        "there is no collection '%s' in this space; 'meshnode collection list "
+                        "SPACE' shows the collections",
                         name);
     }
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
@@ -75,12 +76,12 @@ const char *collection_clash(const meshsync_collection_info *info, char *words, 
     words[0] = '\0';
     for (int32_t type = MESHSYNC_REGISTER; type <= MESHSYNC_MAP; type++) {
         if ((info->clash >> type & 1) != 0) {
-            len += (size_t)snprintf(words + len, size - len, "%smade as a %s, too",
+            len += (size_t)snprintf(words + len, size - len, "%salso created as a %s",
                                     len > 0 ? "; " : "", collection_type_name(type));
         }
     }
     if ((info->clash & MESHSYNC_CLASH_VIEW) != 0) {
-        (void)snprintf(words + len, size - len, "%sits view was changed back", len > 0 ? "; " : "");
+        (void)snprintf(words + len, size - len, "%sits view was reverted", len > 0 ? "; " : "");
     }
     return words;
 }
@@ -141,7 +142,8 @@ int read_ack(struct cli_context *ctx, struct write_ack *ack)
     }
     if (ack->peers > 0 && !ctx->running) {
         return cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
-                        "no node runs on this folder, so no peer can confirm; nothing was written");
+                        "no node is running, so no peer can confirm the write; nothing was "
+                        "written; start 'meshnode run' or omit --ack");
     }
     return read_timeout(ctx, 30000, &ack->timeout_ms);
 }
@@ -192,8 +194,8 @@ int await_peers(struct cli_context *ctx, meshsync_space *space, const struct wri
     char text[128];
     char message[TIMEOUT_MESSAGE_BYTES];
     (void)snprintf(text, sizeof text,
-                   "written here, but not confirmed by %u peers in time: its outcome there is "
-                   "unknown",
+                   "written locally, but not confirmed by %u peers in time; use 'meshnode wait' to "
+                   "keep waiting",
                    ack->peers);
     return cli_error_token(ctx, status,
                            status == MESHSYNC_E_TIMEOUT ? explain_timeout(space, text, message)
@@ -248,7 +250,8 @@ int read_input(struct cli_context *ctx, size_t max, uint8_t **data, size_t *len)
         }
         *len += (size_t)n;
         if (*len > max) {
-            return cli_fail(ctx, MESHSYNC_E_LIMIT, "the input is larger than %zu bytes", max);
+            return cli_fail(ctx, MESHSYNC_E_LIMIT,
+                            "the input is larger than the limit of %zu bytes", max);
         }
     }
 }
@@ -259,7 +262,8 @@ int read_encoding(struct cli_context *ctx, const char **encoding)
     return *encoding == NULL || source_knows(*encoding)
                ? CLI_EXIT_DONE
                : cli_usage(
-                     ctx, "--encoding: the C library knows no '%s'; 'iconv -l' lists what it knows",
+                     ctx,
+                     "--encoding: unknown encoding '%s'; 'iconv -l' lists the supported encodings",
                      *encoding);
 }
 

@@ -197,8 +197,7 @@ static bool process_write(void *self, enum io_stream stream, const void *data, s
     }
     bool wrote = io_write_all(stream == IO_OUT ? STDOUT_FILENO : STDERR_FILENO, data, len);
     if (!wrote && stream == IO_OUT && errno != EPIPE) { /* Who left did not want the rest. */
-        (void)dprintf(STDERR_FILENO, "meshnode: the output cannot be written: %s\n",
-                      strerror(errno));
+        (void)dprintf(STDERR_FILENO, "meshnode: cannot write the output: %s\n", strerror(errno));
     }
     return wrote;
 }

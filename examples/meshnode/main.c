@@ -79,8 +79,8 @@ static int main_unknown(struct cli_context *ctx, const char *word)
     char more[CLI_MESSAGE_BYTES_MAX];
     cli_second_words(word, more);
     return more[0] != '\0'
-               ? cli_usage(ctx, "'%s' goes on with one of: %s", word, more)
-               : cli_usage(ctx, "there is no command '%s'; 'meshnode --help' lists them", word);
+               ? cli_usage(ctx, "'%s' needs one of these subcommands: %s", word, more)
+               : cli_usage(ctx, "unknown command '%s'; 'meshnode --help' lists the commands", word);
 }
 
 /* help [COMMAND] */
@@ -141,7 +141,7 @@ static int main_start(struct cli_context *ctx, int argc, char **argv)
     }
     int leading = main_leading(argc, argv);
     if (leading >= argc) {
-        return cli_usage(ctx, "a command is needed; 'meshnode --help' lists them");
+        return cli_usage(ctx, "no command was given; 'meshnode --help' lists the commands");
     }
     const char *first = argv[leading];
     if (strcmp(first, "--help") == 0 || strcmp(first, "-h") == 0 || strcmp(first, "help") == 0) {
@@ -152,7 +152,7 @@ static int main_start(struct cli_context *ctx, int argc, char **argv)
         return cmd_version(ctx, 0, NULL);
     }
     if (first[0] == '-') {
-        return cli_usage(ctx, "only -d DIR and --json may stand before a command; "
+        return cli_usage(ctx, "only -d DIR and --json may precede the command; "
                               "'meshnode --help' lists the commands");
     }
     struct main_words words = {.argc = 0};

@@ -411,7 +411,7 @@ bool cli_parse(const struct cli_command *command, int argc, char **argv, struct 
         return false;
     }
     if (args->argc > command->args_max && (command->flags & CLI_ANY_ARGS) == 0) {
-        (void)snprintf(message, CLI_MESSAGE_BYTES_MAX, "too many arguments, from '%.64s' on",
+        (void)snprintf(message, CLI_MESSAGE_BYTES_MAX, "too many arguments, starting at '%.64s'",
                        args->argv[command->args_max]);
         return false;
     }

@@ -123,7 +123,7 @@ int cli_usage(struct cli_context *ctx, const char *format, ...)
     va_end(list);
     if (!ctx->json && ctx->command != NULL) {
         char hint[128];
-        (void)snprintf(hint, sizeof hint, "meshnode: 'meshnode %s --help' says how\n",
+        (void)snprintf(hint, sizeof hint, "meshnode: see 'meshnode %s --help' for usage\n",
                        ctx->command->name);
         io_err(&ctx->io, hint);
     }
@@ -139,13 +139,15 @@ int cli_error(struct cli_context *ctx, meshsync_status status, const meshsync_er
 int cli_error_open(struct cli_context *ctx, meshsync_status status, const meshsync_error *error)
 {
     if (status == MESHSYNC_E_STATE && error->status == status) {
-        return cli_fail(ctx, status, "%s; 'meshnode init --anyway' makes one all the same",
+        return cli_fail(ctx, status,
+                        "%s; to create a new node regardless, run 'meshnode init --anyway'",
                         error->message);
     }
     if (status == MESHSYNC_E_NOT_FOUND && cli_given(&ctx->args, CLI_OPT_NO_CREATE)) {
-        return cli_fail(ctx, status,
-                        "%s, and --no-create forbids to make one: is its disk mounted?",
-                        error->message);
+        return cli_fail(
+            ctx, status,
+            "%s, and --no-create was given; check that the disk is mounted, or run 'meshnode init'",
+            error->message);
     }
     return cli_error(ctx, status, error);
 }

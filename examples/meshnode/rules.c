@@ -84,10 +84,10 @@ static bool rule_queued(const struct cli_context *ctx, const char *text)
 }
 
 static const struct rule rules[] = {
-    {RULE_REFUSE, OPT(DIR), 0, 0, rule_empty, "is empty: name the data folder"},
+    {RULE_REFUSE, OPT(DIR), 0, 0, rule_empty, "is empty: specify the data directory"},
     {RULE_REFUSE, OPT(DIR), 0, 0, rule_other_node,
-     "is not the folder of this node: use the control socket in that folder"},
-    {RULE_WARN, OPT(DIR), 0, 0, rule_demo, "has no effect: the demo uses a temporary folder"},
+     "is not the data directory of this node: use the control socket in that directory"},
+    {RULE_WARN, OPT(DIR), 0, 0, rule_demo, "has no effect: the demo uses a temporary directory"},
 
     {RULE_REFUSE, OPT(ROUTER), 0, OPT(MAP_PORTS), NULL, "needs --map-ports"},
     {RULE_REFUSE, OPT(LAN_GROUP), 0, OPT(LAN), NULL, "needs --lan"},
@@ -106,7 +106,7 @@ static const struct rule rules[] = {
      "cannot be combined with --list: run two commands"},
 
     {RULE_REFUSE, OPT(PEERS), OPT(AGREED), 0, rule_zero,
-     "0 leaves nobody to agree with: give 1 or more, or omit --agreed"},
+     "0 cannot be combined with --agreed: give 1 or more, or omit --agreed"},
     {RULE_WARN, OPT(VERSION), 0, 0, rule_empty, "is empty: there is no version to wait for"},
 
     {RULE_REFUSE, OPT(IF_ABSENT), OPT(CONTEXT) | OPT(IF_CONTEXT), 0, NULL,

@@ -93,7 +93,7 @@ int streams_begin(struct cli_context *ctx, struct streams *streams, const char *
         return CLI_EXIT_DONE;
     }
     streams_stop(streams);
-    return cli_fail(ctx, MESHSYNC_E_RESOURCE, "setting up the stream: %s", strerror(failure));
+    return cli_fail(ctx, MESHSYNC_E_RESOURCE, "cannot set up the stream: %s", strerror(failure));
 }
 
 int streams_end(struct cli_context *ctx, struct streams *streams, meshsync_status status,

@@ -172,7 +172,7 @@ int cmd_access_name(struct cli_context *ctx, int argc, char **argv)
     }
     if (!ctx->json) {
         print_hex(ctx, own, 8);
-        io_printf(&ctx->io, " %s%s in '%s' now\n", argv[1][0] != '\0' ? "is " : "has no name",
+        io_printf(&ctx->io, " %s%s in '%s' now\n", argv[1][0] != '\0' ? "is named " : "has no name",
                   argv[1], argv[0]);
         return CLI_EXIT_DONE;
     }
@@ -197,8 +197,10 @@ int access_who(struct cli_context *ctx, meshsync_space *space, const char *who,
     int found = 0;
     size_t len = strlen(who);
     if (len == 0 || len >= sizeof text || strspn(who, "0123456789abcdefABCDEF") != len) {
-        return cli_fail(ctx, MESHSYNC_E_INVALID, "'%.80s' is no id of a device, nor its beginning",
-                        who);
+        return cli_fail(
+            ctx, MESHSYNC_E_INVALID,
+            "'%.80s' is not a device ID or ID prefix; 'meshnode access SPACE' lists the devices",
+            who);
     }
     if (len == sizeof text - 1) {
         status = meshsync_hex_parse(who, device, MESHSYNC_NODE_ID_BYTES, &error);
@@ -216,14 +218,14 @@ int access_who(struct cli_context *ctx, meshsync_space *space, const char *who,
     }
     if (found == 0) {
         return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
-                        "no device of the space has an id that begins with %s: of others give the "
-                        "whole id",
+                        "no device in this space has an ID that begins with %s; give the full ID "
+                        "of a device that is not listed",
                         who);
     }
-    return found == 1
-               ? CLI_EXIT_DONE
-               : cli_fail(ctx, MESHSYNC_E_INVALID,
-                          "%d devices have ids that begin with %s: give more of it", found, who);
+    return found == 1 ? CLI_EXIT_DONE
+                      : cli_fail(ctx, MESHSYNC_E_INVALID,
+                                 "%d devices have an ID that begins with %s; give a longer prefix",
+                                 found, who);
 }
 
 int cmd_access_explain(struct cli_context *ctx, int argc, char **argv)
@@ -245,7 +247,8 @@ int cmd_access_explain(struct cli_context *ctx, int argc, char **argv)
     }
     if (code == CLI_EXIT_DONE && question.action == 0) {
         return cli_fail(ctx, MESHSYNC_E_INVALID,
-                        "'%.80s' is not read, write, delete, tag or invite", argv[2]);
+                        "unknown action '%.80s': expected read, write, delete, tag or invite",
+                        argv[2]);
     }
     if (code == CLI_EXIT_DONE) {
         code = access_who(ctx, space, argv[1], device);
@@ -258,7 +261,8 @@ int cmd_access_explain(struct cli_context *ctx, int argc, char **argv)
         return cli_error(ctx, status, &error);
     }
     if (argc > 3 && (question.action & (MESHSYNC_ACTION_TAG | MESHSYNC_ACTION_INVITE)) != 0) {
-        cli_warn(ctx, "COLLECTION has no effect: the right to %s covers the whole space", argv[2]);
+        cli_warn(ctx, "COLLECTION has no effect: the %s permission applies to the whole space",
+                 argv[2]);
     }
     const bool allowed = access.allowed != 0;
     if (!ctx->json) {

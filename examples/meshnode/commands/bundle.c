@@ -28,7 +28,7 @@ int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
     }
     char bytes[32];
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s: %" PRIu64 " changes, %s; readable by whoever has it\n", name,
+        io_printf(&ctx->io, "%s: %" PRIu64 " changes, %s; the bundle is not encrypted\n", name,
                   info.changes, show_bytes(info.bytes, bytes));
         return CLI_EXIT_DONE;
     }
@@ -61,7 +61,8 @@ int cmd_bundle_request(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s: give it to 'bundle create --since' at another node\n", name);
+        io_printf(&ctx->io, "%s: pass this file to 'bundle create --since' on another node\n",
+                  name);
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
@@ -117,11 +118,11 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
     if (info.pending > 0) {
         /* Pending changes are only in memory, which ends with this process if no node runs. */
         io_printf(&ctx->io,
-                  ctx->running
-                      ? "; %" PRIu64
-                        " wait for others that are not in this bundle, until the node stops"
-                      : "; %" PRIu64 " were not applied, because they depend on changes that are "
-                        "missing here: apply the earlier bundles, then this one again",
+                  ctx->running ? "; %" PRIu64 " depend on changes that are not in this bundle, and "
+                                              "stay pending until the node stops"
+                               : "; %" PRIu64
+                                 " were not applied, because they depend on changes that are "
+                                 "missing here: apply the earlier bundles, then this one again",
                   info.pending);
     }
     io_text(&ctx->io, "\n");

@@ -96,7 +96,7 @@ static int collection_read_schema(struct cli_context *ctx, meshsync_space *space
     plan->exists = status == MESHSYNC_OK;
     const bool settings = plan->priority >= 0 || plan->fields != NULL || policy_given(ctx);
     if (type == 0 && !settings && !(plan->exists && view != 0)) {
-        return cli_usage(ctx, "--type register, counter, set or map is needed");
+        return cli_usage(ctx, "--type is required: register, counter, set or map");
     }
     if (type == 0 && !plan->exists) {
         return find_collection(ctx, space, plan->name, &plan->info); /* Reports it. */
@@ -323,7 +323,7 @@ static int32_t verify_progress(void *user, uint32_t permille)
     uint64_t now_ms = monotonic_ms();
     if (now_ms - run->said_ms >= VERIFY_SAY_MS && !run->ctx->json) {
         run->said_ms = now_ms;
-        (void)snprintf(line, sizeof line, "meshnode: verify: %u %% are done\n", permille / 10);
+        (void)snprintf(line, sizeof line, "meshnode: verify: %u %% done\n", permille / 10);
         io_err(&run->ctx->io, line);
     }
     return io_alive(&run->ctx->io) ? 0 : 1;
@@ -383,8 +383,9 @@ int cmd_wait(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     if (peers > 0 && !ctx->running) {
-        return cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
-                        "no node runs on this folder, so no peer can confirm");
+        return cli_fail(
+            ctx, MESHSYNC_E_UNREACHABLE,
+            "no node is running, so no peer can confirm; start one with 'meshnode run'");
     }
     meshsync_token token = {.len = 0};
     meshsync_status status = version_text != NULL
@@ -395,8 +396,10 @@ int cmd_wait(struct cli_context *ctx, int argc, char **argv)
     }
     if (status == MESHSYNC_E_TIMEOUT) {
         char message[TIMEOUT_MESSAGE_BYTES];
-        const char *late =
-            explain_timeout(space, "not in sync yet when the time was over", message);
+        const char *late = explain_timeout(space,
+                                           "timed out before the version was in sync; check "
+                                           "'meshnode peers', or increase --timeout",
+                                           message);
         return cli_error_token(ctx, status, agreed ? error.message : late, &token);
     }
     if (status != MESHSYNC_OK) {

@@ -155,8 +155,8 @@ static int columns_compare(struct cli_context *ctx, meshsync_space *space, const
         if (i == count || strcmp(old.name, fields[i].name) != 0 ||
             strcmp(old.type, fields[i].type) != 0) {
             return cli_usage(ctx,
-                             "column %u of \"%s\" is \"%s\" of type \"%s\" and stays so: new "
-                             "columns come after the old ones",
+                             "column %u of \"%s\" is \"%s\" of type \"%s\" and cannot change: list "
+                             "the existing columns first, then the new ones",
                              (unsigned)i, collection, old.name, old.type);
         }
     }

@@ -66,31 +66,34 @@ static void compact_print_holder(struct cli_context *ctx, const meshsync_compact
             io_text(&ctx->io, " since ");
             print_stamp(ctx, stamp);
         }
-        io_text(&ctx->io,
-                report->name[0] != '\0' ? ", as its --history says\n" : ", as --keep says\n");
+        io_text(&ctx->io, report->name[0] != '\0' ? ", as required by its --history\n"
+                                                  : ", as required by --keep\n");
         return;
     case MESHSYNC_HELD_BY_TAG:
-        io_text(&ctx->io, "kept:       what came after the tag ");
+        io_text(&ctx->io, "kept:       changes after the tag ");
         print_bytes(ctx, meshsync_bytes_of(report->name));
-        io_text(&ctx->io, ", made ");
+        io_text(&ctx->io, ", created ");
         print_stamp(ctx, stamp);
-        io_text(&ctx->io, "; without the tag more can go\n");
+        io_text(&ctx->io, "; delete the tag to discard more\n");
         return;
     case MESHSYNC_HELD_BY_PEER:
-        io_text(&ctx->io, "kept:       what device ");
+        io_text(&ctx->io, "kept:       changes that device ");
         compact_print_device(ctx, report);
         io_text(&ctx->io, " lacks, written since ");
         print_stamp(ctx, stamp);
-        io_text(&ctx->io, "; let it sync once, or wait until that is 14 days ago\n");
+        io_text(&ctx->io, "; sync that device, or wait until 14 days have passed\n");
         return;
     case MESHSYNC_HELD_BY_ADMINISTRATOR:
-        io_text(&ctx->io, "kept:       what administrator ");
+        io_text(&ctx->io, "kept:       changes that administrator ");
         compact_print_device(ctx, report);
         io_text(&ctx->io, " has not confirmed, written since ");
         print_stamp(ctx, stamp);
-        io_text(&ctx->io, "; its node does that when it syncs: compact again then\n");
+        io_text(&ctx->io, "; compact again after that administrator has synced\n");
         return;
-    default: io_text(&ctx->io, "kept:       the rest, for a reason of a later version\n"); return;
+    default:
+        io_text(&ctx->io,
+                "kept:       the remaining changes, for a reason unknown to this release\n");
+        return;
     }
 }
 
@@ -98,13 +101,13 @@ static void compact_print(struct cli_context *ctx, const meshsync_compact_report
 {
     char number[32];
     if (dry) {
-        io_printf(&ctx->io, "to look at: %s changes; those of which nothing lives would go\n",
+        io_printf(&ctx->io, "to look at: %s changes; the obsolete ones would be discarded\n",
                   group_digits(report->looked_at, number));
     } else {
         io_printf(&ctx->io, "forgotten:  %s changes", group_digits(report->changes, number));
         io_printf(&ctx->io, " of %s\n", group_digits(report->looked_at, number));
         if (report->trimmed > 0) {
-            io_printf(&ctx->io, "trimmed:    %s changes, to what lives of them\n",
+            io_printf(&ctx->io, "trimmed:    %s changes, reduced to their live values\n",
                       group_digits(report->trimmed, number));
         }
         io_printf(&ctx->io, "free now:   %s bytes, for new data\n",
@@ -166,7 +169,7 @@ int cmd_shrink(struct cli_context *ctx, int argc, char **argv)
         return cli_error(ctx, status, &error);
     }
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s bytes given back to the disk\n", group_digits(freed, number));
+        io_printf(&ctx->io, "%s bytes returned to the file system\n", group_digits(freed, number));
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();

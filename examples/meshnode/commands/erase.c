@@ -29,13 +29,13 @@ static void erase_print(struct cli_context *ctx, const meshsync_erase_report *re
 {
     char number[32];
     if (report->held_by != MESHSYNC_HELD_BY_NOTHING) {
-        io_text(&ctx->io, "deleted; the values are erased once administrator ");
+        io_text(&ctx->io, "deleted; the values will be erased once administrator ");
         print_hex(ctx, report->device, 4);
         io_text(&ctx->io, report->name[0] != '\0' ? " " : "");
         print_bytes(ctx, meshsync_bytes_of(report->name));
-        io_text(&ctx->io, " has confirmed that: its node does so when it syncs\n");
+        io_text(&ctx->io, " has confirmed the erasure, which happens when its node syncs\n");
     } else if (report->version.len == 0) {
-        io_text(&ctx->io, "all erasures that this node knows are carried out\n");
+        io_text(&ctx->io, "all erasures known to this node are complete\n");
     } else {
         io_printf(&ctx->io, "%s %s erased here; other nodes follow when they sync\n",
                   group_digits(report->values, number), report->values == 1 ? "value" : "values");
@@ -101,7 +101,7 @@ int cmd_erase(struct cli_context *ctx, int argc, char **argv)
         return erase_run(ctx, argv[0], NULL);
     }
     if (argc < 3) {
-        return cli_usage(ctx, "name the collection, and the keys whose values are to be erased");
+        return cli_usage(ctx, "too few arguments: give the collection and the keys to erase");
     }
     struct field_path *fields = calloc(CLI_GIVEN_MAX, sizeof *fields);
     if (fields == NULL) {

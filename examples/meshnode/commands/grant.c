@@ -65,10 +65,11 @@ static int decide_read_grant(struct cli_context *ctx, const char *role, meshsync
     grant->rights = admin ? MESHSYNC_ROLE_MEMBER : role_by_name(role);
     grant->level = admin ? DECIDE_LEVEL_DEFAULT : 0;
     if (grant->rights == 0) {
-        return cli_usage(ctx, "'%.80s' is not reader, writer, member or admin", role);
+        return cli_usage(ctx, "unknown role '%.80s': expected reader, writer, member or admin",
+                         role);
     }
     if (level != NULL && !admin) {
-        return cli_usage(ctx, "--level is for an admin only");
+        return cli_usage(ctx, "--level applies only to the admin role");
     }
     if (level != NULL && (!parse_u64(level, MESHSYNC_LEVEL_MAX, &grant->level) ||
                           grant->level < DECIDE_LEVEL_DEFAULT)) {
@@ -97,7 +98,7 @@ int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
     }
     if (!ctx->json) {
         print_hex(ctx, device, 8);
-        io_printf(&ctx->io, " is %s of '%s' now\n",
+        io_printf(&ctx->io, " is now %s of '%s'\n",
                   grant.level != 0 ? "an administrator" : decide_a_role(grant.rights), argv[0]);
         return CLI_EXIT_DONE;
     }
@@ -178,7 +179,9 @@ static int decide_check_dry(struct cli_context *ctx, meshsync_space *space, cons
     if (first->reason == MESHSYNC_ACCESS_STRANGER ||
         (first->rights == 0 && !cli_given(&ctx->args, CLI_OPT_WITH_INVITED))) {
         meshsync_hex_format(first->device, 8, text);
-        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND, "%s is no member of \"%s\"", text, name);
+        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                        "%s is not a member of \"%s\"; 'meshnode access SPACE' lists the devices",
+                        text, name);
     }
     for (size_t i = 0; i < removed->count; i++) {
         const meshsync_access *other = &removed->items[i];
@@ -267,11 +270,11 @@ static int decide_print_new(struct cli_context *ctx, const char *space, const ui
     if (!ctx->json) {
         print_hex(ctx, device, 8);
         if (old != NULL) {
-            io_text(&ctx->io, " takes the place of ");
+            io_text(&ctx->io, " replaces ");
             print_hex(ctx, old, 8);
             io_printf(&ctx->io, " in '%s'\n", space);
         } else {
-            io_printf(&ctx->io, " is an administrator of '%s' now\n", space);
+            io_printf(&ctx->io, " is now an administrator of '%s'\n", space);
         }
         return CLI_EXIT_DONE;
     }

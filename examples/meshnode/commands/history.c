@@ -136,7 +136,7 @@ static bool history_print(const struct history_run *run, const meshsync_history_
         print_bytes(ctx, meshsync_bytes_of(change->device_name));
     }
     io_printf(&ctx->io, "%s  version %s%s\n", change->local != 0 ? " (this node)" : "", version,
-              change->excluded != 0 ? "  does not count" : "");
+              change->excluded != 0 ? "  excluded" : "");
     bool good = true;
     for (size_t i = 0; i < change->ops_count && good; i++) {
         good = history_print_op(run, &change->ops[i]);
@@ -209,7 +209,7 @@ int cmd_history(struct cli_context *ctx, int argc, char **argv)
     meshsync_collection_info info = {.size = sizeof info};
     const char *limit = cli_text(&ctx->args, CLI_OPT_LIMIT);
     if (limit != NULL && (!parse_u64(limit, UINT64_MAX, &run.limit) || run.limit == 0)) {
-        return cli_usage(ctx, "--limit takes a number from 1, not '%s'", limit);
+        return cli_usage(ctx, "--limit takes a positive integer, not '%s'", limit);
     }
     int code = find_space(ctx, argv[0], &run.space);
     if (code == CLI_EXIT_DONE) {

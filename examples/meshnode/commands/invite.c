@@ -124,7 +124,7 @@ static void invite_print(struct cli_context *ctx, const meshsync_invite *invite)
     print_stamp(ctx, invite->made_ms << 16);
     io_text(&ctx->io, " by ");
     print_hex(ctx, invite->inviter, 8);
-    io_printf(&ctx->io, ", let in %" PRIu64, invite->used);
+    io_printf(&ctx->io, ", admitted %" PRIu64, invite->used);
     if (invite->uses != 0) {
         io_printf(&ctx->io, " of %" PRIu64, invite->uses);
     }
@@ -132,7 +132,7 @@ static void invite_print(struct cli_context *ctx, const meshsync_invite *invite)
         io_text(&ctx->io, ", until ");
         print_stamp(ctx, invite->expires_ms << 16);
     }
-    io_text(&ctx->io, invite->own != 0 ? ", for devices of its maker\n" : "\n");
+    io_text(&ctx->io, invite->own != 0 ? ", for the issuer's own devices\n" : "\n");
 }
 
 json_t *invite_json(const meshsync_invite *invite)
@@ -192,8 +192,10 @@ static int invite_withdraw(struct cli_context *ctx, meshsync_space *space, const
         return cli_error(ctx, status, &error);
     }
     if (count != 1) {
-        return cli_fail(ctx, count == 0 ? MESHSYNC_E_NOT_FOUND : MESHSYNC_E_INVALID,
-                        "%d tickets have ids that begin with '%.80s'; --list shows all", count, id);
+        return cli_fail(
+            ctx, count == 0 ? MESHSYNC_E_NOT_FOUND : MESHSYNC_E_INVALID,
+            "%d tickets have an ID that begins with '%.80s'; give a unique prefix from --list",
+            count, id);
     }
     status = meshsync_invite_withdraw(space, found, &error);
     meshsync_hex_format(found, sizeof found, text);

@@ -103,7 +103,7 @@ int cmd_peer_add(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status = meshsync_peer_add(ctx->node, argv[0], &error);
-    return status == MESHSYNC_OK ? node_say(ctx, "added", argv[0], "dialling")
+    return status == MESHSYNC_OK ? node_say(ctx, "added", argv[0], "dialing")
                                  : cli_error(ctx, status, &error);
 }
 
@@ -113,9 +113,11 @@ int cmd_peer_remove(struct cli_context *ctx, int argc, char **argv)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status = meshsync_peer_remove(ctx->node, argv[0], &error);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        return cli_fail(ctx, status, "'%s' is not dialled", argv[0]);
+        return cli_fail(ctx, status,
+                        "'%s' is not a configured peer; 'meshnode peers' lists the addresses",
+                        argv[0]);
     }
-    return status == MESHSYNC_OK ? node_say(ctx, "removed", argv[0], "no longer dialling")
+    return status == MESHSYNC_OK ? node_say(ctx, "removed", argv[0], "no longer dialing")
                                  : cli_error(ctx, status, &error);
 }
 
@@ -135,12 +137,14 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     if (name == argv[0] && stat(name, &about) != 0) {
-        return cli_fail(ctx, MESHSYNC_E_IO, "the backup '%s' is not there", name);
+        return cli_fail(ctx, MESHSYNC_E_IO,
+                        "the backup '%s' is missing after it was written; run the command again",
+                        name);
     }
     const uint64_t size = name == argv[0] ? (uint64_t)about.st_size : streams.out_bytes;
     char bytes[32];
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s: %s; it holds the node's secret key\n", name,
+        io_printf(&ctx->io, "%s: %s; it contains the node's secret key\n", name,
                   show_bytes(size, bytes));
         return CLI_EXIT_DONE;
     }
@@ -167,8 +171,9 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     if (meshsync_known_peers(ctx->dir, &peers, NULL) == MESHSYNC_OK && peers == 0) {
-        cli_warn(ctx, "the restored node knows no peer; unless peers dial it, start it with 'run "
-                      "--peer ADDR:PORT' or 'run --lan all'");
+        cli_warn(ctx,
+                 "the restored node knows no peer; unless peers connect to it, start it with 'run "
+                 "--peer ADDR:PORT' or 'run --lan all'");
     }
     return node_say(ctx, "path", ctx->dir, "restored to");
 }
@@ -211,7 +216,9 @@ int cmd_repair(struct cli_context *ctx, int argc, char **argv)
         return cli_error(ctx, status, &error);
     }
     status = meshsync_set_aside(ctx->dir, &error);
-    return status == MESHSYNC_OK ? node_say(ctx, "aside", ctx->dir,
-                                            "join each space again; the store was moved aside in")
-                                 : cli_error(ctx, status, &error);
+    return status == MESHSYNC_OK
+               ? node_say(
+                     ctx, "aside", ctx->dir,
+                     "rejoin each space with 'space join'; the damaged store was moved aside in")
+               : cli_error(ctx, status, &error);
 }

@@ -72,7 +72,7 @@ static int tickets_warn(struct cli_context *ctx, const char *space, const meshsy
     }
     if (!own) {
         meshsync_hex_format(invite->inviter, TICKETS_SHORT_BYTES, device);
-        (void)snprintf(where, sizeof where, "only its maker can withdraw it: on %s, run", device);
+        (void)snprintf(where, sizeof where, "only its issuer can withdraw it: on %s, run", device);
     }
     (void)snprintf(message, sizeof message,
                    "ticket %s is still open (%s): %s; %s 'meshnode space invite %s --withdraw %s'",

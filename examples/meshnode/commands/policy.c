@@ -31,15 +31,17 @@ static int policy_read_guard(struct cli_context *ctx, const char *percent, meshs
 {
     const char *keys = cli_text(&ctx->args, CLI_OPT_GUARD);
     if (keys == NULL) {
-        return percent == NULL ? CLI_EXIT_DONE
-                               : cli_usage(ctx, "'%s' is one word too many", percent);
+        return percent == NULL
+                   ? CLI_EXIT_DONE
+                   : cli_usage(ctx, "too many arguments: '%s' is only valid after --guard KEYS",
+                               percent);
     }
     if (strcmp(keys, "off") == 0 && percent == NULL) {
         return CLI_EXIT_DONE;
     }
     policy->guard_percent = GUARD_PERCENT_DEFAULT;
     if (!parse_u64(keys, UINT64_MAX, &policy->guard_keys) || policy->guard_keys == 0) {
-        return cli_usage(ctx, "--guard takes a number of keys from 1, or 'off', not '%s'", keys);
+        return cli_usage(ctx, "--guard takes a positive number of keys, or 'off', not '%s'", keys);
     }
     return percent == NULL || (parse_u64(percent, GUARD_PERCENT_MAX, &policy->guard_percent) &&
                                policy->guard_percent > 0)
@@ -134,7 +136,7 @@ void policy_print(struct cli_context *ctx, meshsync_space *space, const char *co
                   policy.guard_percent);
     }
     if (policy.ttl_ms > 0) {
-        io_printf(&ctx->io, "; values end after %s", format_span(policy.ttl_ms, span));
+        io_printf(&ctx->io, "; values expire after %s", format_span(policy.ttl_ms, span));
     }
     if (policy.history_ms > 0) {
         io_printf(&ctx->io, "; history %s", policy_history(policy.history_ms, span));

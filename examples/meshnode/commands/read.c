@@ -34,7 +34,8 @@ static int read_show(struct reading *reading, json_t *line, const meshsync_entry
     }
     if (entry->siblings_count > 1 && entry->kind == ENTRY_VALUE) {
         io_flush(&ctx->io);
-        io_err(&ctx->io, "meshnode: this was written concurrently; 'get --json' or 'conflicts' "
+        io_err(&ctx->io, "meshnode: this value was written concurrently with others; 'get --json' "
+                         "or 'conflicts' "
                          "shows all values\n");
     }
     return CLI_EXIT_DONE;
@@ -71,8 +72,7 @@ int cmd_get(struct cli_context *ctx, int argc, char **argv)
             code = read_missing(&reading, status, argv[2], argv[1]);
         } else if (entry.kind == ENTRY_CONTAINER || entry.kind == ENTRY_ELEMENT) {
             code = cli_fail(ctx, MESHSYNC_E_TYPE,
-                            "'%s' holds sets or maps: 'meshnode members' and 'meshnode mget' show "
-                            "them",
+                            "'%s' contains sets or maps; use 'meshnode members' or 'meshnode mget'",
                             argv[1]);
         } else {
             json_t *line = json_object();
@@ -155,7 +155,7 @@ int cmd_scan(struct cli_context *ctx, int argc, char **argv)
     const char *limit = cli_text(&ctx->args, CLI_OPT_LIMIT);
     meshsync_scan_options options = {.size = sizeof options};
     if (limit != NULL && (!parse_u64(limit, UINT64_MAX, &options.limit) || options.limit == 0)) {
-        return cli_usage(ctx, "--limit takes a number from 1, not '%s'", limit);
+        return cli_usage(ctx, "--limit takes a positive integer, not '%s'", limit);
     }
     if (prefix != NULL) {
         options.prefix = meshsync_bytes_of(prefix);
@@ -252,8 +252,9 @@ int cmd_members(struct cli_context *ctx, int argc, char **argv)
     }
     if (code == CLI_EXIT_DONE && info.type != MESHSYNC_SET &&
         (info.clash & MESHSYNC_CLASH_SET) == 0) {
-        code = cli_fail(ctx, MESHSYNC_E_TYPE, "collection '%s' holds no sets but is a %s", argv[1],
-                        collection_type_name(info.type));
+        code = cli_fail(ctx, MESHSYNC_E_TYPE,
+                        "collection '%s' is a %s, not a set; 'meshnode scan' lists its keys",
+                        argv[1], collection_type_name(info.type));
     }
     if (code == CLI_EXIT_DONE) {
         code =
@@ -340,8 +341,9 @@ int cmd_mget(struct cli_context *ctx, int argc, char **argv)
     }
     if (code == CLI_EXIT_DONE && info.type != MESHSYNC_MAP &&
         (info.clash & MESHSYNC_CLASH_MAP) == 0) {
-        code = cli_fail(ctx, MESHSYNC_E_TYPE, "collection '%s' holds no maps but is a %s", argv[1],
-                        collection_type_name(info.type));
+        code = cli_fail(ctx, MESHSYNC_E_TYPE,
+                        "collection '%s' is a %s, not a map; 'meshnode scan' lists its keys",
+                        argv[1], collection_type_name(info.type));
     }
     if (code == CLI_EXIT_DONE) {
         code = mget_path(&reading, argv[1], &path, argc > 3 ? argv[3] : argv[2]);

@@ -61,12 +61,12 @@ static int space_answer(struct cli_context *ctx, meshsync_space *space, const ch
         print_hex(ctx, info.id, sizeof info.id);
         io_text(&ctx->io, "\n");
         if (key[0] != '\0') {
-            io_printf(
-                &ctx->io,
-                "\nrecovery key, shown only now:\n\n    %s\n\nWrite it down and keep it off "
-                "your devices. With it 'meshnode access recover' gives the\nspace another "
-                "founder when this device is lost or stolen. Whoever has it rules the space.\n",
-                key);
+            io_printf(&ctx->io,
+                      "\nrecovery key, shown only now:\n\n    %s\n\nWrite it down and keep it off "
+                      "your devices. If this device is lost or stolen, the\nkey lets 'meshnode "
+                      "access recover' make another device the founder.\nAnyone who has the key "
+                      "has full control of the space.\n",
+                      key);
         }
         return CLI_EXIT_DONE;
     }
@@ -114,7 +114,8 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
     meshsync_status status =
         meshsync_space_create_with(ctx->node, argv[0], &plan, key, &space, &error);
     if (status == MESHSYNC_E_EXISTS) {
-        return cli_fail(ctx, status, "there is a space '%s' here already", argv[0]);
+        return cli_fail(ctx, status, "a space named '%s' exists here already; choose another name",
+                        argv[0]);
     }
     meshsync_space_info info = {.size = sizeof info};
     int code =
@@ -123,8 +124,8 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
         code = space_answer(ctx, space, "created", key);
     }
     if (code == CLI_EXIT_DONE && !ctx->json && plan.version == 2 && plan.compactable == 0) {
-        io_text(&ctx->io, "\nThe space keeps all history, for good. One that is created with "
-                          "--compactable can forget.\n");
+        io_text(&ctx->io, "\nThe space keeps all history forever. To allow compaction, create it "
+                          "with --compactable.\n");
     }
     if (code == CLI_EXIT_DONE && key[0] != '\0' && !io_deliver(&ctx->io)) {
         code = space_roll_back(ctx, space, argv[0], info.changes);

@@ -240,8 +240,8 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
             }
             if (info.clashes > 0) {
                 io_printf(&ctx->io,
-                          "  %" PRIu64 " collections with clashes of type or view: 'meshnode "
-                          "collection list' names them\n",
+                          "  %" PRIu64 " collections have conflicting types or views; see "
+                                       "'meshnode collection list'\n",
                           info.clashes);
             }
         }

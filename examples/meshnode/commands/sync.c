@@ -29,7 +29,7 @@ int cmd_meter(struct cli_context *ctx, int argc, char **argv)
     meshsync_metered metered = MESHSYNC_METERED_NOT;
     meshsync_error error = {.status = MESHSYNC_OK};
     if (!metered_by_name(argv[0], &metered)) {
-        return cli_usage(ctx, "off, critical or notes is wanted, not '%s'", argv[0]);
+        return cli_usage(ctx, "unknown mode '%s': expected off, critical or notes", argv[0]);
     }
     meshsync_status status = meshsync_node_meter(ctx->node, metered, &error);
     if (status != MESHSYNC_OK) {
@@ -69,10 +69,10 @@ static int sync_say(struct cli_context *ctx, const meshsync_sync_report *report)
     char in[32];
     char out[32];
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s of changes came, %s went, with %" PRIu64 " peer%s; %s\n",
+        io_printf(&ctx->io, "%s of changes received, %s sent, with %" PRIu64 " peer%s; %s\n",
                   show_bytes(report->in_bytes, in), show_bytes(report->out_bytes, out),
                   report->peers, report->peers == 1 ? "" : "s",
-                  report->more != 0 ? "there is more" : "all is in sync");
+                  report->more != 0 ? "more changes remain" : "everything is in sync");
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
@@ -100,8 +100,8 @@ int cmd_sync(struct cli_context *ctx, int argc, char **argv)
     }
     int code = read_timeout(ctx, SYNC_MS_DEFAULT, &timeout_ms);
     if (code == CLI_EXIT_DONE && ctx->running && cli_given(&ctx->args, CLI_OPT_PEER)) {
-        return cli_usage(ctx,
-                         "--peer is for when no node runs; 'meshnode peer add' tells one that");
+        return cli_usage(
+            ctx, "--peer applies only when no node is running; use 'meshnode peer add' instead");
     }
     meshsync_queue *alarms = NULL;
     if (code == CLI_EXIT_DONE && !ctx->running) {

@@ -48,8 +48,8 @@ static void tag_print(struct cli_context *ctx, const meshsync_tag *tag)
         io_text(&ctx->io, "  ");
         print_bytes(ctx, meshsync_bytes_of(tag->note));
     }
-    io_text(&ctx->io, tag->clash != 0 ? "  (made twice, of different data: delete it, and give "
-                                        "each a name of its own)\n"
+    io_text(&ctx->io, tag->clash != 0 ? "  (created twice for different data: delete it, and tag "
+                                        "each version under its own name)\n"
                                       : "\n");
 }
 
@@ -84,7 +84,7 @@ static int tag_check(struct cli_context *ctx, meshsync_space *space, const char 
     }
     if (!ctx->json) {
         char number[32];
-        io_printf(&ctx->io, "%s is here as its maker had it: %s entries, digest ", name,
+        io_printf(&ctx->io, "%s matches its creator's data: %s entries, digest ", name,
                   group_digits(report.entries, number));
         print_hex(ctx, report.digest, sizeof report.digest);
         io_text(&ctx->io, "\n");
@@ -139,11 +139,11 @@ int cmd_tag(struct cli_context *ctx, int argc, char **argv)
                       (cli_given(args, CLI_OPT_CHECK) ? 1 : 0);
     meshsync_space *space = NULL;
     if (kinds > 1) {
-        return cli_usage(ctx, "--at and --note go with a new tag, --as with an alias, and --delete "
-                              "and --check stand alone");
+        return cli_usage(ctx, "conflicting options: give only one of --as, --delete and --check, "
+                              "or --at and --note for a new tag");
     }
     if (kinds > 0 && argc < 2) {
-        return cli_usage(ctx, "the NAME of the tag is missing");
+        return cli_usage(ctx, "the tag NAME is missing");
     }
     int code = find_space(ctx, argv[0], &space);
     if (code != CLI_EXIT_DONE) {

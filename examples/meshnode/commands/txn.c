@@ -135,7 +135,7 @@ static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_spac
         json_t *json = json_read(line, len, &parse_error);
         if (json == NULL) {
             code = cli_fail(ctx, MESHSYNC_E_INVALID,
-                            "line %" PRIu64 ": no valid JSON: %s; nothing was written",
+                            "line %" PRIu64 ": invalid JSON: %s; nothing was written",
                             reader.number, parse_error.words);
         } else if (!row_apply_op(txn, ttl_ms, json, &error)) {
             code = cli_fail(ctx, error.status, "line %" PRIu64 ": %s; nothing was written",

@@ -33,25 +33,25 @@ static void undo_print(struct cli_context *ctx, const meshsync_undo_report *repo
 {
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
     if (report->changes == 0) {
-        io_text(&ctx->io, "nothing was written that this selects\n");
+        io_text(&ctx->io, "no commits match the selection\n");
         return;
     }
     io_printf(&ctx->io, "selected commits:  %" PRIu64 "\n", report->changes);
-    io_printf(&ctx->io, "%s %" PRIu64 ", %" PRIu64 " of them with what was there before\n",
+    io_printf(&ctx->io, "%s %" PRIu64 ", %" PRIu64 " of them restored to an earlier value\n",
               dry ? "places to change: " : "changed places:   ", report->changed, report->restored);
     if (report->left > 0) {
-        io_printf(&ctx->io, "left places:       %" PRIu64 ", where newer writes stand\n",
+        io_printf(&ctx->io, "left places:       %" PRIu64 ", which have newer writes\n",
                   report->left);
     }
     if (report->lost > 0) {
-        io_printf(&ctx->io, "lost places:       %" PRIu64 ", whose old value cannot come back\n",
+        io_printf(&ctx->io, "lost places:       %" PRIu64 ", whose old value cannot be restored\n",
                   report->lost);
     }
     if (report->added > 0) {
         io_printf(&ctx->io,
                   "removed counters:  %" PRIu64
-                  " %s their numbers back; if another node undoes the "
-                  "same now, run this again when the two have met\n",
+                  " %s their amounts back; if another node undoes the same commits concurrently, "
+                  "repeat this undo after the two have synced\n",
                   report->added, dry ? "would get" : "got");
     }
     if (report->version.len > 0) {
@@ -83,8 +83,8 @@ int cmd_undo(struct cli_context *ctx, int argc, char **argv)
     if (selection.commit != NULL &&
         meshsync_token_parse(selection.commit, &token, NULL) != MESHSYNC_OK) {
         return cli_usage(ctx,
-                         "'%.80s' is not the version of a commit; 'undo SPACE --to VERSION' "
-                         "goes back to a version or a time",
+                         "'%.80s' is not the version of a commit; to revert to a version or a "
+                         "time, use 'undo SPACE --to VERSION'",
                          selection.commit);
     }
     if (prefix != NULL) {

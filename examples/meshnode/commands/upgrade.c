@@ -37,8 +37,9 @@ static int upgrade_members(struct cli_context *ctx, meshsync_space *space, json_
         }
         if (!ctx->json) {
             access_print_device(ctx, &access);
-            io_text(&ctx->io, knows == 1 ? " is too old: it gets no more data until it is updated\n"
-                                         : " is not connected here: it may be too old\n");
+            io_text(&ctx->io,
+                    knows == 1 ? " is too old: it will receive no more data until it is updated\n"
+                               : " is not connected to this node: its release may be too old\n");
         }
     }
     return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
@@ -73,7 +74,7 @@ static int upgrade_run(struct cli_context *ctx, const char *name, json_t *line)
     if (!ctx->json) {
         io_printf(&ctx->io, "'%s' has version %u%s\n", name, (unsigned)version,
                   raises ? " now, and this device is its administrator. Let the members sync once "
-                           "before you remove one"
+                           "before you revoke any of them"
                          : "");
     }
     return json_put(line, "space_version", json_of_u64(version)) ? CLI_EXIT_DONE : no_memory(ctx);

@@ -98,7 +98,7 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
             }
             if (spent_ms >= timeout_ms) {
                 const char *name = cli_text(&ctx->args, CLI_OPT_COLLECTION);
-                return cli_fail(ctx, MESHSYNC_E_TIMEOUT, "no more ops came in time%s",
+                return cli_fail(ctx, MESHSYNC_E_TIMEOUT, "timed out waiting for more operations%s",
                                 name != NULL && watch_type(run, name) == 0
                                     ? ": the collection does not exist"
                                     : "");
@@ -140,8 +140,11 @@ static int watch_options(struct cli_context *ctx, meshsync_feed_options *options
         options->from.len = (uint32_t)len;
     }
     free(bytes);
-    return good ? CLI_EXIT_DONE
-                : cli_usage(ctx, "'%.48s' is no cursor as watch prints it, and not 'start'", from);
+    return good
+               ? CLI_EXIT_DONE
+               : cli_usage(
+                     ctx, "invalid cursor '%.48s': expected 'start' or a cursor printed by 'watch'",
+                     from);
 }
 
 int cmd_watch(struct cli_context *ctx, int argc, char **argv)
@@ -153,7 +156,7 @@ int cmd_watch(struct cli_context *ctx, int argc, char **argv)
     uint64_t limit = UINT64_MAX;
     uint64_t timeout_ms = UINT64_MAX;
     if (limit_text != NULL && (!parse_u64(limit_text, UINT64_MAX, &limit) || limit == 0)) {
-        return cli_usage(ctx, "--limit takes a number from 1, not '%s'", limit_text);
+        return cli_usage(ctx, "--limit takes a positive integer, not '%s'", limit_text);
     }
     int code = read_timeout(ctx, UINT64_MAX, &timeout_ms);
     if (code == CLI_EXIT_DONE) {

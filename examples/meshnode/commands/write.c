@@ -62,13 +62,13 @@ static int write_check(struct write_run *run, meshsync_status status)
     if (status == MESHSYNC_E_NOT_FOUND &&
         meshsync_space_get_info(run->space, &info, &error) == MESHSYNC_OK && info.joined == 0) {
         return cli_fail(run->ctx, status,
-                        "nothing has come from the members of this space yet, who may have a "
-                        "collection '%s': write to it when one was reached ('meshnode peers')",
+                        "this space has not synced yet, so it is unknown whether collection '%s' "
+                        "exists; retry after a peer has connected (see 'meshnode peers')",
                         run->collection);
     }
     if (status == MESHSYNC_E_NOT_FOUND) {
         return cli_fail(run->ctx, status,
-                        "there is no collection '%s' in this space; make it with 'meshnode "
+                        "there is no collection '%s' in this space; create it with 'meshnode "
                         "collection SPACE %s --type TYPE'",
                         run->collection, run->collection);
     }
@@ -105,7 +105,8 @@ static int write_condition(struct write_run *run)
     }
     size_t len = 0;
     if (!base64_parse(text, strlen(text), &run->context, &len)) {
-        return cli_usage(ctx, "'%.32s' is no context as 'get --json' prints it", text);
+        return cli_usage(ctx, "invalid context '%.32s': expected a context printed by 'get --json'",
+                         text);
     }
     run->condition.context = (meshsync_bytes){run->context, len};
     run->condition.kind = with != NULL ? MESHSYNC_WITH_CONTEXT : MESHSYNC_IF_CONTEXT;
@@ -207,7 +208,7 @@ int cmd_incr(struct cli_context *ctx, int argc, char **argv)
 {
     int64_t delta = 1;
     if (argc > 3 && !parse_i64(argv[3], &delta)) {
-        return cli_usage(ctx, "N is a whole number of 64 bits, not '%s'", argv[3]);
+        return cli_usage(ctx, "N must be a 64-bit integer, not '%s'", argv[3]);
     }
     struct write_run run;
     int code = write_begin(&run, ctx, argv);

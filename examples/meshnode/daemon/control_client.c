@@ -120,7 +120,7 @@ static bool client_frame(struct control_client *client, uint8_t type, const uint
     case CONTROL_BUSY:
         client->done = true;
         client->code = cli_fail(client->ctx, MESHSYNC_E_BUSY,
-                                "the running node serves as many commands as it can");
+                                "the running node is serving too many commands; try again later");
         return true;
     case CONTROL_ARGS:
     case CONTROL_INPUT:
@@ -222,8 +222,8 @@ int control_ask(struct cli_context *ctx, int fd, int in_fd)
     free(client.out);
     if (!client.done) {
         return cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
-                        "the node stopped before it answered; whether it did what was asked is "
-                        "unknown");
+                        "the node stopped before it replied, so the outcome is unknown; check the "
+                        "result before you retry");
     }
     return client.code;
 }

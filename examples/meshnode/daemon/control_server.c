@@ -173,7 +173,8 @@ static int session_command(struct control_session *session, struct cli_context *
     (void)pthread_mutex_unlock(&server->lock);
     if (!room) {
         return cli_fail(ctx, MESHSYNC_E_BUSY,
-                        "%d commands that follow, wait or read run in the node already: end some",
+                        "the node is already serving %d long-running commands, such as 'watch' or "
+                        "'wait'; stop some, or try again later",
                         (int)CONTROL_STAYING_MAX);
     }
     int code = cli_run(ctx);
@@ -200,7 +201,8 @@ static int session_run(struct control_session *session, struct cli_context *ctx,
     ctx->command = cli_find(request->words_count, request->words, &used);
     if (ctx->command == NULL || (ctx->command->flags & CLI_LOCAL) != 0) {
         return cli_fail(ctx, MESHSYNC_E_UNSUPPORTED,
-                        "the running node is of another version and does not know this command");
+                        "the running node is from another release and does not support this "
+                        "command; restart it with this meshnode");
     }
     bool good = cli_parse(ctx->command, request->words_count - used, request->words + used,
                           &ctx->args, message);

@@ -142,7 +142,7 @@ static int run_hours(struct cli_context *ctx, meshsync_options *options)
     if (strspn(text, "0123456789-") != strlen(text) || dash == text || end == dash + 1 ||
         from >= RUN_DAY_HOURS || until > RUN_DAY_HOURS || *end != '\0' ||
         from == until % RUN_DAY_HOURS) {
-        return cli_usage(ctx, "--hours %s: two hours of the day are wanted, as 22-6", text);
+        return cli_usage(ctx, "--hours takes a range of hours such as 22-6, not '%s'", text);
     }
     for (unsigned long hour = from; hour != until % RUN_DAY_HOURS;
          hour = (hour + 1) % RUN_DAY_HOURS) {
@@ -170,7 +170,7 @@ static int run_finding(struct cli_context *ctx, meshsync_options *options)
         whose++;
     }
     if (whose == sizeof words / sizeof words[0]) {
-        return cli_usage(ctx, "--exchange %s: it is all, own or none", text);
+        return cli_usage(ctx, "--exchange takes all, own or none, not '%s'", text);
     }
     options->exchange = whose;
     options->remember = cli_given(&ctx->args, CLI_OPT_NO_REMEMBER) ? 0 : 1;
@@ -183,11 +183,10 @@ static void run_say_new(const struct cli_context *ctx, const struct run_log *log
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     char words[512];
     if (meshsync_node_id(ctx->node, id) == MESHSYNC_OK) {
-        (void)snprintf(
-            words, sizeof words,
-            "there was no node in '%.300s': a new one was made, id %02x%02x%02x%02x... If "
-            "one should be there, is its disk mounted?",
-            ctx->dir, id[0], id[1], id[2], id[3]);
+        (void)snprintf(words, sizeof words,
+                       "there was no node in '%.300s': a new one was made, id %02x%02x%02x%02x... "
+                       "If you expected an existing node, check that its disk is mounted",
+                       ctx->dir, id[0], id[1], id[2], id[3]);
         run_on_log((void *)(uintptr_t)log, MESHSYNC_LOG_INFO, "node", words);
     }
 }
@@ -206,7 +205,10 @@ static int run_open_node(struct cli_context *ctx, meshsync_options *options,
     }
     opening_end(&opening);
     if (status == MESHSYNC_E_STORE_LOCKED) {
-        return cli_fail(ctx, status, "another node runs on '%s'", ctx->dir);
+        return cli_fail(
+            ctx, status,
+            "another node is running in '%s'; stop it, or select another directory with -d DIR",
+            ctx->dir);
     }
     if (status == MESHSYNC_OK) {
         status = meshsync_node_start(ctx->node, &error);
@@ -310,7 +312,7 @@ static int run_connect(struct cli_context *ctx, struct run_log *log)
         }
     }
     for (int i = 0; (address = cli_text_at(&ctx->args, CLI_OPT_PEER, i)) != NULL; i++) {
-        run_note(log, "dialling %s from now on", address);
+        run_note(log, "dialing %s", address);
         meshsync_status status = meshsync_peer_add(ctx->node, address, &error);
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
@@ -376,12 +378,12 @@ static void run_say_ready(struct cli_context *ctx)
         io_text(&ctx->io, "{\"ready\":true}\n");
     } else {
         io_printf(&ctx->io, "ready%s\n",
-                  listening ? ""
-                            : "; not listening: --listen ADDR:PORT lets others dial this node");
+                  listening ? "" : "; not listening: use --listen ADDR:PORT to accept connections");
     }
     io_flush(&ctx->io);
     if (!notify_send("READY=1\nSTATUS=Replicating")) {
-        io_err(&ctx->io, "meshnode: run: NOTIFY_SOCKET does not take messages\n");
+        io_err(&ctx->io,
+               "meshnode: run: cannot send to NOTIFY_SOCKET; check the service configuration\n");
     }
 }
 
@@ -405,12 +407,14 @@ static void run_note_event(struct cli_context *ctx, struct run_log *log,
         char address[MESHSYNC_ADDRESS_BYTES_MAX];
         (void)snprintf(address, sizeof address, "%.*s", (int)event->value.bytes.len,
                        (const char *)event->value.bytes.data);
-        (void)run_say(ctx, mapped ? "the router lets others in at" : "and no longer at",
+        (void)run_say(ctx,
+                      mapped ? "the router forwards connections from"
+                             : "the router no longer forwards connections from",
                       mapped ? "mapped" : "unmapped", address); /* It is logged as well. */
         io_flush(&ctx->io);
     }
     if (event->type == MESHSYNC_EVENT_ALARM) {
-        run_note(log, "alarm: two nodes differ, a clock is off, or something is damaged");
+        run_note(log, "alarm: two replicas differ, a clock is wrong, or data is damaged");
     }
     if (event->type != MESHSYNC_EVENT_SYNCED || event->space == NULL ||
         meshsync_space_get_info(event->space, &info, &error) != MESHSYNC_OK) {
@@ -451,12 +455,12 @@ static int run_until_signal(struct cli_context *ctx, struct run_log *log, meshsy
         }
     }
     if (fd < 0) {
-        return cli_fail(ctx, MESHSYNC_E_RESOURCE, "signals: %s", strerror(errno));
+        return cli_fail(ctx, MESHSYNC_E_RESOURCE, "cannot wait for signals: %s", strerror(errno));
     }
     struct signalfd_siginfo taken;
     ssize_t n = read(fd, &taken, sizeof taken); /* So that it does not come again below. */
     (void)close(fd);
-    run_note(log, "stopping by signal %u", n == (ssize_t)sizeof taken ? taken.ssi_signo : 0);
+    run_note(log, "stopping on signal %u", n == (ssize_t)sizeof taken ? taken.ssi_signo : 0);
     return CLI_EXIT_DONE;
 }
 
@@ -472,8 +476,8 @@ static bool run_listen(struct cli_context *ctx, struct control_server *server,
             return false;
         }
         if (!said) {
-            io_err(&ctx->io, "meshnode: run: the disk is full: commands are taken when there is "
-                             "room\n");
+            io_err(&ctx->io, "meshnode: run: the disk is full: commands will be accepted once you "
+                             "free some space\n");
         }
         said = true;
         if (sigtimedwait(signals, NULL, &pause) > 0) {
@@ -497,8 +501,9 @@ static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_
     }
     if (!run_listen(ctx, &server, signals)) {
         return errno == EINTR ? CLI_EXIT_DONE
-                              : cli_fail(ctx, MESHSYNC_E_RESOURCE, "the control socket in '%s': %s",
-                                         ctx->dir, strerror(errno));
+                              : cli_fail(ctx, MESHSYNC_E_RESOURCE,
+                                         "cannot create the control socket in '%s': %s", ctx->dir,
+                                         strerror(errno));
     }
     if (ctx->created) {
         run_say_new(ctx, log);

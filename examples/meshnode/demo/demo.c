@@ -20,11 +20,11 @@ static int demo_end(struct demo *demo)
     char entries[32];
     const uint64_t spent_ms = monotonic_ms() - demo->begin_ms;
     if (demo->failed) {
-        return cli_fail(ctx, MESHSYNC_E_INTERNAL,
-                        "the demo did not come to its end after %u checks", demo->checks);
+        return cli_fail(ctx, MESHSYNC_E_INTERNAL, "the demo failed after %u checks", demo->checks);
     }
     if (!ctx->json) {
-        io_printf(&ctx->io, "\n%u checks held, %s entries at each of three nodes, %.1f s in all.\n",
+        io_printf(&ctx->io,
+                  "\n%u checks passed, %s entries on each of three nodes, %.1f s in total.\n",
                   demo->checks, group_digits(demo->entries, entries), (double)spent_ms / 1000);
         return CLI_EXIT_DONE;
     }
@@ -50,7 +50,8 @@ int cmd_demo(struct cli_context *ctx, int argc, char **argv)
     demo.nodes[1] = (struct demo_node){.name = "birch", .out_fd = -1};
     demo.nodes[2] = (struct demo_node){.name = "cedar", .out_fd = -1};
     if (!demo_has_data(&demo)) {
-        return ctx->json ? cli_fail(ctx, MESHSYNC_E_NOT_FOUND, "the package iso-codes is missing")
+        return ctx->json ? cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                                    "the demo data is missing; install the package iso-codes")
                          : CLI_EXIT_FINDING;
     }
     if (demo_folder_make(&demo)) {

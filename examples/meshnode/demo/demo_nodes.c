@@ -43,13 +43,16 @@ bool demo_folder_make(struct demo *demo)
     if (!good || mkdtemp(demo->folder) == NULL) {
         int error = good ? errno : ENAMETOOLONG;
         demo->folder[0] = '\0';
-        return demo_fail(demo, "a temporary folder: %s", strerror(error));
+        return demo_fail(demo, "cannot create a temporary directory: %s; check TMPDIR",
+                         strerror(error));
     }
     for (size_t i = 0; i < DEMO_NODES; i++) {
         struct demo_node *node = &demo->nodes[i];
         len = snprintf(node->dir, sizeof node->dir, "%s/%s", demo->folder, node->name);
         if (len < 0 || (size_t)len >= sizeof node->dir) {
-            return demo_fail(demo, "the name of the temporary folder is too long");
+            return demo_fail(
+                demo,
+                "the path of the temporary directory is too long; set TMPDIR to a shorter one");
         }
     }
     return true;
@@ -73,7 +76,7 @@ void demo_folder_end(struct demo *demo)
         return;
     }
     if (cli_given(&demo->ctx->args, CLI_OPT_KEEP)) {
-        demo_say(demo, "the data folders are in %s", demo->folder);
+        demo_say(demo, "the data directories are in %s", demo->folder);
         return;
     }
     (void)nftw(demo->folder, demo_remove_one, 16, FTW_DEPTH | FTW_PHYS);
@@ -110,12 +113,12 @@ bool demo_spawn(struct demo *demo, const struct demo_node *node, const char *con
     int err[2];
     *child = (struct demo_child){.out_fd = -1, .err_fd = -1};
     if (pipe2(out, O_CLOEXEC) != 0) {
-        return demo_fail(demo, "a pipe: %s", strerror(errno));
+        return demo_fail(demo, "cannot create a pipe: %s", strerror(errno));
     }
     if (pipe2(err, O_CLOEXEC) != 0) {
         (void)close(out[0]);
         (void)close(out[1]);
-        return demo_fail(demo, "a pipe: %s", strerror(errno));
+        return demo_fail(demo, "cannot create a pipe: %s", strerror(errno));
     }
     const pid_t parent = getpid();
     pid_t pid = fork();
@@ -134,7 +137,7 @@ bool demo_spawn(struct demo *demo, const struct demo_node *node, const char *con
     if (pid < 0) {
         (void)close(out[0]);
         (void)close(err[0]);
-        return demo_fail(demo, "a process: %s", strerror(errno));
+        return demo_fail(demo, "cannot start a process: %s", strerror(errno));
     }
     *child = (struct demo_child){.pid = pid, .out_fd = out[0], .err_fd = err[0]};
     return true;
@@ -205,7 +208,8 @@ json_t *demo_collect(struct demo *demo, struct demo_child *child, int *code)
     if (code != NULL) {
         *code = exit_code;
     } else if (exit_code != 0 && !demo_interrupted()) {
-        (void)demo_fail(demo, "a command ended with %d: %s", exit_code, err != NULL ? err : "");
+        (void)demo_fail(demo, "a command exited with code %d: %s", exit_code,
+                        err != NULL ? err : "");
     }
     free(out);
     free(err);

@@ -56,7 +56,7 @@ bool demo_converge(struct demo *demo, uint64_t *ms)
             return true;
         }
         if (demo->failed || *ms > DEMO_CONVERGE_MS_MAX || demo_interrupted()) {
-            return demo_fail(demo, "the nodes did not come to one digest in %u s",
+            return demo_fail(demo, "the nodes did not converge within %u s",
                              DEMO_CONVERGE_MS_MAX / 1000);
         }
         (void)usleep(DEMO_POLL_US);
@@ -75,8 +75,7 @@ static void demo_introduce(struct demo *demo, const struct demo_node *node)
     json_t *lines = DEMO_RUN(demo, node, "id");
     const char *id = json_string_value(demo_member(lines, "id"));
     demo_say(demo, "%-6s process %-7d %-22s id %.12s...", node->name, (int)node->pid,
-             node->address[0] != '\0' ? node->address : "(only dials others)",
-             id != NULL ? id : "");
+             node->address[0] != '\0' ? node->address : "(outbound only)", id != NULL ? id : "");
     json_decref(lines);
 }
 
@@ -103,7 +102,7 @@ bool demo_part_nodes(struct demo *demo)
     struct demo_node *amber = &demo->nodes[AMBER];
     struct demo_node *birch = &demo->nodes[BIRCH];
     struct demo_node *cedar = &demo->nodes[CEDAR];
-    demo_title(demo, "1. Three nodes, each a process with a folder and a key of its own");
+    demo_title(demo, "1. Start three nodes, each with its own process, directory and key");
     if (!DEMO_DO(demo, amber, "init") || !demo_make_space(demo) ||
         !demo_node_start(demo, amber, "127.0.0.1:0", (const char *const[2]){NULL, NULL})) {
         return false;
@@ -123,8 +122,9 @@ bool demo_part_nodes(struct demo *demo)
         demo_introduce(demo, &demo->nodes[i]);
     }
     uint64_t ms = 0;
-    demo_say(demo, "amber founded the space 'world'; the others joined it by a ticket.");
-    return demo_converge(demo, &ms) && demo_check(demo, true, "all three know its six collections");
+    demo_say(demo, "amber created the space 'world'; the others joined it with a ticket.");
+    return demo_converge(demo, &ms) &&
+           demo_check(demo, true, "all three nodes have its six collections");
 }
 
 static bool demo_import(struct demo *demo, const struct demo_node *node, const char *collection,
@@ -136,7 +136,7 @@ static bool demo_import(struct demo *demo, const struct demo_node *node, const c
     if (lines == NULL) {
         return false;
     }
-    demo_say(demo, "%-6s takes in %6s %-9s %9s of JSON, %.2f s", node->name,
+    demo_say(demo, "%-6s imports %6s %-9s %9s of JSON, %.2f s", node->name,
              group_digits((uint64_t)json_integer_value(demo_member(lines, "rows")), rows),
              collection,
              show_bytes((uint64_t)json_integer_value(demo_member(lines, "bytes")), bytes),
@@ -150,14 +150,14 @@ bool demo_part_data(struct demo *demo)
     struct demo_node *nodes = demo->nodes;
     char entries[32];
     uint64_t ms = 0;
-    demo_title(demo, "2. Real data, a different part at each node (Debian's iso-codes)");
+    demo_title(demo, "2. Import different data on each node (Debian's iso-codes)");
     if (!demo_import(demo, &nodes[AMBER], "languages", demo_languages, "alpha_3") ||
         !demo_import(demo, &nodes[BIRCH], "countries", demo_countries, "alpha_2") ||
         !demo_import(demo, &nodes[CEDAR], "regions", demo_regions, "code") ||
         !demo_converge(demo, &ms)) {
         return false;
     }
-    return demo_check(demo, true, "%.2f s later all three hold the same %s entries",
+    return demo_check(demo, true, "%.2f s later all three nodes have the same %s entries",
                       (double)ms / 1000, group_digits(demo->entries, entries));
 }
 
@@ -166,7 +166,7 @@ bool demo_part_travel(struct demo *demo)
     struct demo_child watch;
     const char *const words[] = {"watch",   "world",     "--limit", "1", "--collection",
                                  "regions", "--timeout", "20",      NULL};
-    demo_title(demo, "3. One write travels");
+    demo_title(demo, "3. Replicate a single write");
     if (!demo_spawn(demo, &demo->nodes[CEDAR], words, &watch)) {
         return false;
     }
@@ -183,8 +183,8 @@ bool demo_part_travel(struct demo *demo)
     int code = 0;
     json_decref(demo_collect(demo, &watch, &code));
     return demo_check(demo, seen && code == 0,
-                      "a put at amber took %" PRIu64 " ms with its process and its sync to disk; "
-                      "cedar showed it %" PRIu64 " ms after it began",
+                      "a put on amber took %" PRIu64 " ms, including process start and disk sync; "
+                      "cedar saw it %" PRIu64 " ms after the start",
                       written_ms, seen_ms);
 }
 
@@ -226,7 +226,7 @@ static bool demo_cut(struct demo *demo, const struct demo_node *node)
     while (quiet_ms < DEMO_QUIET_MS) {
         uint64_t now_ms = monotonic_ms();
         if (!demo_drop_peers(demo, node) || now_ms - begin_ms > DEMO_CUT_MS_MAX) {
-            return demo_fail(demo, "the link could not be cut");
+            return demo_fail(demo, "cedar could not be disconnected");
         }
         (void)usleep(100000);
         bool quiet = demo_stat(demo, node, "sessions") == 0;
@@ -279,7 +279,7 @@ static bool demo_write_cedar(struct demo *demo)
 
 bool demo_part_cut(struct demo *demo)
 {
-    demo_title(demo, "4. Cedar loses its links; both sides go on writing");
+    demo_title(demo, "4. Partition the network: cedar is isolated, and both sides keep writing");
     if (!demo_before_cut(demo)) {
         return false;
     }
@@ -287,29 +287,28 @@ bool demo_part_cut(struct demo *demo)
     if (!demo_cut(demo, &demo->nodes[CEDAR])) {
         return false;
     }
-    demo_say(demo, "after %.1f s of taking its peers away cedar is alone. Meanwhile, concurrently:",
+    demo_say(demo, "cedar is isolated after %.1f s. The two sides now write concurrently:",
              (double)(monotonic_ms() - begin_ms) / 1000);
     if (!demo_write_amber(demo) || !demo_write_cedar(demo)) {
         return false;
     }
     demo_say(demo,
-             "amber  names French and German, counts %d visits to FR, takes 'coast' and "
-             "'wine' off",
+             "amber  renames French and German, adds %d visits to FR, removes the tags 'coast' and "
+             "'wine',",
              DEMO_AMBER_ADDS);
-    demo_say(demo, "       its tags, adds 'cheese', removes the capital's whole subtree, deletes a "
-                   "region");
     demo_say(demo,
-             "cedar  names the same two languages otherwise, counts %d visits, adds 'coast' "
-             "again",
+             "       adds the tag 'cheese', deletes the nested map 'capital' and deletes a region");
+    demo_say(demo,
+             "cedar  gives the same languages other names, adds %d visits, adds the tags 'coast'",
              DEMO_CEDAR_ADDS);
-    demo_say(demo, "       and 'bread', and writes how many people live in the capital");
+    demo_say(demo, "       and 'bread', and sets the field 'capital.people'");
     char here[128];
     char there[128];
     uint64_t entries = 0;
     demo_digest(demo, &demo->nodes[AMBER], here, &entries);
     demo_digest(demo, &demo->nodes[CEDAR], there, &entries);
     return demo_check(demo, here[0] != '\0' && there[0] != '\0' && strcmp(here, there) != 0,
-                      "the digests of the two sides differ now, as they must");
+                      "the digests of the two sides now differ, as expected");
 }
 
 /* Puts one after another while the node is killed; *acknowledged: how many it confirmed. */
@@ -332,7 +331,7 @@ static bool demo_put_and_kill(struct demo *demo, struct demo_node *node, int *ac
         json_decref(demo_collect(demo, &child, &code));
         *acknowledged += code == 0 ? 1 : 0;
         if (code != 0 && i + 1 < DEMO_KILLED_PUTS) {
-            return demo_fail(demo, "a put ended with %d", code);
+            return demo_fail(demo, "a put exited with code %d", code);
         }
     }
     return true;
@@ -351,7 +350,7 @@ bool demo_part_kill(struct demo *demo)
     struct demo_node *birch = &demo->nodes[BIRCH];
     char listen[MESHSYNC_ADDRESS_BYTES_MAX];
     int acknowledged = 0;
-    demo_title(demo, "5. Birch is killed with SIGKILL while it writes, and started again");
+    demo_title(demo, "5. Kill birch with SIGKILL during a write, then restart it");
     (void)snprintf(listen, sizeof listen, "%s", birch->address);
     if (!demo_put_and_kill(demo, birch, &acknowledged)) {
         return false;
@@ -365,7 +364,7 @@ bool demo_part_kill(struct demo *demo)
              (int)birch->pid);
     int found = demo_count_prefix(demo, birch, "DEMO-KILL-");
     return demo_check(demo, found >= acknowledged && found <= acknowledged + 1,
-                      "it had acknowledged %d of %d puts; %d are there", acknowledged,
+                      "birch had acknowledged %d of %d puts; %d survived the crash", acknowledged,
                       DEMO_KILLED_PUTS, found);
 }
 
@@ -374,7 +373,7 @@ bool demo_part_heal(struct demo *demo)
     const struct demo_node *cedar = &demo->nodes[CEDAR];
     char in[32];
     uint64_t ms = 0;
-    demo_title(demo, "6. The links are there again");
+    demo_title(demo, "6. Heal the partition");
     uint64_t bytes_before = demo_stat(demo, cedar, "bytes_in");
     uint64_t changes_before = demo_stat(demo, cedar, "changes_in");
     if (!DEMO_DO(demo, cedar, "peer", "add", demo->nodes[AMBER].address) ||
@@ -382,7 +381,7 @@ bool demo_part_heal(struct demo *demo)
         !demo_converge(demo, &ms)) {
         return false;
     }
-    demo_say(demo, "cedar took in %" PRIu64 " changes with %s",
+    demo_say(demo, "cedar received %" PRIu64 " changes in %s",
              demo_stat(demo, cedar, "changes_in") - changes_before,
              show_bytes(demo_stat(demo, cedar, "bytes_in") - bytes_before, in));
     return demo_check(demo, true, "the digests are equal again after %.2f s", (double)ms / 1000);
@@ -397,7 +396,8 @@ static bool demo_check_conflicts(struct demo *demo, const struct demo_node *node
     {
         json_t *sibling = NULL;
         size_t k = 0;
-        demo_say(demo, "%s %s holds:", json_string_value(json_object_get(line, "collection")),
+        demo_say(demo, "%s %s has concurrent values:",
+                 json_string_value(json_object_get(line, "collection")),
                  json_string_value(json_object_get(line, "key")));
         json_array_foreach(json_object_get(line, "siblings"), k, sibling)
         {
@@ -405,7 +405,7 @@ static bool demo_check_conflicts(struct demo *demo, const struct demo_node *node
             const char *shown = json_string_value(json_object_get(line, "value"));
             bool is_shown = text != NULL && shown != NULL && strcmp(text, shown) == 0;
             demo_say(demo, "    %s%s", text != NULL ? text : "(no text)",
-                     is_shown ? "   <- what a read shows" : "");
+                     is_shown ? "   <- returned by a read" : "");
         }
     }
     bool good = json_array_size(lines) == 2;
@@ -436,8 +436,8 @@ static bool demo_check_set(struct demo *demo, const struct demo_node *node)
     }
     json_decref(lines);
     return demo_check(demo, good,
-                      "%s: tags of FR are bread, cheese, coast, europe: the new 'coast' won, "
-                      "'wine' is gone",
+                      "%s: tags of FR are bread, cheese, coast, europe: the concurrent add of "
+                      "'coast' won, and 'wine' was removed",
                       node->name);
 }
 
@@ -449,7 +449,7 @@ static bool demo_check_map(struct demo *demo, const struct demo_node *node)
     json_decref(wanted);
     json_decref(lines);
     return demo_check(demo, good,
-                      "%s: the capital's name is gone, its people, written meanwhile, stayed",
+                      "%s: 'capital.name' was deleted; the concurrent 'capital.people' was kept",
                       node->name);
 }
 
@@ -458,7 +458,7 @@ bool demo_part_verify(struct demo *demo)
     char digest[128];
     char changes[32];
     char entries[32];
-    demo_title(demo, "7. What came of it, at every node");
+    demo_title(demo, "7. Check the merged state on every node");
     bool good = demo_check_conflicts(demo, &demo->nodes[CEDAR]);
     for (size_t i = 0; i < DEMO_NODES; i++) {
         const struct demo_node *node = &demo->nodes[i];
@@ -473,14 +473,14 @@ bool demo_part_verify(struct demo *demo)
         json_t *lines = DEMO_RUN(demo, node, "verify", "world");
         uint64_t spent_ms = monotonic_ms() - begin_ms;
         demo_digest(demo, node, digest, &demo->entries);
-        good = demo_check(demo, lines != NULL,
-                          "%s: rebuilt from its log of %s changes in %.2f s: every hash and "
-                          "signature holds",
-                          node->name,
-                          group_digits((uint64_t)json_integer_value(demo_member(lines, "changes")),
-                                       changes),
-                          (double)spent_ms / 1000) &&
-               good;
+        good =
+            demo_check(
+                demo, lines != NULL,
+                "%s: replayed its log of %s changes in %.2f s; all hashes and signatures are valid",
+                node->name,
+                group_digits((uint64_t)json_integer_value(demo_member(lines, "changes")), changes),
+                (double)spent_ms / 1000) &&
+            good;
         demo_say(demo, "       %s entries, digest %.24s...", group_digits(demo->entries, entries),
                  digest);
         json_decref(lines);
@@ -497,8 +497,8 @@ bool demo_has_data(struct demo *demo)
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         if (access(files[i], R_OK) != 0) {
             return demo_fail(demo,
-                             "'%s' is missing: it is part of the package iso-codes; 'apt-get "
-                             "install iso-codes' brings it",
+                             "'%s' is missing: install the package iso-codes, for example with "
+                             "'apt-get install iso-codes'",
                              files[i]);
         }
     }

@@ -252,10 +252,11 @@ static enum number_form number_read(const char *text, size_t len, const struct c
 static bool number_refuse(enum number_form form, const char *text, size_t len,
                           char words[CELL_WORDS_BYTES])
 {
-    return cell_refuse(words, text, len,
-                       form == NUMBER_UNCLEAR
-                           ? "may have thousands or decimals: --decimal . or --decimal , says which"
-                           : "is no number");
+    return cell_refuse(
+        words, text, len,
+        form == NUMBER_UNCLEAR
+            ? "is ambiguous: give the decimal separator with '--decimal .' or '--decimal ,'"
+            : "is not a number");
 }
 
 bool cell_float(const char *text, size_t len, const struct cell_style *style,
@@ -291,6 +292,6 @@ bool cell_int(const char *text, size_t len, const struct cell_style *style,
         return true;
     }
     return cell_refuse(words, text, len,
-                       short_enough ? "is no whole number"
+                       short_enough ? "is not a whole number"
                                     : "was shortened by a spreadsheet: write all its digits");
 }

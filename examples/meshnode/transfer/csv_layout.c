@@ -557,7 +557,7 @@ int csv_style_read(struct cli_context *ctx, struct cell_style *style)
     }
     if (decimal != NULL) {
         if (strcmp(decimal, ".") != 0 && strcmp(decimal, ",") != 0) {
-            return cli_usage(ctx, "--decimal takes . or , and not '%s'", decimal);
+            return cli_usage(ctx, "--decimal takes '.' or ',', not '%s'", decimal);
         }
         style->decimal = decimal[0];
     }

@@ -30,11 +30,11 @@ static const struct {
 } source_others[] = {
     {{'P', 'K', 3, 4},
      4,
-     "this is no text but a ZIP archive, as .xlsx and .ods files are: save the "
+     "the input is a ZIP archive, such as an .xlsx or .ods file: save the "
      "table as CSV, or unpack the archive"},
-    {{0xd0, 0xcf, 0x11, 0xe0}, 4, "this is no text but an old Excel file: save the table as CSV"},
-    {{0x1f, 0x8b}, 2, "this is no text but compressed by gzip: unpack it with 'gunzip -c'"},
-    {{0x28, 0xb5, 0x2f, 0xfd}, 4, "this is no text but compressed by zstd: unpack it first"},
+    {{0xd0, 0xcf, 0x11, 0xe0}, 4, "the input is an old Excel file: save the table as CSV"},
+    {{0x1f, 0x8b}, 2, "the input is compressed with gzip: unpack it with 'gunzip -c'"},
+    {{0x28, 0xb5, 0x2f, 0xfd}, 4, "the input is compressed with zstd: unpack it with 'zstd -dc'"},
 };
 
 void source_init(struct source *source, struct io *io, const char *encoding)
@@ -131,9 +131,10 @@ static void source_begin(struct source *source)
     if (source->encoding != NULL) {
         source->converts = source_open(source->encoding, &source->converter);
         if (!source->converts) {
-            (void)snprintf(source->wrong, sizeof source->wrong,
-                           "the C library of this system cannot read the encoding %.32s",
-                           source->encoding);
+            (void)snprintf(
+                source->wrong, sizeof source->wrong,
+                "this system does not support the encoding %.32s: convert the file to UTF-8",
+                source->encoding);
         }
     }
 }
@@ -142,11 +143,12 @@ static void source_begin(struct source *source)
 static ssize_t source_refuse(struct source *source)
 {
     const char *encoding = source->converts ? source->encoding : "UTF-8";
-    (void)snprintf(source->wrong, sizeof source->wrong, "the byte 0x%02X is no %.32s%s",
+    (void)snprintf(source->wrong, sizeof source->wrong, "the byte 0x%02X is not valid %.32s%s",
                    source->raw[source->raw_at], encoding,
-                   source->marked ? ", as which the file is marked: it is damaged, or mixed"
-                                  : ": --encoding NAME says how the file was saved, as "
-                                    "'windows-1252' for western Europe");
+                   source->marked
+                       ? ", the file's detected encoding: the file is damaged or mixes encodings"
+                       : ": give the file's encoding with --encoding NAME, such as 'windows-1252' "
+                         "for Western Europe");
     return -1;
 }
 

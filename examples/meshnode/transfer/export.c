@@ -203,9 +203,9 @@ static int export_fail(struct export_run *run, const meshsync_entry *entry)
         return no_memory(run->reading.ctx);
     }
     return cli_fail(run->reading.ctx, MESHSYNC_E_INVALID,
-                    "at the key '%s' is a text that a spreadsheet would take for a formula, and it "
-                    "is too long for --spreadsheet (about 8,000 characters): export without it, "
-                    "and let the spreadsheet import the columns as text",
+                    "the key '%s' has text that a spreadsheet would run as a formula, and that is "
+                    "too long for --spreadsheet (about 8,000 characters): export without it, and "
+                    "import the columns into the spreadsheet as text",
                     cell_show((const char *)part, len, shown));
 }
 
@@ -259,7 +259,7 @@ int cmd_export(struct cli_context *ctx, int argc, char **argv)
                              .sheet = cli_given(&ctx->args, CLI_OPT_SPREADSHEET)};
     if (!csv && (run.sheet || cli_given(&ctx->args, CLI_OPT_SEPARATOR) ||
                  cli_given(&ctx->args, CLI_OPT_DECIMAL))) {
-        return cli_usage(ctx, "--spreadsheet, --separator and --decimal go with --format csv");
+        return cli_usage(ctx, "--spreadsheet, --separator and --decimal require --format csv");
     }
     int code = csv_style_read(ctx, &run.style);
     if (code != CLI_EXIT_DONE) {
@@ -274,11 +274,11 @@ int cmd_export(struct cli_context *ctx, int argc, char **argv)
         run.type = info.type;
         code = export_all(&run, csv);
         export_note(&run, "texts that a spreadsheet would run as formulas", run.runs,
-                    "with --spreadsheet they stay texts there");
+                    "use --spreadsheet to keep them as text");
         export_note(&run, "texts too long to protect from the spreadsheet, written as base64url",
-                    run.encoded, "import reads them back");
+                    run.encoded, "'import' decodes them");
         export_note(&run, "values with a time to live, which CSV leaves out", run.timed,
-                    "--format jsonl keeps it");
+                    "use --format jsonl to keep it");
     }
     reading_close(&run.reading);
     return code;

@@ -91,10 +91,11 @@ static int import_repeated(struct import *import, const json_t *row)
     char *key =
         json_text(json_object_get(row, import->key != NULL ? import->key : "key"), JSON_ONE_LINE);
     (void)snprintf(words, sizeof words,
-                   "an earlier row has the key %s%s, too: choose another --key, or let the later "
-                   "row replace it with --replace",
+                   "an earlier row has the same key %s%s: choose another --key, or use --replace "
+                   "to keep the later row",
                    key != NULL ? key : "",
-                   json_object_get(row, "field") != NULL ? " and this field, or one above it" : "");
+                   json_object_get(row, "field") != NULL ? " and the same field or a parent of it"
+                                                         : "");
     free(key);
     return import_fail(import, MESHSYNC_E_INVALID, words);
 }
@@ -169,16 +170,17 @@ static int import_jsonl(struct import *import)
         if (row == NULL) {
             char words[JSON_WORDS_BYTES + 96];
             bool first = import->rows + import->rows_pending == 0;
-            (void)snprintf(words, sizeof words, "no valid JSON: %s%s", parse_error.words,
-                           first ? " (an array over several lines needs --format json, a table "
-                                   "--format csv)"
-                                 : "");
+            (void)snprintf(
+                words, sizeof words, "invalid JSON: %s%s", parse_error.words,
+                first ? " (use --format json for a multi-line array, or --format csv for a table)"
+                      : "");
             code = import_fail(import, MESHSYNC_E_INVALID, words);
             break;
         }
         if (json_is_array(row)) {
-            code = import_fail(import, MESHSYNC_E_INVALID,
-                               "the row is no object but an array: rows in one need --format json");
+            code = import_fail(
+                import, MESHSYNC_E_INVALID,
+                "the row is an array, not an object: use --format json for rows in an array");
             json_decref(row);
             break;
         }
@@ -230,7 +232,7 @@ static void import_notes(struct import *import)
     char number[32];
     if (import->titles > 0) {
         (void)snprintf(line, sizeof line,
-                       "meshnode: import: titles, and names of columns again, passed over: %s\n",
+                       "meshnode: import: titles and repeated names of columns passed over: %s\n",
                        group_digits(import->titles, number));
         io_err(&import->ctx->io, line);
     }
@@ -240,8 +242,8 @@ static void import_notes(struct import *import)
         io_err(&import->ctx->io, line);
     }
     if (import->sums) {
-        io_err(&import->ctx->io, "meshnode: import: the last row looks like sums of the others; "
-                                 "it was taken like them\n");
+        io_err(&import->ctx->io, "meshnode: import: the last row looks like a total, but was "
+                                 "imported as an ordinary row\n");
     }
 }
 
@@ -311,21 +313,24 @@ static int import_check(struct cli_context *ctx, const char *format)
     const struct cli_args *args = &ctx->args;
     bool csv = cli_given(args, CLI_OPT_SEPARATOR) || cli_given(args, CLI_OPT_DECIMAL);
     if (csv && strcmp(format, "csv") != 0) {
-        return cli_usage(ctx, "--separator and --decimal go with csv, and this is %s", format);
+        return cli_usage(ctx, "--separator and --decimal only go with csv, but the format is %s",
+                         format);
     }
     if (cli_given(args, CLI_OPT_SPREADSHEET) && strcmp(format, "csv") != 0) {
-        return cli_usage(ctx, "--spreadsheet goes with csv, and this is %s", format);
+        return cli_usage(ctx, "--spreadsheet only goes with csv, but the format is %s", format);
     }
     if ((cli_given(args, CLI_OPT_SKIP_LINES) || cli_given(args, CLI_OPT_COMMENT)) &&
         strcmp(format, "csv") != 0) {
-        return cli_usage(ctx, "--skip-lines and --comment go with csv, and this is %s", format);
+        return cli_usage(ctx, "--skip-lines and --comment only go with csv, but the format is %s",
+                         format);
     }
     if ((cli_given(args, CLI_OPT_QUOTE) || cli_given(args, CLI_OPT_SHORT_ROWS)) &&
         strcmp(format, "csv") != 0) {
-        return cli_usage(ctx, "--quote and --short-rows go with csv, and this is %s", format);
+        return cli_usage(ctx, "--quote and --short-rows only go with csv, but the format is %s",
+                         format);
     }
     if (cli_given(args, CLI_OPT_LIST) && strcmp(format, "json") != 0) {
-        return cli_usage(ctx, "--list goes with json, and this is %s", format);
+        return cli_usage(ctx, "--list goes with json only, but the format is %s", format);
     }
     return CLI_EXIT_DONE;
 }
@@ -403,8 +408,8 @@ int cmd_import(struct cli_context *ctx, int argc, char **argv)
     const char *format = import_format(ctx, argv[2]);
     if (format == NULL) {
         return cli_usage(ctx,
-                         "--format jsonl, json or csv is needed for '%s'; a workbook must "
-                         "be saved as CSV",
+                         "unknown format for '%s': give --format jsonl, json or csv; a workbook "
+                         "must first be saved as CSV",
                          argv[2]);
     }
     int code = import_check(ctx, format);

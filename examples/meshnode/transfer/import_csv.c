@@ -184,7 +184,7 @@ static const char *table_no_header(struct table *table, const struct csv_layout 
                        "%s%.64s%s; the columns are %s; if the header is another line, skip the "
                        "lines above it with --skip-lines N or --comment TEXT",
                        key != NULL ? "no column is named '" : "no columns are named 'key' and ",
-                       key != NULL ? key : "'value': --key NAME says which one is the key",
+                       key != NULL ? key : "'value': choose the key column with --key NAME",
                        key != NULL ? "'" : "", layout->columns);
     }
     return table->words;
@@ -324,7 +324,7 @@ static json_t *table_json(struct table *table, const struct text *field)
     if (cell != NULL && bytes_from_json(cell, &text) == NULL) {
         json = json_read((const char *)text.bytes.data, text.bytes.len, &wrong);
         if (json == NULL) {
-            (void)snprintf(table->words, sizeof table->words, "the value is no JSON: %s",
+            (void)snprintf(table->words, sizeof table->words, "the value is not valid JSON: %s",
                            wrong.words);
         }
     }
@@ -384,7 +384,8 @@ static bool table_value(struct table *table, json_t *row)
         return json_put(row, "value", table_cell(value));
     }
     if (cell_is(name, type_cell->len, "empty")) { /* A map or set with nothing in it. */
-        (void)snprintf(table->words, sizeof table->words, "there is a value of the type 'empty'");
+        (void)snprintf(table->words, sizeof table->words,
+                       "a row of type 'empty' must not have a value");
         return cell_is(value->data, value->len, "");
     }
     if (type < 0) {
@@ -492,7 +493,7 @@ static int table_record(struct table *table)
     import->commented_rows += (table->commented || few) && mark != NULL ? 1 : 0;
     json_t *row = json_object();
     (void)snprintf(table->words, sizeof table->words,
-                   "a field is no valid base64url or dotted path");
+                   "a field is not a valid base64url string or dotted path");
     bool good = row != NULL &&
                 (import->key == NULL ? table_exported(table, row) : table_object(table, row));
     int code = good ? import_row(import, row, csv->line, csv->in->bytes)

@@ -14,7 +14,7 @@ enum {
     HELD_BYTES_MAX = 64 * 1024 * 1024 /* Room for the longest line, and for others beside it. */
 };
 #define HELD_WORDS                                                                                 \
-    "no memory for a line this long: other commands hold as much as all may; try again later"
+    "not enough memory for this line while other commands read long lines; try again later"
 
 /* As realloc; NULL: no memory, or none for this. cap: of data until now. */
 void *held_resize(void *data, size_t cap, size_t new_cap);

@@ -90,7 +90,7 @@ static const char *items_parse(struct item_reader *reader, json_t **json)
         char byte = reader->text.data[i];
         reader->line += byte == '\n' || (byte == '\r' && reader->text.data[i + 1] != '\n') ? 1 : 0;
     }
-    (void)snprintf(reader->words, sizeof reader->words, "no valid JSON: %s", error.words);
+    (void)snprintf(reader->words, sizeof reader->words, "invalid JSON: %s", error.words);
     return reader->words;
 }
 
@@ -99,7 +99,7 @@ static const char *items_begin(struct item_reader *reader)
     int byte = items_skip(reader);
     reader->line = reader->in->line;
     if (byte != '[' && byte != '{') {
-        return "the file must hold an array or an object, with nothing before it";
+        return "the file must contain an array or an object, with nothing before it";
     }
     (void)byte_take(reader->in);
     reader->place = byte == '[' ? ITEMS_ARRAY : ITEMS_OBJECT;
@@ -139,7 +139,7 @@ static int items_list(struct item_reader *reader, const char *name, const char *
     }
     if (rows && reader->list == NULL && reader->lists_count > 1) {
         (void)snprintf(reader->words, sizeof reader->words,
-                       "the file has several lists, %s: --list NAME takes the rows of one",
+                       "the file has several lists, %s: choose one with --list NAME",
                        reader->lists);
         *wrong = reader->words;
         return -1;
@@ -215,7 +215,7 @@ static int items_close(struct item_reader *reader, const char **wrong)
     reader->place = ITEMS_DONE;
     if (items_skip(reader) != BYTES_END) {
         reader->line = reader->in->line;
-        *wrong = "something follows the end of the JSON (JSON lines need --format jsonl)";
+        *wrong = "more text follows the end of the JSON (JSON lines need --format jsonl)";
         return -1;
     }
     return 0;

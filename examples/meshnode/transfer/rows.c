@@ -207,13 +207,14 @@ static bool row_exported(struct row_target *target, struct field_path *path, con
         }
         return row_value(target, path, row, error);
     }
-    return row_wrong(error, "collection", "has a type that this version does not know");
+    return row_wrong(error, "collection",
+                     "has a type that this release does not support; upgrade meshnode");
 }
 
 bool row_apply_exported(struct row_target *target, const json_t *row, struct row_error *error)
 {
     if (!json_is_object(row)) {
-        return row_wrong(error, "row", "is no JSON object");
+        return row_wrong(error, "row", "is not a JSON object");
     }
     if (!row_end(target, json_object_get(row, "due_ms"), error)) {
         return false;
@@ -221,7 +222,7 @@ bool row_apply_exported(struct row_target *target, const json_t *row, struct row
     struct owned_bytes key;
     const json_t *key_json = json_object_get(row, "key");
     if (key_json == NULL) {
-        return row_wrong(error, "key", "is missing; --key FIELD names the member to use");
+        return row_wrong(error, "key", "is missing; choose the key member with --key FIELD");
     }
     const char *wrong = bytes_from_json(key_json, &key);
     if (wrong != NULL) {
@@ -247,8 +248,8 @@ static bool row_keyed(struct row_target *target, struct field_path *path, json_t
     }
     if (target->type != MESHSYNC_REGISTER) {
         return row_wrong(error, "key",
-                         "can be chosen for registers and maps only; counters and sets take rows "
-                         "of key and value");
+                         "can be chosen with --key for registers and maps only; rows for counters "
+                         "and sets need the members key and value");
     }
     struct owned_value value;
     const char *wrong = value_from_json(row, "json", &value);
@@ -277,7 +278,7 @@ bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_mem
 {
     char digits[24];
     if (!json_is_object(row)) {
-        return row_wrong(error, "row", "is no JSON object");
+        return row_wrong(error, "row", "is not a JSON object");
     }
     const json_t *key = json_object_get(row, key_member);
     const char *number = json_number_text(key);
@@ -295,7 +296,7 @@ bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_mem
     }
     bytes = number != NULL ? meshsync_bytes_of(number) : bytes;
     if (bytes.len == 0) {
-        return row_wrong(error, key_member, "is empty: a row without a key has no place");
+        return row_wrong(error, key_member, "is empty: every row needs a key");
     }
     struct field_path path;
     field_path_init(&path, bytes);
@@ -318,7 +319,7 @@ static bool row_run_op(struct row_target *target, enum row_op op, struct field_p
     case ROW_MSET:
     case ROW_MDEL:
         if (path->count < 2) {
-            return row_wrong(error, "field", "must be an array of one part or more");
+            return row_wrong(error, "field", "must be a non-empty array");
         }
         return op == ROW_MSET ? row_value(target, path, line, error)
                               : row_delete(target, path, error);
@@ -339,7 +340,7 @@ static bool row_run_op(struct row_target *target, enum row_op op, struct field_p
 bool row_apply_op(meshsync_txn *txn, uint64_t ttl_ms, const json_t *line, struct row_error *error)
 {
     if (!json_is_object(line)) {
-        return row_wrong(error, "line", "is no JSON object");
+        return row_wrong(error, "line", "is not a JSON object");
     }
     const char *name = json_string_value(json_object_get(line, "op"));
     int op = 0;
@@ -350,7 +351,8 @@ bool row_apply_op(meshsync_txn *txn, uint64_t ttl_ms, const json_t *line, struct
     const json_t *collection = json_object_get(line, "collection");
     target.collection = json_string_value(collection);
     if (!json_is_text(collection)) {
-        return row_wrong(error, "collection", collection == NULL ? "is missing" : "is no string");
+        return row_wrong(error, "collection",
+                         collection == NULL ? "is missing" : "is not a string");
     }
     if (!row_end(&target, json_object_get(line, "due_ms"), error)) {
         return false;

@@ -198,7 +198,7 @@ static const char *array_shape(const json_t *json, meshsync_array *array)
     array->dims_count = (uint32_t)json_array_size(shape);
     for (uint32_t i = 0; i < array->dims_count; i++) {
         if (!element_whole(json_array_get(shape, i), false, 8, &array->shape[i])) {
-            return "has a dimension that is no whole number";
+            return "has a dimension that is not a whole number";
         }
     }
     return NULL;
@@ -232,7 +232,7 @@ const char *value_of_array(const json_t *json, struct owned_value *out)
     }
     return meshsync_array_pack(&array, memory, &out->value, NULL) == MESHSYNC_OK
                ? NULL
-               : "has another number of elements than its \"shape\", or is over 4 MiB";
+               : "does not have as many elements as its \"shape\" requires, or is over 4 MiB";
 }
 
 /* ---- Rows ---- */

@@ -63,20 +63,20 @@ static json_t *read_string(struct json_in *in)
     while (to < in->end && *to != '"') {
         if ((uint8_t)*to < ' ') {
             in->at = to;
-            return read_wrong(in, "a text has a line end or another control character in it");
+            return read_wrong(in, "a string contains an unescaped line break or control character");
         }
         escaped = escaped || *to == '\\';
         to += *to == '\\' && to + 1 < in->end ? 2 : 1;
     }
     if (to >= in->end) {
-        return read_wrong(in, "a text has no closing quote");
+        return read_wrong(in, "a string has no closing quote");
     }
     json_error_t error;
     json_t *json = escaped ? json_loadb(in->at, (size_t)(to + 1 - in->at),
                                         JSON_DECODE_ANY | JSON_ALLOW_NUL, &error)
                            : json_stringn(from, (size_t)(to - from));
     if (json == NULL) {
-        return read_wrong(in, "a text is no valid UTF-8, or has an escape that does not exist,");
+        return read_wrong(in, "a string contains invalid UTF-8 or an unknown escape");
     }
     in->at = to + 1;
     return json;
@@ -98,17 +98,17 @@ static json_t *read_number(struct json_in *in)
     const char *digits = at;
     size_t whole = read_digits(&at, in->end);
     if (whole == 0) {
-        return read_wrong(in, "this is no number");
+        return read_wrong(in, "invalid number");
     }
     if (whole > 1 && *digits == '0') {
-        return read_wrong(in, "a number begins with 0: as \"text\" it keeps its zeros,");
+        return read_wrong(in, "a number begins with 0 (in quotes, it keeps its zeros)");
     }
     bool integer = true;
     if (at < in->end && *at == '.') {
         at++;
         integer = false;
         if (read_digits(&at, in->end) == 0) {
-            return read_wrong(in, "a number ends with its point");
+            return read_wrong(in, "a number has no digits after its decimal point");
         }
     }
     if (at < in->end && (*at == 'e' || *at == 'E')) {
@@ -156,12 +156,12 @@ static json_t *read_word(struct json_in *in)
         return read_wrong(in, "a value is missing, or there is a comma too many,");
     }
     if (*in->at == '/' || *in->at == '#' || *in->at == '`') {
-        return read_wrong(in, "JSON has no comments or code fences: remove the one");
+        return read_wrong(in, "JSON has no comments or code fences: remove the text");
     }
     if (in->end - in->at >= 3 && (memcmp(in->at, "NaN", 3) == 0 || memcmp(in->at, "Inf", 3) == 0)) {
         return read_wrong(in, "JSON has no NaN or Infinity: write null or a string");
     }
-    return read_wrong(in, "this is neither a number, \"text\", true, false, null, [ nor {");
+    return read_wrong(in, "expected a number, a string, true, false, null, [ or {");
 }
 
 static json_t *read_value(struct json_in *in);
@@ -178,10 +178,10 @@ static bool read_member(struct json_in *in, json_t *object)
     json_t *value = NULL;
     const char *text = json_string_value(name);
     if (name != NULL && strlen(text) != json_string_length(name)) {
-        (void)read_wrong(in, "a name has a zero byte in it");
+        (void)read_wrong(in, "a name contains a zero byte");
     } else if (name != NULL && json_object_get(object, text) != NULL) {
         in->at = begin;
-        (void)read_wrong(in, "a name comes twice in one object");
+        (void)read_wrong(in, "a name occurs twice in one object");
     } else if (name != NULL && !read_take(in, ':')) {
         (void)read_wrong(in, "a colon is missing");
     } else if (name != NULL) {
@@ -233,7 +233,7 @@ static json_t *read_value(struct json_in *in)
         return byte == '-' || (byte >= '0' && byte <= '9') ? read_number(in) : read_word(in);
     }
     if (in->depth == JSON_DEPTH_MAX) {
-        return read_wrong(in, "it is nested deeper than 2,048 levels");
+        return read_wrong(in, "the value is nested deeper than 2,048 levels");
     }
     in->depth++;
     in->at++;
@@ -253,7 +253,7 @@ json_t *json_read(const char *text, size_t len, struct json_wrong *wrong)
     json_t *json = read_value(&in);
     if (json != NULL && read_peek(&in) >= 0) {
         json_decref(json);
-        return read_wrong(&in, "something follows the end");
+        return read_wrong(&in, "more text follows the end of the value");
     }
     return json;
 }

@@ -121,7 +121,7 @@ const char *bytes_from_json(const json_t *json, struct owned_bytes *out)
         const json_t *text = json_object_get(json, "b64");
         size_t len = 0;
         if (!base64_parse(json_string_value(text), json_string_length(text), &out->memory, &len)) {
-            return "\"b64\" is no base64url";
+            return "has a \"b64\" member that is not valid base64url";
         }
         out->bytes = (meshsync_bytes){out->memory, len};
         return NULL;
@@ -150,7 +150,7 @@ static const char *value_of_text(const json_t *json, struct owned_value *out)
     if (wrong != NULL) {
         return wrong;
     }
-    return utf8_valid(out->value.bytes.data, out->value.bytes.len) ? NULL : "is no valid UTF-8";
+    return utf8_valid(out->value.bytes.data, out->value.bytes.len) ? NULL : "is not valid UTF-8";
 }
 
 /* Keeps JSON as its text, without the spaces between its parts. */
@@ -177,7 +177,7 @@ static const char *value_of_number_text(const char *text, struct owned_value *ou
     }
     out->value.type = MESHSYNC_VALUE_FLOAT;
     out->value.real = strtod(text, NULL);
-    return isfinite(out->value.real) ? NULL : "is a number beyond what a float holds";
+    return isfinite(out->value.real) ? NULL : "is out of range for a float";
 }
 
 static const char *value_implied(const json_t *json, struct owned_value *out)
@@ -207,7 +207,7 @@ static const char *value_implied(const json_t *json, struct owned_value *out)
         return value_of_any_json(json, out);
     case JSON_ARRAY: return value_of_any_json(json, out);
     }
-    return "is no JSON";
+    return "is not valid JSON";
 }
 
 /* An integer, also with a fraction of zeros: programs that have only floats write 12.0. */
@@ -235,7 +235,7 @@ static const char *value_of_number(const json_t *json, int32_t type, struct owne
         bool good = json_is_integer(json) ||
                     (text != NULL &&
                      (json_is_text(json) ? parse_i64 : value_whole)(text, &out->value.integer));
-        return good ? NULL : "is no integer of 64 bits";
+        return good ? NULL : "is not a 64-bit integer";
     }
     out->value.real = json_number_value(json);
     if (json_is_number(json)) {
@@ -250,7 +250,7 @@ static const char *value_of_number(const json_t *json, int32_t type, struct owne
     } else {
         char *end = NULL;
         out->value.real = text != NULL ? strtod(text, &end) : 0;
-        return end != NULL && end != text && *end == '\0' ? NULL : "is no number";
+        return end != NULL && end != text && *end == '\0' ? NULL : "is not a number";
     }
     return NULL;
 }
@@ -290,7 +290,7 @@ const char *value_from_json_text(const char *text, size_t len, const char *type,
     *out = (struct owned_value){.memory = NULL};
     json_t *json = json_read(text, len, wrong);
     if (json == NULL) {
-        return "is no valid JSON";
+        return "is not valid JSON";
     }
     const char *words = type != NULL           ? value_from_json(json, type, out)
                         : json_is_object(json) ? value_of_any_json(json, out)
