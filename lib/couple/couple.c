@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Translates effects of one state machine into events for the other, and implements the store
+ * callbacks of the mesh state machine. */
 #include "couple/couple.h"
 
 #include <string.h>
@@ -6,7 +8,7 @@
 #include "log/log.h"
 #include "state/state.h"
 
-/* ---- What the mesh machine asks ---- */
+/* --- store callbacks of the mesh state machine ------------------------------------------------ */
 
 static meshsync_status port_is_member(void *user, struct msy_store_txn *txn, uint32_t space,
                                       const uint8_t device[32], bool *has)
@@ -123,7 +125,7 @@ struct msy_mesh_ports msy_couple_ports(struct msy_judges *judges)
                                    .user = judges};
 }
 
-/* ---- From one machine to the other ---- */
+/* --- effects to events ------------------------------------------------------------------------ */
 
 bool msy_couple_to_mesh(const struct msy_replica_effect *effect,
                         const struct msy_replica_event *cause, uint64_t submit_id,
@@ -150,10 +152,10 @@ bool msy_couple_to_mesh(const struct msy_replica_effect *effect,
     case MSY_REPLICA_SPACES: event->type = MSY_MESH_SPACES; return true;
     case MSY_REPLICA_MISSING: event->type = MSY_MESH_MISSING; return true;
     case MSY_REPLICA_LATER: event->type = MSY_MESH_LATER; return true;
-    case MSY_REPLICA_DONE: /* For the caller. */
+    case MSY_REPLICA_DONE: /* Reported to the caller. */
     case MSY_REPLICA_QUEUED:
     case MSY_REPLICA_GUARD:
-    case MSY_REPLICA_ALARM:               /* For the application. */
+    case MSY_REPLICA_ALARM:               /* Reported to the application. */
     case MSY_REPLICA_AHEAD: return false; /* See msy_couple_lacking(). */
     }
     return false;

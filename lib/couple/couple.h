@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Couples the two machines of a node: says which effect of one is which event for the other, and
- * answers what the mesh machine asks about members and collections. Real and simulated nodes both
- * use this file, so what a simulation proves is what ships. Queues, threads and time are theirs.
+ * Connects the replica state machine and the mesh state machine of a node. It maps the effects of
+ * each to events for the other, and answers the mesh state machine's queries about members and
+ * collections. Real and simulated nodes share this code, so simulations test what ships. The caller
+ * provides the queues, threads and time.
  */
 #ifndef MSY_COUPLE_COUPLE_H
 #define MSY_COUPLE_COUPLE_H
@@ -12,35 +13,40 @@
 #include "mesh/mesh.h"
 #include "replica/replica.h"
 
-/* Answers the mesh machine from the store. judges: lent. */
+/* Returns the store callbacks for the mesh state machine. They borrow `judges`. */
 struct msy_mesh_ports msy_couple_ports(struct msy_judges *judges);
 
-/* Makes the event for the mesh machine that follows from an effect of the replica machine. False:
- * the mesh machine is not told. cause: the event that the effect answers, lent to `event`; NULL:
- * none, or it did not come from a session. submit_id: the id of the SUBMIT behind cause. */
+/*
+ * Converts an effect of the replica state machine to an event for the mesh state machine. Returns
+ * false if the effect produces no event. `cause` is the event that the effect answers, and `event`
+ * borrows its bytes. It is NULL if there is none or it did not come from a session. `submit_id` is
+ * the id of the SUBMIT that produced `cause`.
+ */
 bool msy_couple_to_mesh(const struct msy_replica_effect *effect,
                         const struct msy_replica_event *cause, uint64_t submit_id,
                         struct msy_mesh_event *event);
-/* Makes the event for the replica machine that follows from an effect of the mesh machine, without
- * an id. Its bytes are those of the effect. False: the effect is not for the replica machine. */
+/* Converts an effect of the mesh state machine to an event for the replica state machine. The event
+ * has no id and borrows the effect's bytes. Returns false if the effect is not for the replica. */
 bool msy_couple_to_replica(const struct msy_mesh_effect *effect, struct msy_replica_event *event);
 
-/* What the application is told of an effect of the mesh machine. Words and device are the effect's
- * own, or NULL. */
+/* A notification for the application. The pointers are borrowed from the effect, and may be
+ * NULL. */
 struct msy_couple_notice {
     meshsync_event_type type;
     uint32_t space;
     const uint8_t *device;
     const char *words;
 };
-/* False: the effect is not for the application. */
+/* Converts an effect of the mesh state machine to a notification. Returns false if the effect is
+ * not for the application. */
 bool msy_couple_notice(const struct msy_mesh_effect *effect, struct msy_couple_notice *notice);
 
-/* Tells the replica machine the time at the peers. Call this before each of its steps. */
+/* Passes the peers' estimate of the time to the replica state machine. Call this before each of its
+ * steps. */
 void msy_couple_time(struct msy_replica *replica, const struct msy_peer_time *at_peers,
                      uint64_t unix_ms, uint64_t mono_ms);
-/* True if the peers are known to lack our tip that MSY_REPLICA_AHEAD named. The replica machine
- * then needs msy_replica_put_right(). mesh may be NULL. */
+/* Returns true if most connected peers lack the local tip that MSY_REPLICA_AHEAD reported. The
+ * caller must then call msy_replica_put_right(). mesh may be NULL. */
 bool msy_couple_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip);
 
 #endif

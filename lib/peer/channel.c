@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Channels: one space in one session. Each side says by OPEN whether it lets the other in. A peer
- * that is let in is told of the space and may fetch from it.
+ * Channel table of a link, and the state machine of a channel. A channel is one space in one
+ * session. Each side sends OPEN to say whether it grants the other side access. A peer that has
+ * been granted access receives announcements for the space and may fetch from it.
  *
- *                 its grant                                 its grant
+ *                peer's grant                              peer's grant
  *      REFUSED <------------> LISTENS            TELLS <------------> OPEN
  *         ^                      ^                 ^                    ^
  *         +----- our grant ------|-----------------+                    |
@@ -100,7 +101,7 @@ void msy_channel_take_out(struct msy_mesh_link *link, const struct msy_channel *
     memmove(&link->channels[at], &link->channels[at + 1],
             (link->channels_count - at) * sizeof *link->channels);
     if (channel->has_theirs && channel->theirs < link->slots_count) {
-        link->slots[channel->theirs] = NULL; /* Late messages on it are skipped. */
+        link->slots[channel->theirs] = NULL; /* Late messages are ignored. */
     }
 }
 
@@ -140,7 +141,7 @@ meshsync_status msy_channel_set_slot(struct msy_mesh *mesh, struct msy_mesh_link
             if (link->slots[number] != NULL) {
                 return MESHSYNC_E_PROTOCOL;
             }
-            link->slots[number] = channel; /* We did not hold the space when it was named. */
+            link->slots[number] = channel; /* We lacked the space at the peer's first OPEN. */
             channel->has_theirs = true;
             channel->theirs = (uint32_t)number;
         }

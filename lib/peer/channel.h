@@ -1,30 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Channels. */
+/* Lookup, creation and state changes of channels. A channel is one space in one session. */
 #ifndef MSY_PEER_CHANNEL_H
 #define MSY_PEER_CHANNEL_H
 
 #include "peer/machine.h"
 
 struct msy_channel *msy_channel_find(const struct msy_mesh_link *link, uint32_t space);
-/* The one of that space, made when there is none; NULL: no memory, or too many. */
+/* Returns the link's channel for the space, and creates it if necessary. Returns NULL if out of
+ * memory or if the link has too many channels. */
 struct msy_channel *msy_channel_make(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      uint32_t space);
 void msy_channel_open_way(struct msy_channel *channel, enum msy_channel_way way);
 void msy_channel_close_way(struct msy_channel *channel, enum msy_channel_way way);
-/* The link no longer has it; the caller does, and frees it. */
+/* Removes the channel from the link. The caller must free it. */
 void msy_channel_take_out(struct msy_mesh_link *link, const struct msy_channel *channel);
-/* Is a space open both ways? */
+/* Returns true if any channel of the link is open in both directions. */
 bool msy_channels_open(const struct msy_mesh_link *link);
-/* The channel that the peer calls number: E_PROTOCOL when there is no such number; NULL when the
- * way is not open (any more), and the message is to be skipped. */
+/* Looks up a channel by the peer's channel number. Returns E_PROTOCOL if the peer never used that
+ * number. Sets *channel to NULL if the given direction is not open; the caller then ignores the
+ * message. */
 meshsync_status msy_channel_slot(const struct msy_mesh_link *link, uint64_t number,
                                  enum msy_channel_way way, struct msy_channel **channel);
 meshsync_status msy_channel_set_slot(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      struct msy_channel *channel, uint64_t number);
-/* The seq up to which the peer has an actor's chain, as far as an entry says it. */
+/* Returns the highest seq of the actor that the peer has acknowledged or has been sent. Only the
+ * actor's own vector entry is considered, so the result is 0 if a later epoch implies the actor. */
 uint64_t msy_channel_knows(const struct msy_channel *channel, const struct msy_actor *actor);
-/* Walk over the channels of a space that are open in these ways, in order of link: *at starts with
- * 0. NULL at the end. */
+/* Iterates, in link order, over the channels of a space that are open in the given directions. Set
+ * *at to 0 before the first call. Returns NULL at the end. */
 struct msy_channel *msy_channel_next(struct msy_mesh *mesh, uint32_t space,
                                      enum msy_channel_way ways, uint32_t *at,
                                      struct msy_mesh_link **link);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The list of effects, and the memory that their bytes are in: blocks that are used again. */
+/* The effect list of the mesh state machine. The bytes and strings of effects are allocated from
+ * blocks that are reused between steps. */
 #include "peer/effect.h"
 
 #include <string.h>
@@ -92,9 +93,9 @@ uint8_t *msy_effect_room(struct msy_mesh *mesh, size_t n)
         block->next = effects->blocks;
         effects->blocks = block;
     }
-    uint8_t *room = block_data(block) + block->used;
+    uint8_t *bytes = block_data(block) + block->used;
     block->used += n;
-    return room;
+    return bytes;
 }
 
 const char *msy_effect_text(struct msy_mesh *mesh, const char *text)
@@ -107,13 +108,13 @@ const char *msy_effect_text(struct msy_mesh *mesh, const char *text)
     return copy;
 }
 
-void msy_effect_alarm(struct msy_mesh *mesh, uint32_t space, const char *words)
+void msy_effect_alarm(struct msy_mesh *mesh, uint32_t space, const char *message)
 {
     struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_ALARM);
     mesh->stats.alarms += 1;
-    msy_log_write(mesh->log, MSY_LOG_ERROR, "mesh", "%s", words);
+    msy_log_write(mesh->log, MSY_LOG_ERROR, "mesh", "%s", message);
     if (effect != NULL) {
         effect->space = space;
-        effect->text = msy_effect_text(mesh, words);
+        effect->text = msy_effect_text(mesh, message);
     }
 }

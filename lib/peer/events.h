@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What goes into the mesh machine and what comes out of it: options and ports at its opening,
- * events and effects of each step, counts. Other rooms include mesh/mesh.h, which has the
- * functions too.
- */
+/* Input and output types of the mesh state machine: options, store callbacks, events, effects and
+ * statistics. Its host (the network layer or the simulator) includes mesh/mesh.h, which also
+ * declares the functions. */
 #ifndef MSY_PEER_EVENTS_H
 #define MSY_PEER_EVENTS_H
 
@@ -18,56 +16,58 @@
 #include "secure/identity.h"
 #include "secure/verified.h"
 
-struct msy_mesh; /* Opaque outside of the machine's rooms. */
+struct msy_mesh; /* Defined in peer/machine.h; opaque to the host. */
 
 struct msy_mesh_collection {
-    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* "" before the first. */
+    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Empty to start the iteration. */
     int32_t priority;                       /* enum meshsync_priority. */
 };
 
-/* An answer of a roll call that is compared with what lives here: struct msy_living_pass. */
+/* Buffers for comparing a peer's live-set reply with the local live values. See struct
+ * msy_living_pass. */
 struct msy_mesh_roll {
     struct msy_buf *owed;
     struct msy_buf *dead;
     struct msy_buf *ask;
 };
 
-/* What the store says of a device that is not a member. */
+/* The result of evaluating a device that is not a member of the space. */
 struct msy_mesh_verdict {
-    int32_t reason;      /* enum meshsync_refusal_reason; 0: its ticket alone admits it. */
-    bool blank;          /* The store does not even have the space's first change. */
-    bool recorded;       /* Its ticket is on record. */
-    bool limited;        /* Its ticket has a limited number of uses. */
-    uint64_t expires_ms; /* Of its ticket; 0: never, or unknown. */
+    int32_t reason;      /* enum meshsync_refusal_reason, or 0 if the ticket is sufficient. */
+    bool blank;          /* The store lacks even the first change of the space. */
+    bool recorded;       /* The store has a record of the device's ticket. */
+    bool limited;        /* The ticket has a limited number of uses. */
+    uint64_t expires_ms; /* Expiry time of the ticket, or 0 if it has none or is unknown. */
 };
 
-/* What the mesh machine asks about authority and content; implemented over access/access.h and
- * state/compact_live_set.h. */
+/* Callbacks through which the mesh state machine reads permissions and content from the store.
+ * couple/couple.c implements them. */
 struct msy_mesh_ports {
     meshsync_status (*is_member)(void *user, struct msy_store_txn *txn, uint32_t space,
                                  const uint8_t device[32], bool *has);
     meshsync_status (*may_join)(void *user, struct msy_store_txn *txn, uint32_t space,
                                 const struct msy_join_claim *claim, bool *may);
-    /* Judges a device that is not a member. May be NULL: then may_join decides. */
+    /* Evaluates a device that is not a member. If this callback is NULL, may_join is used
+     * instead. */
     meshsync_status (*refusal)(void *user, struct msy_store_txn *txn, uint32_t space,
                                const struct msy_join_claim *claim,
                                struct msy_mesh_verdict *verdict);
-    /* The LSN of the change by which an administrator put a device out; 0: none did. May be NULL:
-     * then none ever does. */
+    /* Gets the LSN of the change that revoked the device, or 0 if it is not revoked. If this
+     * callback is NULL, no device is considered revoked. */
     meshsync_status (*removal)(void *user, struct msy_store_txn *txn, uint32_t space,
                                const uint8_t device[32], uint64_t *lsn);
-    /* May a device delete? Only such a one is believed about forgotten changes. May be NULL: then
-     * all may. */
+    /* Checks whether a device has the delete permission. Only such devices are trusted about
+     * compacted changes. If this callback is NULL, all devices are trusted. */
     meshsync_status (*may_delete)(void *user, struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], bool *may);
-    /* The space's digest, for comparing at equal vectors. */
+    /* Gets the content digest of the space, which peers with equal version vectors compare. */
     meshsync_status (*digest)(void *user, struct msy_store_txn *txn, uint32_t space,
                               uint8_t digest[32]);
-    /* The next collection of a space, by name, after the one that is in collection; E_END. May be
-     * NULL: then all have the same priority. */
+    /* Advances *collection to the next collection in name order, or returns E_END. If this callback
+     * is NULL, all collections have the same priority. */
     meshsync_status (*collection)(void *user, struct msy_store_txn *txn, uint32_t space,
                                   struct msy_mesh_collection *collection);
-    /* Roll calls. May be NULL: then none are held. */
+    /* Callbacks for live-set reconciliation, which is disabled if they are NULL. */
     meshsync_status (*living_owed)(void *user, struct msy_store_txn *txn, uint32_t space,
                                    struct msy_buf *owed);
     meshsync_status (*living_write)(void *user, struct msy_store_txn *txn, uint32_t space,
@@ -77,15 +77,15 @@ struct msy_mesh_ports {
     void *user;
 };
 
-/* What a node of another version would say, for simulations of mixed meshes: a peer must not be
- * disturbed by it. Zeros: what this version says. */
+/* Overrides that let the simulator imitate a node of another release, to test mixed meshes. A
+ * member that is 0 selects the behaviour of this release. */
 struct msy_mesh_offer {
     uint64_t version_min, version_max;
-    uint64_t features;        /* Bits beside ours. */
-    uint64_t lacks;           /* Bits of ours that it does not know. */
-    uint32_t sketch_tips_min; /* Vectors are compared by sketches from so many tips on. */
-    uint32_t part_bytes; /* Whatever is fetched is shared among peers, in parts of this size. */
-    bool unknown;        /* Also sends kinds and elements that this version skips. */
+    uint64_t features;        /* Additional feature bits to offer. */
+    uint64_t lacks;           /* Feature bits not to offer. */
+    uint32_t sketch_tips_min; /* Minimum number of tips for comparing vectors by sketch. */
+    uint32_t part_bytes;      /* If not 0, every fetch is parallel and uses parts of this size. */
+    bool unknown;             /* Also send message types and elements that this release ignores. */
 };
 
 struct msy_mesh_options {
@@ -97,98 +97,105 @@ struct msy_mesh_options {
     struct msy_mesh_ports ports;
     uint64_t keepalive_ms;
     uint64_t retry_ms_max;
-    uint64_t clock_ahead_ms_max; /* 0: peers' clocks are not looked at. */
-    uint64_t rate_bytes_per_s;   /* Of changes sent, to all peers; 0: no bound. */
-    uint64_t peer_bytes_per_s;   /* In one session. */
-    uint64_t burst_bytes;        /* Of both; 0: what one second allows. */
-    uint64_t day_bytes;          /* Of changes sent, in a day of UTC; 0: no bound. */
+    uint64_t clock_ahead_ms_max; /* 0 disables checks of the peers' clocks. */
+    uint64_t rate_bytes_per_s;   /* Rate limit for changes sent to all peers, or 0 for none. */
+    uint64_t peer_bytes_per_s;   /* Rate limit for changes sent in one session, or 0 for none. */
+    uint64_t burst_bytes;        /* Burst size of both limits; 0 selects one second's worth. */
+    uint64_t day_bytes;          /* Quota for changes sent per UTC day, or 0 for none. */
     uint64_t metered;            /* enum meshsync_metered. */
-    uint64_t hours;              /* Bit h: changes may be sent from h:00 UTC on; 0: always. */
-    uint64_t compression;        /* enum meshsync_compression, or a level. */
+    uint64_t hours;              /* Bit h allows sending changes in UTC hour h; 0 allows all. */
+    uint64_t compression;        /* enum meshsync_compression, or a zstd level. */
     uint64_t exchange;           /* enum meshsync_exchange. */
-    uint64_t full_until_ms;      /* The store had no room: nothing is taken in before this time. */
+    uint64_t full_until_ms;      /* The store was full: accept no changes before this time. */
     struct msy_mesh_offer offer;
-    struct msy_verified *verified; /* May be NULL; lent. */
+    struct msy_verified *verified; /* Borrowed; may be NULL. */
 };
 
 enum msy_mesh_event_type {
-    MSY_MESH_TICK = 1,         /* now_ms reached what the last step returned as its timer. */
-    MSY_MESH_LINK_UP = 2,      /* link is connected; accepted: by a listener, else by a DIAL. */
-    MSY_MESH_LINK_DOWN = 3,    /* link is gone, or could not be made: status, text. */
-    MSY_MESH_LINK_BYTES = 4,   /* bytes arrived on link. */
-    MSY_MESH_LINK_DRAINED = 5, /* out_bytes of link's output are still unsent. */
-    MSY_MESH_COMMITTED = 6,    /* Records lsn_first to lsn_last are durable. */
-    MSY_MESH_RECEIVED = 7,     /* The replica dealt with the SUBMIT of this id. */
-    MSY_MESH_SPACES = 8,       /* Membership in space changed; 0: the list of spaces, and
-                                  lsn_first is the number of the only one that did, or 0. */
-    MSY_MESH_MISSING = 9,      /* A cause is not here: ask for tip in space. */
-    MSY_MESH_PEER_ADD = 10,    /* Dial text, for ever. */
-    MSY_MESH_PEER_REMOVE = 11, /* Stop; status of the step: E_NOT_FOUND when it is not dialled. */
-    MSY_MESH_LISTENING = 12,   /* We are reachable at text; told to peers. */
-    MSY_MESH_STOP = 13,        /* Say goodbye on all sessions and close them. */
-    MSY_MESH_FOUND = 14,       /* A peer may listen at text: dialled while there are few peers. */
-    MSY_MESH_LAN = 15,         /* Beacons can be sent and received from now on. */
-    MSY_MESH_BEACON_FROM = 16, /* Answer to BEACON_DUE: make one to be sent from host text, where
-                                  port id takes links; 0: as LISTENING said. */
-    MSY_MESH_BEACON_IN = 17,   /* The datagram bytes came from host text. */
-    MSY_MESH_OUTSIDE = 18,     /* A router lets others in at text; status not OK: no longer. */
-    MSY_MESH_VERIFIED = 19,    /* Of the SUBMIT with early set: the changes in bytes, of space, are
-                                  good and about to be committed. RECEIVED follows. */
-    MSY_MESH_LATER = 20, /* The replica does not take tip of space before lsn_last ms are over:
-                                  until then it is not asked for, nor what follows from it. */
-    MSY_MESH_KNOWN = 21, /* As TOLD in an earlier run: device bytes listened at text. */
-    MSY_MESH_METER = 30, /* id: enum meshsync_metered, from now on. */
-    MSY_MESH_ROUND = 31  /* Sync though metered, out_bytes each way, for lsn_last ms at most;
-                                  id: not 0, and another for each round. Ignored while another is
-                                  under way. */
+    MSY_MESH_TICK = 1,         /* The timer that the last step returned has expired. */
+    MSY_MESH_LINK_UP = 2,      /* `link` is connected. `accepted` is 0 if it came from a DIAL. */
+    MSY_MESH_LINK_DOWN = 3,    /* `link` closed or failed to connect; see `status` and `text`. */
+    MSY_MESH_LINK_BYTES = 4,   /* `bytes` arrived on `link`. */
+    MSY_MESH_LINK_DRAINED = 5, /* `link` sent data; `out_bytes` are still unsent. */
+    MSY_MESH_COMMITTED = 6,    /* Log records `lsn_first` to `lsn_last` are durable. */
+    MSY_MESH_RECEIVED = 7,     /* The replica has processed the SUBMIT with this `id`. */
+    /* The membership of `space` changed. If `space` is 0, the list of spaces changed, and
+     * `lsn_first` is the number of the affected space, or 0 if there may be several. */
+    MSY_MESH_SPACES = 8,
+    MSY_MESH_MISSING = 9,      /* The replica lacks the dependency `tip` in `space`: fetch it. */
+    MSY_MESH_PEER_ADD = 10,    /* Dial the address `text`, and redial it indefinitely. */
+    MSY_MESH_PEER_REMOVE = 11, /* Stop dialling `text`. The step fails with E_NOT_FOUND if that
+                                  address was not being dialled. */
+    MSY_MESH_LISTENING = 12,   /* This node listens at `text`, which is advertised to peers. */
+    MSY_MESH_STOP = 13,        /* Send BYE on all sessions and close them. */
+    MSY_MESH_FOUND = 14,       /* A peer may listen at `text`: dial it if there are few peers. */
+    MSY_MESH_LAN = 15,         /* LAN beacons can be sent and received from now on. */
+    /* Reply to BEACON_DUE: build a beacon to be sent from the local host `text`. `id` is the
+     * listening port, or 0 for the port that LISTENING reported. */
+    MSY_MESH_BEACON_FROM = 16,
+    MSY_MESH_BEACON_IN = 17, /* The datagram `bytes` arrived from the host `text`. */
+    MSY_MESH_OUTSIDE = 18,   /* A router forwards the external address `text` to this node. If
+                                `status` is not OK, the mapping has ended. */
+    MSY_MESH_VERIFIED = 19,  /* The changes in `bytes`, from a SUBMIT with `early` set, are valid
+                                and about to be committed to `space`. RECEIVED follows. */
+    MSY_MESH_LATER = 20, /* The replica will not accept `tip` in `space` for `lsn_last` ms. Neither
+                            the tip nor its successors are requested until then. */
+    MSY_MESH_KNOWN = 21, /* Restores a TOLD effect of an earlier run: the device whose key is in
+                            `bytes` listened at `text`. */
+    MSY_MESH_METER = 30, /* Set the metering mode to `id` (enum meshsync_metered). */
+    MSY_MESH_ROUND = 31  /* Start a sync round on metered links, limited to `out_bytes` in each
+                            direction and to `lsn_last` ms. `id` must be nonzero and unique. Ignored
+                            while another round is running. */
 };
 
 struct msy_mesh_event {
     enum msy_mesh_event_type type;
-    uint64_t now_ms;  /* Monotonic ms for timers. In every event. */
-    uint64_t unix_ms; /* Wall clock, for expiry and what is shown. In every event. */
-    uint32_t link;    /* Chosen by the shell, never reused in a run. */
+    uint64_t now_ms;  /* Monotonic time for timers; set in every event. */
+    uint64_t unix_ms; /* Wall clock for expiry and display; set in every event. */
+    uint32_t link;    /* Link number; never reused while the node runs. */
     int32_t accepted;
-    meshsync_bytes bytes; /* Lent for the step. */
-    const char *text;     /* Address or words, lent; LINK_UP: the remote address. */
+    meshsync_bytes bytes; /* Borrowed for the duration of the step. */
+    const char *text;     /* Borrowed address or error message. For LINK_UP, the remote address. */
     meshsync_status status;
     uint64_t out_bytes;
-    uint64_t id;                                              /* RECEIVED. */
-    uint32_t space;                                           /* MISSING. */
-    struct msy_tip tip;                                       /* MISSING. */
-    uint64_t lsn_first, lsn_last;                             /* COMMITTED. */
-    uint32_t accepted_count, duplicate_count, rejected_count; /* RECEIVED. */
+    uint64_t id;                                              /* For RECEIVED. */
+    uint32_t space;                                           /* For MISSING. */
+    struct msy_tip tip;                                       /* For MISSING. */
+    uint64_t lsn_first, lsn_last;                             /* For COMMITTED. */
+    uint32_t accepted_count, duplicate_count, rejected_count; /* For RECEIVED. */
 };
 
 enum msy_mesh_effect_type {
-    MSY_MESH_DIAL = 1,   /* Connect link (number given by the machine, odd) to text. */
-    MSY_MESH_SEND = 2,   /* Write bytes on link, in order. */
-    MSY_MESH_CLOSE = 3,  /* Close link after what was sent; its LINK_DOWN will be ignored. May come
-                            for a link that is no longer there: then it means nothing. */
-    MSY_MESH_SUBMIT = 4, /* To the replica machine: load of space with id. */
-    MSY_MESH_PEER = 5,   /* Notice: a peer came (status OK) or went (its reason). device. */
-    MSY_MESH_SYNCED = 6, /* Notice: nothing left to fetch from device in space. */
-    MSY_MESH_ALARM = 7,  /* Notice: words in text. */
-    MSY_MESH_HELD = 8,   /* Notice: some peer's durable vector grew: look at waits again. */
-    MSY_MESH_BEACON_DUE = 9, /* Say BEACON_FROM for each host of ours, after this step. */
-    MSY_MESH_BEACON = 10,    /* Send bytes as one datagram to the local network. */
-    MSY_MESH_REMEMBER = 11,  /* To the replica machine: REMEMBER bytes of space. */
-    MSY_MESH_TOLD = 12,      /* To be remembered for the next run: device listens at text; status
-                                not OK: no longer. */
-    MSY_MESH_MEMBER = 20     /* Notice: device is alive, suspect, dead or left: enum
-                                meshsync_member_state in id. */
+    MSY_MESH_DIAL = 1,   /* Connect to `text`. `link` is the odd number of the new link. */
+    MSY_MESH_SEND = 2,   /* Write `bytes` to `link`, in order. */
+    MSY_MESH_CLOSE = 3,  /* Close `link` once its output is sent; its LINK_DOWN will be ignored. If
+                            the link no longer exists, do nothing. */
+    MSY_MESH_SUBMIT = 4, /* Pass `bytes` of `space` to the replica; see `load` and `id`. */
+    MSY_MESH_PEER = 5,   /* Notification: `device` connected if `status` is OK. Otherwise it
+                            disconnected, and `status` is the reason. */
+    MSY_MESH_SYNCED = 6, /* Notification: nothing in `space` is left to fetch from `device`. */
+    MSY_MESH_ALARM = 7,  /* Notification: an alarm with the message `text`. */
+    MSY_MESH_HELD = 8,   /* Notification: a peer acknowledged more changes, so check waiting callers
+                            again. */
+    MSY_MESH_BEACON_DUE = 9, /* After this step, deliver BEACON_FROM for each local host. */
+    MSY_MESH_BEACON = 10,    /* Send `bytes` as one datagram to the local network. */
+    MSY_MESH_REMEMBER = 11,  /* Pass `bytes` of `space` to the replica, to be stored. */
+    MSY_MESH_TOLD = 12,      /* Store for the next run that `device` listens at `text`. If `status`
+                                is not OK, delete that entry. */
+    MSY_MESH_MEMBER = 20     /* Notification: the state of `device` changed to `id` (enum
+                                meshsync_member_state). */
 };
 
-/* What the replica machine is to do with the bytes of a SUBMIT. */
+/* The kind of payload that an effect passes to the replica state machine. */
 enum msy_mesh_load {
-    MSY_MESH_LOAD_CHANGES = 0, /* Take in these changes, */
-    MSY_MESH_LOAD_NAMES = 1,   /* or these names of forgotten ones. */
-    MSY_MESH_LOAD_DEAD = 2,    /* Remove these values, which a forgotten change had killed. */
-    MSY_MESH_LOAD_SETTLED = 3, /* Owe nothing more for these names. */
-    MSY_MESH_LOAD_REFUSAL = 4  /* Of a REMEMBER: note why peers refuse this device. */
+    MSY_MESH_LOAD_CHANGES = 0, /* Changes to apply. */
+    MSY_MESH_LOAD_NAMES = 1,   /* Stubs of compacted changes to store. */
+    MSY_MESH_LOAD_DEAD = 2,    /* Values to remove, because a compacted change superseded them. */
+    MSY_MESH_LOAD_SETTLED = 3, /* Stubs whose reconciliation is complete. */
+    MSY_MESH_LOAD_REFUSAL = 4  /* For REMEMBER: the reason why peers refuse this device. */
 };
 
-/* bytes and text belong to the effects list until it is reset. */
+/* One effect. `bytes` and `text` belong to the effect list and are valid until it is reset. */
 struct msy_mesh_effect {
     enum msy_mesh_effect_type type;
     uint32_t link;
@@ -198,8 +205,8 @@ struct msy_mesh_effect {
     const char *text;
     meshsync_status status;
     uint8_t device[32];
-    bool early;              /* SUBMIT: VERIFIED is of use. */
-    enum msy_mesh_load load; /* SUBMIT. */
+    bool early;              /* For SUBMIT: a VERIFIED event is requested. */
+    enum msy_mesh_load load; /* For SUBMIT and REMEMBER. */
 };
 
 struct msy_mesh_block; /* Opaque. */
@@ -208,32 +215,32 @@ struct msy_mesh_effects {
     uint32_t count;
     uint32_t cap;
     struct msy_alloc *alloc;
-    struct msy_mesh_block *blocks; /* Owned: memory of bytes and texts. */
+    struct msy_mesh_block *blocks; /* Owned memory for the bytes and texts of the effects. */
 };
 
 struct msy_mesh_stats {
-    MESHSYNC_STATS_MAP(MSY_STATS_MEMBER) /* changes_in: those of peers that the replica took. */
-    uint64_t clock_bytes_out;  /* Of whole vectors and of what spares them, without records. */
-    uint64_t packed_bytes_in;  /* Messages that were packed, before */
-    uint64_t packed_bytes_out; /* and after. */
-    uint64_t rate_waits;       /* Times that serving had to wait for its rate. */
-    uint64_t clocks_equal;     /* Peers whose digest said all, */
-    uint64_t clocks_asked;     /* and whose vector had to be asked for; */
-    uint64_t clocks_since;     /* peers whose vector followed from one that both had; */
-    uint64_t clocks_sought;    /* peers of whom a sketch was asked, */
-    uint64_t clocks_swapped;   /* and whose vector was known by what differs. */
-    uint64_t lifts;            /* Times that what goes first was looked for in the log. */
-    uint64_t mends_asked;      /* Changes of damaged records that were asked for. */
-    uint64_t changes_early;    /* Of those out: pushed on before they were durable here. */
-    uint64_t changes_again;    /* Fetched changes that had come before. */
-    uint64_t parts_in;         /* Parts of what was fetched from several peers. */
+    MESHSYNC_STATS_MAP(MSY_STATS_MEMBER) /* changes_in counts changes that the replica accepted. */
+    uint64_t clock_bytes_out;  /* Bytes sent to compare version vectors, without record framing. */
+    uint64_t packed_bytes_in;  /* Size of compressed messages before compression. */
+    uint64_t packed_bytes_out; /* Size of compressed messages after compression. */
+    uint64_t rate_waits;       /* Times that streaming waited for a rate limit. */
+    uint64_t clocks_equal;     /* Peer vectors that were found equal by their digest. */
+    uint64_t clocks_asked;     /* Peer vectors that were requested in full. */
+    uint64_t clocks_since;     /* Peer vectors that were derived from a common base. */
+    uint64_t clocks_sought;    /* Sketch comparisons that this node started. */
+    uint64_t clocks_swapped;   /* Peer vectors that were derived from a sketch comparison. */
+    uint64_t lifts;            /* Priority scans of the log. */
+    uint64_t mends_asked;      /* Repair requests sent for damaged log records. */
+    uint64_t changes_early;    /* Changes pushed before they were durable here. */
+    uint64_t changes_again;    /* Fetched changes that were duplicates. */
+    uint64_t parts_in;         /* Parts announced to this node in parallel fetches. */
 };
 
-/* What the digests of the peers in session have shown. */
+/* The result of comparing content digests with the connected peers. */
 struct msy_agreement {
-    uint32_t agree;     /* Devices with the same content. */
-    bool differs;       /* One has the same changes and another content: */
-    uint8_t device[32]; /* this one. */
+    uint32_t agree;     /* Number of devices with the same content. */
+    bool differs;       /* A peer has the same changes but different content. */
+    uint8_t device[32]; /* The differing peer, if `differs` is set. */
 };
 
 #endif

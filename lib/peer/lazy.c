@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A bounded set of pruned devices, stored as a sorted array. */
 #include "peer/lazy.h"
 
 #include <string.h>
@@ -6,7 +7,7 @@
 #include "base/array.h"
 #include "peer/machine.h"
 
-/* Index of the first entry whose device is not less. */
+/* Returns the index of the first entry that is not less than device. */
 static uint32_t lazy_lower(const struct msy_lazy_set *set, const uint8_t device[MSY_DEVICE_BYTES])
 {
     uint32_t low = 0;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Devices whose changes one side asked the other not to push. */
+/* The set of pruned devices of a channel. After a PRUNE message, the changes of a device are
+ * announced instead of pushed ("lazy push"). */
 #ifndef MSY_PEER_LAZY_H
 #define MSY_PEER_LAZY_H
 
@@ -7,20 +8,21 @@
 
 struct msy_mesh;
 
-/* A set of devices with the time of their entry, bounded. */
+/* A pruned device, and the time at which it was last added to the set. */
 struct msy_lazy {
     uint8_t device[MSY_DEVICE_BYTES];
     uint64_t at_ms;
 };
 struct msy_lazy_set {
-    struct msy_lazy *items; /* Owned, ascending by device. */
+    struct msy_lazy *items; /* Owned, sorted by device. */
     uint32_t count;
     uint32_t cap;
 };
 
 bool msy_lazy_has(const struct msy_lazy_set *set, const uint8_t device[MSY_DEVICE_BYTES],
                   uint64_t *at_ms);
-/* Without memory, or over the bound, the set stays as it was: laziness is only a saving. */
+/* Adds a device, or updates its time. Does nothing if the set is full or memory runs out, which is
+ * safe because pruning is only an optimization. */
 void msy_lazy_add(struct msy_mesh *mesh, struct msy_lazy_set *set,
                   const uint8_t device[MSY_DEVICE_BYTES]);
 void msy_lazy_drop(struct msy_lazy_set *set, const uint8_t device[MSY_DEVICE_BYTES]);

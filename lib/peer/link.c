@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The links of the node, from the dialling on (docs/internals/protocol.md, sections 1 and 2).
+ * The node's table of links, and the state machine of a link (docs/internals/protocol.md, sections
+ * 1 and 2).
  *
  *                 LINK_UP                 authenticated
  *   DIALING ------------------> GREETING ---------------> LIVE
  *      |  (accepted: at once)       |                       |
  *      +----------------------------+-----------------------+----> GONE
- *            LINK_DOWN, deadline, broken protocol, BYE, stop
+ *            LINK_DOWN, timeout, protocol error, BYE, stop
  */
 #include "peer/link.h"
 
@@ -30,7 +31,7 @@ void msy_mesh_link_move(struct msy_mesh_link *link, enum msy_mesh_link_state nex
     link->state = next;
 }
 
-/* --- the table ------------------------------------------------------------------------------- */
+/* --- link table ------------------------------------------------------------------------------- */
 
 static uint32_t link_lower(const struct msy_mesh *mesh, uint32_t number)
 {
@@ -50,8 +51,8 @@ static uint32_t link_lower(const struct msy_mesh *mesh, uint32_t number)
 struct msy_mesh_link *msy_mesh_link_find(struct msy_mesh *mesh, uint32_t number)
 {
     uint32_t at = link_lower(mesh, number);
-    bool there = at < mesh->links_count && mesh->links[at]->number == number;
-    return there && mesh->links[at]->state != MSY_LINK_GONE ? mesh->links[at] : NULL;
+    bool found = at < mesh->links_count && mesh->links[at]->number == number;
+    return found && mesh->links[at]->state != MSY_LINK_GONE ? mesh->links[at] : NULL;
 }
 
 static void link_init(struct msy_mesh *mesh, struct msy_mesh_link *link)
@@ -68,7 +69,8 @@ static void link_init(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_buf_init(&link->message, mesh->alloc,
                  MSY_MESSAGE_HEAD_BYTES + MSY_MESSAGE_BYTES_MAX + MSY_NOISE_MESSAGE_BYTES_MAX);
     msy_buf_init(&link->plain, mesh->alloc, MSY_SESSION_OUT_BYTES_HARD);
-    /* Each record adds its length and tag; the preamble and the handshake go before. */
+    /* The extra capacity is for the length and tag of each record, the preamble and the
+     * handshake. */
     msy_buf_init(&link->out, mesh->alloc,
                  MSY_SESSION_OUT_BYTES_HARD + (MSY_SESSION_OUT_BYTES_HARD >> 10) + 4096);
 }
@@ -80,9 +82,9 @@ struct msy_mesh_link *msy_mesh_link_new(struct msy_mesh *mesh, uint32_t number, 
         (at < mesh->links_count && mesh->links[at]->number == number)) {
         return NULL;
     }
-    bool room = msy_array_grow(mesh->alloc, &mesh->links, &mesh->links_cap, mesh->links_count + 1,
-                               sizeof *mesh->links);
-    struct msy_mesh_link *link = room ? msy_new(mesh->alloc, sizeof *link) : NULL;
+    bool grown = msy_array_grow(mesh->alloc, &mesh->links, &mesh->links_cap, mesh->links_count + 1,
+                                sizeof *mesh->links);
+    struct msy_mesh_link *link = grown ? msy_new(mesh->alloc, sizeof *link) : NULL;
     if (link == NULL) {
         msy_mesh_fail(mesh, MESHSYNC_E_NO_MEMORY);
         return NULL;
@@ -121,10 +123,10 @@ struct msy_mesh_link *msy_session_with(struct msy_mesh *mesh,
     return oldest;
 }
 
-/* --- the end --------------------------------------------------------------------------------- */
+/* --- closing ---------------------------------------------------------------------------------- */
 
 void msy_mesh_link_close(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_status status,
-                         const char *words)
+                         const char *reason)
 {
     if (link->state == MSY_LINK_GONE) {
         return;
@@ -132,16 +134,16 @@ void msy_mesh_link_close(struct msy_mesh *mesh, struct msy_mesh_link *link, mesh
     bool live = link->state == MSY_LINK_LIVE;
     msy_log_write(mesh->log, status == MESHSYNC_E_PROTOCOL ? MSY_LOG_WARN : MSY_LOG_INFO, "mesh",
                   "link %u (%s) ends, %s: %s: %s", link->number, link_rows[link->state].name,
-                  link->remote, meshsync_status_name(status), words);
+                  link->remote, meshsync_status_name(status), reason);
     if (live && !link->lost && !link->bye &&
-        msy_message_put_bye(&link->plain, status, words) != MESHSYNC_OK) {
-        link->plain.len = 0; /* It is a courtesy: without it the peer sees the link close. */
+        msy_message_put_bye(&link->plain, status, reason) != MESHSYNC_OK) {
+        link->plain.len = 0; /* BYE is optional: the peer also sees the link close. */
     }
     if (!live && link->state == MSY_LINK_GREETING && !link->lost) {
         mesh->stats.handshakes_failed += 1;
     }
     link->end_status = status;
-    link->end_words = words;
+    link->end_words = reason;
     link->was_live = live;
     msy_mesh_link_move(link, MSY_LINK_GONE);
     mesh->links_ended = true;

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What all subjects of the mesh machine share: links, channels, spaces, and the step at hand. Each
- * subject keeps its own state in a struct of its own, which only its files can look into:
+ * State that all subsystems of the mesh state machine share: links, channels, spaces and the
+ * current step. Each component also has private state, which only its own files may access:
  *
- *   compare   sync/compare.h    what do two peers both hold
- *   fetch     sync/fetch.h      what is asked for, at whom
- *   serve     sync/serve.h      what is sent, to whom
- *   pace      sync/pace.h       when, and how fast
- *   presence  presence/state.h  who is there, and how to reach them
+ *   compare   sync/compare.h    comparing version vectors and content with peers
+ *   fetch     sync/fetch.h      requesting and receiving changes
+ *   serve     sync/serve.h      pushing and streaming changes
+ *   pace      sync/pace.h       batching, metering and sync rounds
+ *   presence  presence/state.h  membership, addresses and neighbours
  *
- * A function that takes a link may close it: its state is then MSY_LINK_GONE. Links are freed at
- * the end of the step only, so that pointers to them stay good.
+ * Any function that takes a link may close it, which sets its state to MSY_LINK_GONE. Links are
+ * freed only at the end of the step, so pointers to them stay valid until then.
  */
 #ifndef MSY_PEER_MACHINE_H
 #define MSY_PEER_MACHINE_H
@@ -26,44 +26,45 @@
 
 /* --- channels: one space in one session ------------------------------------------------------ */
 
-/* Where a space stands with one peer; channel.c has the drawing. */
+/* Which side has granted the other access to the space. channel.c has the state diagram. */
 enum msy_channel_state {
-    MSY_CHANNEL_REFUSED = 0, /* Both hold the space, and nobody lets the other in. */
-    MSY_CHANNEL_LISTENS = 1, /* The peer lets us in: it tells, we fetch. */
-    MSY_CHANNEL_TELLS = 2,   /* We let the peer in: we tell, it fetches. */
-    MSY_CHANNEL_OPEN = 3,    /* Both ways. */
+    MSY_CHANNEL_REFUSED = 0, /* Both sides have the space, but neither grants access. */
+    MSY_CHANNEL_LISTENS = 1, /* The peer grants us access: it advertises and we fetch. */
+    MSY_CHANNEL_TELLS = 2,   /* We grant the peer access: we advertise and it fetches. */
+    MSY_CHANNEL_OPEN = 3,    /* Both sides grant access. */
     MSY_CHANNEL_STATE_COUNT = 4
 };
-/* The ways that stand open, to ask for with msy_channel_is. */
+/* Directions of data flow on a channel, for msy_channel_is(). IN is from the peer to us. */
 enum msy_channel_way { MSY_WAY_ANY = 0, MSY_WAY_IN = 1, MSY_WAY_OUT = 2, MSY_WAY_BOTH = 3 };
 
 struct msy_channel {
     enum msy_channel_state state;
     uint32_t space;
-    uint32_t ours;   /* Number in our messages. */
-    uint32_t theirs; /* Number in the peer's; valid when it has one. */
+    uint32_t ours;   /* Channel number in our messages, if has_ours is set. */
+    uint32_t theirs; /* Channel number in the peer's messages, if has_theirs is set. */
     bool has_ours;
     bool has_theirs;
-    bool was_let_in; /* And then no longer; */
-    uint64_t fence;  /* so what it asked before its answer to this ping is void. */
-    bool grants;     /* The peer lets us in, by its last OPEN. */
-    bool has_invite; /* It is joining, and showed an invitation. */
-    bool unheard;    /* That does not let it in: nothing is taken from it. */
-    bool objects;    /* It knows of its removal, and of something that we lack which undoes it. */
-    bool rejoined;   /* It waits for a member record of ours that our introduction lacks. */
-    uint8_t refuses; /* Why we refuse the peer: enum meshsync_refusal_reason; 0: we do not. */
-    uint8_t refused; /* Why it refuses us, by its last OPEN. */
-    uint32_t ticket; /* The space's `ticket` when we sent our last OPEN. */
-    uint64_t opened_ms; /* When its last OPEN came. */
+    bool was_let_in; /* We have withdrawn a grant on this channel before. */
+    uint64_t fence;  /* Requests are ignored until the peer answers the PING with this number,
+                        because they were made under the withdrawn grant. */
+    bool grants;     /* The peer's last OPEN granted us access. */
+    bool has_invite; /* The peer is joining and has presented an invitation. */
+    bool unheard;    /* We accept no data from the peer: it is revoked or its ticket is invalid. */
+    bool objects;    /* The peer disputes our refusal, based on records that we lack. */
+    bool rejoined;   /* The peer awaits a member record of ours that is not in our introduction. */
+    uint8_t refuses; /* Why we refuse the peer (enum meshsync_refusal_reason), or 0. */
+    uint8_t refused; /* Why the peer refuses us according to its last OPEN, or 0. */
+    uint32_t ticket; /* The value of the space's `ticket` when we sent our last OPEN. */
+    uint64_t opened_ms; /* When the peer's last OPEN arrived. */
     uint8_t invite[32];
     uint8_t proof[64];
-    /* For everybody to see. */
-    bool told;                 /* What the peer holds is known: */
-    struct msy_vector durable; /* this, by its word. */
-    struct msy_vector sent;    /* What it got from us in this session. */
-    bool fetching;             /* A WANT is out and no END has come. */
-    bool serving;              /* It asked, and is not at the end. */
-    /* Owned, as long as the channel. */
+    /* Sync state that all components may read. */
+    bool told;                 /* `durable` holds the peer's complete version vector. */
+    struct msy_vector durable; /* The changes that the peer has reported as durable. */
+    struct msy_vector sent;    /* The changes that we sent to the peer in this session. */
+    bool fetching;             /* We sent a WANT and have not received its END. */
+    bool serving;              /* We received a WANT and have not sent its END. */
+    /* Private state of the components; owned by the channel. */
     struct msy_compare_channel *compare;
     struct msy_fetch_channel *fetch;
     struct msy_serve_channel *serve;
@@ -79,86 +80,87 @@ enum msy_mesh_link_state {
     MSY_LINK_STATE_COUNT = 4
 };
 
-/* What a peer must show for one of our spaces in this session. */
+/* The blinded id by which the peer must refer to one of our spaces in this session. */
 struct msy_expected {
     uint8_t id[MSY_BLIND_BYTES];
     uint32_t space;
 };
 
-/* What a link carries, as seen while it had more to carry. */
+/* Throughput of a link in one direction, measured only while the link is busy. */
 struct msy_flow {
-    uint64_t since_ms; /* 0: it is not watched now. */
+    uint64_t since_ms; /* Start of the current sample, or 0 if not measuring. */
     uint64_t bytes;
-    uint64_t bytes_per_s; /* 0: not known. */
+    uint64_t bytes_per_s; /* Moving average, or 0 if unknown. */
 };
 
 struct msy_mesh_link {
     enum msy_mesh_link_state state;
     uint32_t number;
     bool accepted;
-    bool lost;    /* The other end is gone: nothing to close. */
-    bool greeted; /* The peer's preamble has come. */
-    bool hello;   /* Its HELLO has come. */
-    bool bye;     /* Its BYE has come: it needs none. */
-    bool opened;  /* It has shown that it knows one of our spaces. */
-    bool listed;  /* Its list of spaces has come. */
-    bool alone;   /* It has no other session. */
+    bool lost;    /* The connection is already gone, so no CLOSE is needed. */
+    bool greeted; /* The peer's preamble has arrived. */
+    bool hello;   /* The peer's HELLO has arrived, or the session needs none. */
+    bool bye;     /* The peer's BYE has arrived, so we send none. */
+    bool opened;  /* The peer has proved that it knows one of our spaces. */
+    bool listed;  /* The peer's SPACES has arrived. */
+    bool alone;   /* The peer had no other session at the handshake. */
     uint64_t greet_by_ms;
-    uint64_t live_ms;  /* Since when. */
-    uint64_t heard_ms; /* Monotonic. */
+    uint64_t live_ms;  /* When the handshake completed. */
+    uint64_t heard_ms; /* When we last received bytes (monotonic). */
     uint64_t heard_unix_ms;
     uint64_t sent_ms;
-    uint64_t beat_at_ms;  /* When to look at silence. */
-    uint64_t serve_at_ms; /* When to serve on. */
-    uint64_t twin_at_ms;  /* When to judge a second session. */
-    uint64_t tell_at_ms;  /* When to tell addresses. */
-    uint64_t rest_at_ms;  /* When to say what only a longer session needs. */
+    uint64_t beat_at_ms;  /* Timer for heartbeats and timeouts. */
+    uint64_t serve_at_ms; /* Timer for streaming more changes. */
+    uint64_t twin_at_ms;  /* Timer for resolving a duplicate session. */
+    uint64_t tell_at_ms;  /* Timer for advertising addresses. */
+    uint64_t rest_at_ms;  /* Timer for messages that only a long-lived session needs. */
     char remote[MSY_ADDRESS_BYTES_MAX];
     struct msy_noise noise;
     struct msy_noise_cipher sending;
     struct msy_noise_cipher receiving;
-    uint8_t hash[64]; /* Of the handshake. */
+    uint8_t hash[64]; /* Noise handshake hash. */
     uint8_t device[MSY_DEVICE_BYTES];
     uint8_t instance[MSY_INSTANCE_BYTES];
     uint64_t version;
-    uint64_t offered;       /* Feature bits of our greeting. */
-    uint64_t features;      /* Of both. */
-    struct msy_buf in;      /* Of the record that is arriving. */
-    struct msy_buf message; /* Opened bytes that are not yet a whole message. */
-    struct msy_buf plain;   /* Messages of this step. */
-    struct msy_buf out;     /* Bytes of this step, as they go. */
-    size_t changes_start;   /* In plain: the last CHANGES, extended while it is the end. */
+    uint64_t offered;       /* Feature bits in our greeting. */
+    uint64_t features;      /* Feature bits that both sides offered. */
+    struct msy_buf in;      /* The partially received record. */
+    struct msy_buf message; /* Decrypted bytes that do not yet form a complete message. */
+    struct msy_buf plain;   /* Outgoing messages of this step, before encryption. */
+    struct msy_buf out;     /* Outgoing bytes of this step, as sent on the wire. */
+    size_t changes_start;   /* Offset in `plain` of the last CHANGES message, which can be extended
+                               as long as no other message follows it. */
     size_t changes_end;
-    uint64_t out_bytes; /* Unsent, as far as known. */
+    uint64_t out_bytes; /* Bytes that the host has not yet reported as sent. */
     uint64_t bytes_in;
     uint64_t bytes_out;
-    struct msy_flow flow_in;    /* While it streams to us. */
-    struct msy_flow flow_out;   /* While something waits to be sent. */
-    uint64_t message_bytes_max; /* Of the peer. */
+    struct msy_flow flow_in;    /* Measured while the peer streams to us. */
+    struct msy_flow flow_out;   /* Measured while output is waiting to be sent. */
+    uint64_t message_bytes_max; /* The largest message that the peer accepts. */
     uint64_t ping_number;
-    uint64_t pong_number; /* The latest that it answered. */
+    uint64_t pong_number; /* Number of the latest PING that the peer answered. */
     uint64_t ping_ms;
     bool ping_out;
-    uint64_t peer_beat_ms; /* It gives signs of life no more often than that; 0: as usual. */
-    bool beat_told;        /* It knows that ours are not the usual ones. */
-    uint64_t clock_at_ms;  /* From then on a PING asks for the peer's clock. */
+    uint64_t peer_beat_ms; /* Heartbeat interval that the peer announced, or 0 for the default. */
+    bool beat_told;        /* We have announced the longer, metered heartbeat interval. */
+    uint64_t clock_at_ms;  /* From this time on, a PING also requests the peer's clock. */
     uint64_t rtt_us;
-    struct msy_channel **channels; /* Owned, ascending by space. */
+    struct msy_channel **channels; /* Owned, sorted by space. */
     uint32_t channels_count;
     uint32_t channels_cap;
-    struct msy_channel **slots; /* By the peer's number; entries may be NULL. */
+    struct msy_channel **slots; /* Indexed by the peer's number; entries may be NULL. */
     uint32_t slots_count;
     uint32_t slots_cap;
     uint32_t ours_next;
-    struct msy_expected *expected; /* Owned, ascending by id. */
+    struct msy_expected *expected; /* Owned, sorted by id. */
     uint32_t expected_count;
     uint32_t expected_cap;
-    uint8_t pad_key[32];        /* Hides how many spaces we offer. */
-    meshsync_status end_status; /* Why it has ended, */
-    const char *end_words;      /* in words that last as long as the step; */
-    bool was_live;              /* it was a session, */
-    bool parted;                /* and all others were told. */
-    /* Owned, from the beginning of the session on. */
+    uint8_t pad_key[32];        /* Key for the padding ids that hide how many spaces we have. */
+    meshsync_status end_status; /* Why the link was closed. */
+    const char *end_words;      /* The reason as text; valid until the end of the step. */
+    bool was_live;              /* The link was a session before it was closed. */
+    bool parted;                /* The subsystems have been notified of the close. */
+    /* Private state of the components; owned, and allocated when the session starts. */
     struct msy_compare_link *compare;
     struct msy_fetch_link *fetch;
     struct msy_serve_link *serve;
@@ -166,33 +168,34 @@ struct msy_mesh_link {
     struct msy_presence_link *presence;
 };
 
-/* --- spaces, and the machine ------------------------------------------------------------------ */
+/* --- spaces and the state machine ------------------------------------------------------------- */
 
 struct msy_mesh_space {
     uint32_t number;
     uint32_t version;
-    uint32_t needs;  /* Peers that lack one of these features are told nothing of it. */
-    uint32_t ticket; /* Changes whenever the invitation that we show does. */
+    uint32_t needs;  /* Feature bits that a peer needs to be sent data of this space. */
+    uint32_t ticket; /* Incremented whenever the invitation that we present changes. */
     bool joining;
-    bool newcomer; /* It was joining, and has not caught up since. */
-    bool seen;     /* While the list is read. */
+    bool newcomer; /* This node joined the space and has not yet caught up. */
+    bool seen;     /* Mark used while the list of spaces is reloaded. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     uint8_t discovery[32];
     uint8_t invite_seed[32];
-    bool stale;               /* vector must be read again. */
-    struct msy_vector vector; /* Durable here. */
+    bool stale;               /* `vector` must be reloaded from the store. */
+    struct msy_vector vector; /* The changes that are durable here. */
     bool has_clock;
-    uint8_t clock[32]; /* Hash of vector, while it has one. */
+    uint8_t clock[32]; /* Cached hash of `vector`, if has_clock is set. */
     uint64_t parts_at_ms;
     uint64_t roll_at_ms;
     uint64_t wants_at_ms;
     uint64_t note_at_ms;
     uint64_t recheck_at_ms;
     uint64_t digest_at_ms;
-    bool touched;                        /* The commit at hand has records of this space. */
-    struct msy_mesh_space *touched_next; /* The next space with such records. */
-    uint32_t kept_count;                 /* Open sessions that are needed, as last counted. */
-    /* Owned, as long as the space. */
+    bool touched;                        /* The current commit has records of this space. */
+    struct msy_mesh_space *touched_next; /* Next in the list of touched spaces. */
+    uint32_t kept_count;                 /* Number of sessions kept for this space, as last
+                                            counted. */
+    /* Private state of the components; owned by the space. */
     struct msy_compare_space *compare;
     struct msy_fetch_space *fetch;
     struct msy_serve_space *serve;
@@ -214,38 +217,38 @@ struct msy_mesh {
     uint64_t peer_bytes_per_s;
     uint64_t burst_bytes;
     uint64_t metered;              /* enum meshsync_metered. */
-    uint64_t clock_ahead_ms_max;   /* 0: peers' clocks are not looked at. */
-    struct msy_mesh_offer offer;   /* Filled in. */
-    struct msy_verified *verified; /* Lent; may be NULL. */
-    uint64_t assertions;           /* Of the process that had failed when this was opened. */
+    uint64_t clock_ahead_ms_max;   /* 0 disables checks of the peers' clocks. */
+    struct msy_mesh_offer offer;   /* With the defaults filled in. */
+    struct msy_verified *verified; /* Borrowed; may be NULL. */
+    uint64_t assertions;           /* The process's count of failed assertions at opening. */
     uint8_t device[MSY_DEVICE_BYTES];
     uint8_t instance[MSY_INSTANCE_BYTES];
     uint64_t now_ms;
     uint64_t unix_ms;
     bool stopping;
-    bool offer_due;                   /* The list of spaces is not the one that was offered. */
-    uint64_t offer_at_ms;             /* When it may be offered again, */
-    uint64_t offered_ms;              /* and when it was. */
-    bool held;                        /* Somebody's durable vector grew in this step. */
-    meshsync_status failed;           /* The first failure of this step to report. */
-    struct msy_mesh_effects *effects; /* Of this step. */
-    struct msy_mesh_link **links;     /* Owned, ascending by number. */
+    bool offer_due;                   /* The list of spaces has changed since it was last sent. */
+    uint64_t offer_at_ms;             /* When the list of spaces may be sent again. */
+    uint64_t offered_ms;              /* When the list of spaces was last sent. */
+    bool held;                        /* This step must emit MSY_MESH_HELD. */
+    meshsync_status failed;           /* The first failure of this step, which the step returns. */
+    struct msy_mesh_effects *effects; /* The effect list of this step. */
+    struct msy_mesh_link **links;     /* Owned, sorted by number. */
     uint32_t links_count;
     uint32_t links_cap;
-    uint32_t link_next;             /* Odd. */
-    bool links_ended;               /* Some have, and not everybody was told. */
-    struct msy_mesh_space **spaces; /* Owned, ascending by number. */
+    uint32_t link_next;             /* Number for the next dialled link; always odd. */
+    bool links_ended;               /* A link was closed and the subsystems are not yet notified. */
+    struct msy_mesh_space **spaces; /* Owned, sorted by number. */
     uint32_t spaces_count;
     uint32_t spaces_cap;
-    uint64_t committed_lsn; /* The last record that we were told of. */
-    uint64_t reload_at_ms;  /* When to read the list of spaces again, which failed. */
-    uint64_t links_at_ms;   /* No link has something to do before. */
-    uint64_t spaces_at_ms;  /* No space has. */
+    uint64_t committed_lsn; /* The last LSN that a COMMITTED event reported. */
+    uint64_t reload_at_ms;  /* When to retry a failed reload of the list of spaces. */
+    uint64_t links_at_ms;   /* Lower bound of all link timers. */
+    uint64_t spaces_at_ms;  /* Lower bound of all space timers. */
     struct msy_mesh_stats stats;
-    struct msy_change_header header; /* Scratch: too large for a stack frame. */
+    struct msy_change_header header; /* Scratch space; too large for the stack. */
     struct msy_buf scratch;
-    struct msy_vector tips; /* Scratch. */
-    /* Owned, as long as the machine. */
+    struct msy_vector tips; /* Scratch space. */
+    /* Private state of the components; owned by the state machine. */
     struct msy_compare *compare;
     struct msy_fetch *fetch;
     struct msy_serve *serve;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Determines whether a link is metered, and its heartbeat interval. */
 #include "peer/metered.h"
 
 #include "peer/machine.h"

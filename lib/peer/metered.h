@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What it means for a link that one of its sides pays for what it carries. */
+/* Queries about metered links. A link is metered if either side pays for its traffic. */
 #ifndef MSY_PEER_METERED_H
 #define MSY_PEER_METERED_H
 
 #include "peer/machine.h"
 
-/* Does one of the two sides pay for the link? */
+/* Returns true if either side of the link is metered. */
 bool msy_pace_metered_cost(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
-/* Between signs of life. */
+/* Returns the heartbeat interval of the link. */
 uint64_t msy_pace_metered_beat_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The mesh state machine's table of spaces, sorted by number, with their cached version vectors. */
 #include "peer/space.h"
 
 #include <string.h>
@@ -33,9 +34,9 @@ struct msy_mesh_space *msy_space_find(struct msy_mesh *mesh, uint32_t number)
 struct msy_mesh_space *msy_space_new(struct msy_mesh *mesh, uint32_t number)
 {
     uint32_t at = space_lower(mesh, number);
-    bool room = msy_array_grow(mesh->alloc, &mesh->spaces, &mesh->spaces_cap,
-                               mesh->spaces_count + 1, sizeof *mesh->spaces);
-    struct msy_mesh_space *space = room ? msy_new(mesh->alloc, sizeof *space) : NULL;
+    bool grown = msy_array_grow(mesh->alloc, &mesh->spaces, &mesh->spaces_cap,
+                                mesh->spaces_count + 1, sizeof *mesh->spaces);
+    struct msy_mesh_space *space = grown ? msy_new(mesh->alloc, sizeof *space) : NULL;
     if (space == NULL) {
         return NULL;
     }

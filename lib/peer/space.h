@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The spaces that this node holds, as the mesh machine knows them. */
+/* Lookup and creation of the mesh state machine's entries for the spaces of this node. */
 #ifndef MSY_PEER_SPACE_H
 #define MSY_PEER_SPACE_H
 
@@ -8,15 +8,16 @@
 struct msy_store_txn;
 
 struct msy_mesh_space *msy_space_find(struct msy_mesh *mesh, uint32_t number);
-/* Is a device believed about forgotten changes? Names and roll calls are not signed and can make
- * values vanish, so only one that may delete is. txn: NULL for one of its own. */
+/* Returns true if the device is trusted about compacted changes. Stubs and live-set replies are
+ * unsigned and can make values disappear, so the device must have the delete permission. If txn is
+ * NULL, the function opens its own transaction. */
 bool msy_space_believes(struct msy_mesh *mesh, struct msy_store_txn *txn,
                         const struct msy_mesh_space *space, const uint8_t device[32]);
-/* For a number that is not there yet; NULL: no memory. */
+/* Adds a space whose number is not yet in the table. Returns NULL if out of memory. */
 struct msy_mesh_space *msy_space_new(struct msy_mesh *mesh, uint32_t number);
-/* The list no longer has it; the caller does, and frees it. */
+/* Removes the space from the table. The caller must free it. */
 void msy_space_take_out(struct msy_mesh *mesh, const struct msy_mesh_space *space);
-/* The durable vector of a space, read again when it must be. */
+/* Reloads space->vector from the store if it is stale. txn may be NULL. */
 meshsync_status msy_space_vector(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_mesh_space *space);
 

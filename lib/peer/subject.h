@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * How a subject takes part in the step of the mesh machine. mesh/subjects.c has the list of them: a
- * new capability is a room with one of these, and one row there.
- */
+/* The interface through which a subsystem takes part in each step of the mesh state machine. To add
+ * a subsystem, define this struct in a new module and list it in mesh/subjects.c. */
 #ifndef MSY_PEER_SUBJECT_H
 #define MSY_PEER_SUBJECT_H
 
@@ -11,17 +9,21 @@
 enum { MSY_EVENT_TYPES = 32, MSY_MESSAGE_TYPES = 48 };
 
 typedef void (*msy_on_event)(struct msy_mesh *mesh, const struct msy_mesh_event *event);
-/* content is lent for the call. A status other than OK ends the session. */
+/* Handles a message. `content` is borrowed for the call. A status other than OK closes the
+ * session. */
 typedef meshsync_status (*msy_on_message)(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                           meshsync_bytes content);
 
 struct msy_subject {
     meshsync_status (*open)(struct msy_mesh *mesh, const struct msy_mesh_options *options);
-    void (*end)(struct msy_mesh *mesh);        /* Also when open() failed, or was not called. */
-    msy_on_event event[MSY_EVENT_TYPES];       /* By enum msy_mesh_event_type; NULL: another's. */
-    msy_on_message message[MSY_MESSAGE_TYPES]; /* By enum msy_message_type; NULL: another's. */
-    void (*due)(struct msy_mesh *mesh);        /* Does what is due now. */
-    uint64_t (*next_ms)(const struct msy_mesh *mesh); /* When that has to be called again. */
+    void (*end)(struct msy_mesh *mesh);        /* Called even if open() failed or was never
+                                                  called. */
+    msy_on_event event[MSY_EVENT_TYPES];       /* Indexed by event type; NULL if not handled
+                                                  here. */
+    msy_on_message message[MSY_MESSAGE_TYPES]; /* Indexed by message type; NULL if not handled
+                                                  here. */
+    void (*due)(struct msy_mesh *mesh);        /* Runs the timers that have expired. */
+    uint64_t (*next_ms)(const struct msy_mesh *mesh); /* Returns when due() must run next. */
 };
 
 #endif

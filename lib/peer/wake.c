@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Timer helpers and failure recording for a step of the mesh state machine. */
 #include "peer/wake.h"
 
 #include "peer/machine.h"

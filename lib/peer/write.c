@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Appends outgoing messages to a session's buffer, and enforces the limit on its send backlog. */
 #include "peer/write.h"
 
 #include "peer/link.h"
@@ -19,9 +20,9 @@ uint64_t msy_session_backlog(const struct msy_mesh_link *link)
 void msy_session_wrote(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_status status)
 {
     if (status != MESHSYNC_OK) {
-        msy_mesh_link_close(mesh, link, status, "no room for a message");
+        msy_mesh_link_close(mesh, link, status, "cannot queue message");
     } else if (msy_session_backlog(link) > MSY_SESSION_OUT_BYTES_HARD) {
-        msy_mesh_link_close(mesh, link, MESHSYNC_E_LIMIT, "it does not read what it asks for");
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_LIMIT, "peer does not read replies");
     }
 }
 
@@ -36,7 +37,7 @@ meshsync_status msy_session_change(struct msy_mesh_link *link, const struct msy_
 {
     size_t start = link->changes_start;
     bool extends =
-        (flags & MSY_CHANGES_INTRODUCTION) == 0 && /* It holds exactly one change. */
+        (flags & MSY_CHANGES_INTRODUCTION) == 0 && /* An introduction holds exactly one change. */
         link->changes_end == link->plain.len && link->changes_end > 0 &&
         link->plain.data[start + MSY_MESSAGE_HEAD_BYTES] == flags &&
         msy_get_be32(link->plain.data + start + MSY_MESSAGE_HEAD_BYTES + 1) == channel->ours &&
@@ -51,7 +52,7 @@ meshsync_status msy_session_change(struct msy_mesh_link *link, const struct msy_
     }
     if (status != MESHSYNC_OK) {
         if (!extends) {
-            link->plain.len = start; /* Leave no message without changes. */
+            link->plain.len = start; /* Do not leave an empty CHANGES message. */
         }
         return status;
     }
@@ -74,7 +75,7 @@ void msy_session_ping(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 uint64_t msy_session_fence(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    link->ping_out = false; /* That ping may be answered already, on the way. */
+    link->ping_out = false; /* The PONG for an outstanding PING may already be in flight. */
     msy_session_ping(mesh, link);
     return link->ping_number;
 }
