@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Opens and tears down channels, and notifies the subsystems of closed links. */
 #include "mesh/closing.h"
 
 #include "mesh/session.h"

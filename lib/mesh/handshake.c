@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The handshake: Noise XX with the greetings of both sides in its encrypted payloads
- * (docs/internals/protocol.md, section 3). Nothing is believed before the peer has proved its key.
- */
+/* The Noise XX handshake, which carries the greetings of both sides in its encrypted payloads
+ * (docs/internals/protocol.md, section 3). A greeting is trusted only after the peer has proved
+ * that it owns its key. */
 #include "mesh/handshake.h"
 
 #include <string.h>
@@ -23,11 +22,13 @@ enum {
                          MSY_FEATURE_TRIMMED | MSY_FEATURE_REASONS
 };
 
-/* What both sides have said in the clear. An unequal preamble ends the link before this matters. */
+/* The Noise prologue includes both plaintext preambles. It can be constant, because any other
+ * preamble closes the link first. */
 static const char handshake_prologue[] = "meshsync link 1 msy\x01msy\x01";
 
-/* Whoever is met first shall send what is new here. With damage that is asked for before: what is
- * new may build on it. */
+/* Returns MSY_FEATURE_ALONE if we have no session, so that the first peer pushes what we lack. Not
+ * while the log is damaged: new changes may depend on the damaged records, which must be repaired
+ * first. */
 static uint64_t handshake_alone(const struct msy_mesh *mesh)
 {
     uint64_t damaged[MSY_STORE_DAMAGED_MAX];
@@ -35,8 +36,8 @@ static uint64_t handshake_alone(const struct msy_mesh *mesh)
     return alone ? MSY_FEATURE_ALONE : 0;
 }
 
-/* Does the peer take a short greeting? The side that dialled said so by its first key, the side
- * that accepted in its greeting. */
+/* Returns true if the peer accepts a short greeting. An initiator signals this in its ephemeral
+ * key, and a responder in its greeting. */
 static bool handshake_brief(const struct msy_mesh_link *link)
 {
     return link->accepted
@@ -44,7 +45,7 @@ static bool handshake_brief(const struct msy_mesh_link *link)
                : (link->features & MSY_FEATURE_SHORT) != 0;
 }
 
-/* Writes our next message when it is our turn; a greeting goes where the payload is encrypted. */
+/* Writes our next handshake message. Set `greet` only for messages whose payload is encrypted. */
 static meshsync_status handshake_write(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                        bool greet)
 {
@@ -83,7 +84,8 @@ void msy_handshake_offer(struct msy_mesh *mesh, const struct msy_mesh_offer *off
     mesh->offer.features = (offer->features | HANDSHAKE_FEATURES) & ~offer->lacks;
 }
 
-/* Streams are a matter of memory: only so many sessions at once may have them. */
+/* Returns the features to offer on the link. Compression streams use much memory, so only a limited
+ * number of sessions are offered compression. */
 static uint64_t handshake_offered(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     uint32_t packed = 0;
@@ -115,52 +117,53 @@ void msy_handshake_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
         }
         meshsync_status status = handshake_write(mesh, link, false);
         if (status != MESHSYNC_OK) {
-            msy_mesh_link_close(mesh, link, status, "no handshake could be written");
+            msy_mesh_link_close(mesh, link, status, "cannot write handshake");
         }
     }
 }
 
-/* Checks the peer's greeting against what Noise proved. NULL: good; else why not. */
+/* Checks the peer's greeting against the key that Noise authenticated. Returns NULL if the greeting
+ * is acceptable, or else an error message. */
 static const char *handshake_check(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                    const struct msy_greeting *greeting, meshsync_status *status)
 {
     *status = MESHSYNC_E_AUTH;
     if (!msy_dh_public_once(mesh->verified, greeting->device, link->noise.rs)) {
-        return "its key is not the one that it proved";
+        return "device key does not match handshake";
     }
     *status = MESHSYNC_E_UNSUPPORTED;
     if (greeting->version_min > mesh->offer.version_max ||
         greeting->version_max < mesh->offer.version_min) {
-        return "no version of the protocol in common";
+        return "no common protocol version";
     }
     *status = MESHSYNC_E_EXISTS;
     if (memcmp(greeting->device, mesh->device, sizeof mesh->device) == 0 &&
         memcmp(greeting->instance, mesh->instance, sizeof mesh->instance) == 0) {
-        return "it is this node itself";
+        return "connected to itself";
     }
     *status = MESHSYNC_OK;
     return NULL;
 }
 
-/* Takes in the payload of a message; false: the link was closed. */
+/* Processes the greeting in a handshake payload. Returns false if it closed the link. */
 static bool handshake_greeting(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                meshsync_bytes payload)
 {
     struct msy_greeting greeting;
     meshsync_status status = MESHSYNC_E_PROTOCOL;
     if (!msy_greeting_get(payload, &greeting)) {
-        msy_mesh_link_close(mesh, link, status, "a malformed greeting");
+        msy_mesh_link_close(mesh, link, status, "malformed greeting");
         return false;
     }
-    if (greeting.brief) { /* Checked like one that was told. */
+    if (greeting.brief) { /* The derived key is checked like a transmitted one. */
         msy_identity_of_dh(link->noise.rs, greeting.device);
     }
-    const char *words = handshake_check(mesh, link, &greeting, &status);
-    if (words != NULL) {
+    const char *problem = handshake_check(mesh, link, &greeting, &status);
+    if (problem != NULL) {
         if (status == MESHSYNC_E_EXISTS) {
             msy_mesh_address_self(mesh, link);
         }
-        msy_mesh_link_close(mesh, link, status, words);
+        msy_mesh_link_close(mesh, link, status, problem);
         return false;
     }
     memcpy(link->device, greeting.device, sizeof link->device);
@@ -184,18 +187,18 @@ void msy_handshake_record(struct msy_mesh *mesh, struct msy_mesh_link *link, mes
 {
     bool first = link->accepted && link->noise.message_index == 0;
     if (msy_noise_must_write(&link->noise)) {
-        msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "it spoke out of turn");
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "unexpected handshake message");
         return;
     }
     msy_buf_reset(&mesh->scratch);
     meshsync_status status = msy_noise_read(&link->noise, record, &mesh->scratch);
     if (status != MESHSYNC_OK) {
-        msy_mesh_link_close(mesh, link, status, "the handshake failed");
+        msy_mesh_link_close(mesh, link, status, "handshake failed");
         return;
     }
     if (first) {
         if (mesh->scratch.len != 0) {
-            msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "a greeting in the clear");
+            msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "unencrypted greeting");
             return;
         }
     } else if (!handshake_greeting(mesh, link, msy_buf_bytes(&mesh->scratch))) {
@@ -204,7 +207,7 @@ void msy_handshake_record(struct msy_mesh *mesh, struct msy_mesh_link *link, mes
     if (!msy_noise_done(&link->noise)) {
         status = handshake_write(mesh, link, true);
         if (status != MESHSYNC_OK) {
-            msy_mesh_link_close(mesh, link, status, "no handshake could be written");
+            msy_mesh_link_close(mesh, link, status, "cannot write handshake");
             return;
         }
     }
@@ -223,13 +226,13 @@ void msy_handshake_limit(struct msy_mesh *mesh)
     if (count <= MSY_HALF_OPEN_MAX) {
         return;
     }
-    /* At random, so that a flood cannot choose whom it pushes out. */
+    /* Choose at random, so that a flood of connections cannot target a particular link. */
     uint64_t chosen = msy_prng_below(&mesh->prng, count);
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         struct msy_mesh_link *link = mesh->links[i];
         if (link->accepted && link->state == MSY_LINK_GREETING) {
             if (chosen == 0) {
-                msy_mesh_link_close(mesh, link, MESHSYNC_E_BUSY, "too many handshakes at once");
+                msy_mesh_link_close(mesh, link, MESHSYNC_E_BUSY, "too many pending handshakes");
                 return;
             }
             chosen -= 1;

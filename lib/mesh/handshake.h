@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The handshake. */
+/* The Noise handshake that authenticates a link and negotiates its protocol version and
+ * features. */
 #ifndef MSY_MESH_HANDSHAKE_H
 #define MSY_MESH_HANDSHAKE_H
 
@@ -8,7 +9,7 @@
 void msy_handshake_offer(struct msy_mesh *mesh, const struct msy_mesh_offer *offer);
 void msy_handshake_start(struct msy_mesh *mesh, struct msy_mesh_link *link);
 void msy_handshake_record(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_bytes record);
-/* Keeps the number of unproved accepted links bounded. */
+/* Closes a random unauthenticated inbound link if there are more than MSY_HALF_OPEN_MAX. */
 void msy_handshake_limit(struct msy_mesh *mesh);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Links: from bytes to records and back (docs/internals/protocol.md, sections 1 and 2). */
+/* Record framing: splits the incoming bytes of a link into records, and encrypts its outgoing
+ * messages into records (docs/internals/protocol.md, sections 1 and 2). */
 #include "mesh/link.h"
 
 #include <string.h>
@@ -33,10 +34,10 @@ void msy_mesh_link_free(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_free(mesh->alloc, link, sizeof *link);
 }
 
-/* --- in -------------------------------------------------------------------------------------- */
+/* --- input ------------------------------------------------------------------------------------ */
 
-/* A link that there is no room for is closed without a word. */
-static void link_refuse(struct msy_mesh *mesh, uint32_t number)
+/* Asks the host to close a connection, without sending anything on it. */
+static void link_emit_close(struct msy_mesh *mesh, uint32_t number)
 {
     struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_CLOSE);
     if (effect != NULL) {
@@ -54,7 +55,7 @@ void msy_mesh_link_up(struct msy_mesh *mesh, const struct msy_mesh_event *event)
         link = NULL;
     }
     if (link == NULL) {
-        link_refuse(mesh, event->link);
+        link_emit_close(mesh, event->link);
         return;
     }
     msy_mesh_link_move(link, MSY_LINK_GREETING);
@@ -67,14 +68,15 @@ void msy_mesh_link_up(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     msy_mesh_link_wake(mesh, &link->beat_at_ms, link->greet_by_ms);
     meshsync_status status = msy_buf_append(&link->out, link_preamble, sizeof link_preamble);
     if (status != MESHSYNC_OK) {
-        msy_mesh_link_close(mesh, link, status, "no memory for a greeting");
+        msy_mesh_link_close(mesh, link, status, "out of memory");
         return;
     }
     msy_handshake_start(mesh, link);
     msy_handshake_limit(mesh);
 }
 
-/* How many bytes the next unit has: the preamble, a record's length, the record; 0: malformed. */
+/* Returns the size that link->in must reach next: the preamble, a length prefix or a whole record.
+ * Returns 0 if the record length is invalid. */
 static size_t link_need(const struct msy_mesh_link *link)
 {
     if (!link->greeted) {
@@ -92,15 +94,15 @@ static size_t link_need(const struct msy_mesh_link *link)
     return MSY_LINK_LENGTH_BYTES + len;
 }
 
-/* A whole unit is in link->in. */
+/* Processes the complete preamble or record in link->in. */
 static void link_unit(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     if (!link->greeted) {
         link->greeted = true;
         if (memcmp(link->in.data, link_preamble, 3) != 0) {
-            msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "it speaks another protocol");
+            msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "not a meshsync peer");
         } else if (link->in.data[3] != link_preamble[3]) {
-            msy_mesh_link_close(mesh, link, MESHSYNC_E_UNSUPPORTED, "it speaks another version");
+            msy_mesh_link_close(mesh, link, MESHSYNC_E_UNSUPPORTED, "unsupported protocol version");
         }
         msy_buf_reset(&link->in);
         return;
@@ -125,26 +127,26 @@ void msy_mesh_link_bytes(struct msy_mesh *mesh, struct msy_mesh_link *link, mesh
     while (bytes.len > 0 && (link->state == MSY_LINK_GREETING || link->state == MSY_LINK_LIVE)) {
         size_t need = link_need(link);
         if (need == 0) {
-            msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "a record of a wrong length");
+            msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "invalid record length");
             return;
         }
         size_t n = need - link->in.len;
         n = n < bytes.len ? n : bytes.len;
         meshsync_status status = msy_buf_append(&link->in, bytes.data, n);
         if (status != MESHSYNC_OK) {
-            msy_mesh_link_close(mesh, link, status, "no memory for a record");
+            msy_mesh_link_close(mesh, link, status, "out of memory");
             return;
         }
         bytes.data += n;
         bytes.len -= n;
-        /* Asked again: the length of a record says how much more it needs. */
+        /* After a length prefix, loop again to read the record that follows it. */
         if (link->in.len == need && need != MSY_LINK_LENGTH_BYTES) {
             link_unit(mesh, link);
         }
     }
 }
 
-/* --- out ------------------------------------------------------------------------------------- */
+/* --- output ----------------------------------------------------------------------------------- */
 
 meshsync_status msy_mesh_link_put_record(struct msy_mesh_link *link, meshsync_bytes sealed)
 {
@@ -152,8 +154,8 @@ meshsync_status msy_mesh_link_put_record(struct msy_mesh_link *link, meshsync_by
     return status == MESHSYNC_OK ? msy_buf_append(&link->out, sealed.data, sealed.len) : status;
 }
 
-/* Seals what was written in this step behind what goes out already. */
-static meshsync_status link_seal(struct msy_mesh_link *link)
+/* Encrypts the messages of this step and appends the records to link->out. */
+static meshsync_status link_encrypt(struct msy_mesh_link *link)
 {
     size_t at = 0;
     meshsync_status status = MESHSYNC_OK;
@@ -177,15 +179,15 @@ static void link_flush(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     meshsync_status status = msy_pack_link(mesh, link);
     if (status == MESHSYNC_OK) {
-        status = link_seal(link);
+        status = link_encrypt(link);
     }
     size_t n = link->out.len;
-    uint8_t *room = status == MESHSYNC_OK && n > 0 ? msy_effect_room(mesh, n) : NULL;
-    struct msy_mesh_effect *effect = room != NULL ? msy_effect_add(mesh, MSY_MESH_SEND) : NULL;
+    uint8_t *copy = status == MESHSYNC_OK && n > 0 ? msy_effect_room(mesh, n) : NULL;
+    struct msy_mesh_effect *effect = copy != NULL ? msy_effect_add(mesh, MSY_MESH_SEND) : NULL;
     if (effect != NULL) {
-        memcpy(room, link->out.data, n);
+        memcpy(copy, link->out.data, n);
         effect->link = link->number;
-        effect->bytes = (meshsync_bytes){room, n};
+        effect->bytes = (meshsync_bytes){copy, n};
         if (link->out_bytes == 0) {
             msy_flow_begin(&link->flow_out, mesh->now_ms);
         }
@@ -194,9 +196,10 @@ static void link_flush(struct msy_mesh *mesh, struct msy_mesh_link *link)
         link->sent_ms = mesh->now_ms;
         mesh->stats.bytes_out += n;
     } else if (n > 0 || status != MESHSYNC_OK) {
-        /* Ciphers and streams went on: without these bytes the peer cannot read what follows. */
+        /* The cipher and compressor have advanced, so the peer cannot decode later output without
+         * these bytes. */
         msy_mesh_fail(mesh, MESHSYNC_E_NO_MEMORY);
-        msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "no memory for its output");
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "out of memory");
         msy_buf_reset(&link->plain);
     }
     msy_buf_reset(&link->out);
@@ -223,7 +226,7 @@ void msy_mesh_links_flush(struct msy_mesh *mesh)
             continue;
         }
         if (!link->lost) {
-            link_refuse(mesh, link->number);
+            link_emit_close(mesh, link->number);
         }
         msy_digest_part(mesh, link);
         msy_mesh_link_free(mesh, link);

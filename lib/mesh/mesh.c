@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The step of the mesh machine: an event to its place, what time brings, what goes out. */
+/* Opens, closes and steps the mesh state machine. A step dispatches one event, runs the expired
+ * timers and flushes the output of all links. */
 #include "mesh/mesh.h"
 
 #include <string.h>
@@ -25,7 +26,7 @@ meshsync_status msy_mesh_open(const struct msy_mesh_options *options, uint64_t n
     *mesh = NULL;
     struct msy_mesh *made = msy_new(options->alloc, sizeof *made);
     if (made == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "the mesh machine");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "starting network");
     }
     made->alloc = options->alloc;
     made->store = options->store;
@@ -77,7 +78,7 @@ void msy_mesh_close(struct msy_mesh *mesh)
     msy_free(mesh->alloc, mesh, sizeof *mesh);
 }
 
-/* --- time ------------------------------------------------------------------------------------ */
+/* --- timers ----------------------------------------------------------------------------------- */
 
 static void mesh_links_due(struct msy_mesh *mesh)
 {
@@ -107,7 +108,7 @@ static void mesh_due(struct msy_mesh *mesh)
     msy_spaces_offer_due(mesh);
     if (mesh->links_at_ms <= mesh->now_ms) {
         mesh_links_due(mesh);
-        msy_links_part(mesh); /* What was asked of one is asked of others now. */
+        msy_links_part(mesh); /* Lets other peers take over the requests to closed links. */
     }
     for (uint32_t i = 0; i < mesh->spaces_count && mesh->spaces_at_ms <= mesh->now_ms; i++) {
         if (msy_timer_rings(mesh, &mesh->spaces[i]->recheck_at_ms)) {
@@ -124,8 +125,8 @@ static void mesh_stop(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     mesh->stopping = true;
     msy_presence_leave(mesh);
     for (uint32_t i = 0; i < mesh->links_count; i++) {
-        msy_show_owed(mesh, mesh->links[i]); /* It will not be there to be asked. */
-        msy_mesh_link_close(mesh, mesh->links[i], MESHSYNC_E_CANCELLED, "the node stops");
+        msy_show_owed(mesh, mesh->links[i]); /* The peer cannot ask us later. */
+        msy_mesh_link_close(mesh, mesh->links[i], MESHSYNC_E_CANCELLED, "node is stopping");
     }
 }
 
@@ -133,7 +134,7 @@ static void mesh_link_event(struct msy_mesh *mesh, const struct msy_mesh_event *
 {
     struct msy_mesh_link *link = msy_mesh_link_find(mesh, event->link);
     if (link == NULL) {
-        if (event->type == MSY_MESH_LINK_BYTES) { /* We ended it, or had no room for it. */
+        if (event->type == MSY_MESH_LINK_BYTES) { /* We closed or rejected this link. */
             struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_CLOSE);
             if (effect != NULL) {
                 effect->link = event->link;
@@ -154,7 +155,7 @@ static void mesh_link_event(struct msy_mesh *mesh, const struct msy_mesh_event *
         link->lost = true;
         msy_mesh_link_close(mesh, link,
                             event->status != MESHSYNC_OK ? event->status : MESHSYNC_E_UNREACHABLE,
-                            event->text != NULL ? event->text : "the link was lost");
+                            event->text != NULL ? event->text : "connection lost");
     }
 }
 
@@ -169,7 +170,7 @@ static void mesh_tick(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     (void)event;
 }
 
-/* --- links, sessions and spaces, as a subject ------------------------------------------------- */
+/* --- the subsystem for links, sessions and spaces --------------------------------------------- */
 
 static meshsync_status mesh_open_spaces(struct msy_mesh *mesh,
                                         const struct msy_mesh_options *options)
@@ -226,7 +227,7 @@ const struct msy_subject msy_mesh_subject = {
 meshsync_status msy_mesh_step(struct msy_mesh *mesh, const struct msy_mesh_event *event,
                               struct msy_mesh_effects *effects, uint64_t *timer_at_ms)
 {
-    /* Time that goes back is taken as standing still. */
+    /* If the time goes backwards, treat it as unchanged. */
     mesh->now_ms = event->now_ms > mesh->now_ms ? event->now_ms : mesh->now_ms;
     if (mesh->unix_ms == 0) {
         msy_presence_began(mesh, event->unix_ms);
@@ -248,7 +249,7 @@ meshsync_status msy_mesh_step(struct msy_mesh *mesh, const struct msy_mesh_event
     }
     mesh->effects = NULL;
     if (msy_assert_failures() != mesh->assertions) {
-        mesh->failed = MESHSYNC_E_INTERNAL; /* The machine is opened again, from the store. */
+        mesh->failed = MESHSYNC_E_INTERNAL; /* The host must reopen the state machine. */
     }
     *timer_at_ms = msy_subjects_next_ms(mesh);
     return on != NULL ? mesh->failed : MESHSYNC_E_INVALID;

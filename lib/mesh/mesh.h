@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The mesh machine: step(event) -> effects, on one thread. It owns links, handshakes, sessions,
- * catch-up, live push, the knowledge of what peers hold, addresses and back-off. It reads the store
- * and never writes it: received changes go to the replica machine as effects, and what became
- * durable comes back as events. No socket, no clock, no thread: the shell or the simulator does
- * what the effects say.
+ * Module header of the mesh state machine, which implements the peer protocol: handshakes,
+ * sessions, catch-up, live push, acknowledgements, addresses and redialling. Each step takes one
+ * event and returns effects, on a single thread.
+ *
+ * The state machine reads the store but never writes it. Received changes go to the replica state
+ * machine as effects, and commits come back as events. It uses no sockets, clocks or threads: its
+ * host (the network layer or the simulator) performs the effects.
  */
 #ifndef MSY_MESH_MESH_H
 #define MSY_MESH_MESH_H
@@ -17,40 +19,43 @@
 meshsync_status msy_mesh_open(const struct msy_mesh_options *options, uint64_t now_ms,
                               struct msy_mesh **mesh, meshsync_error *error);
 void msy_mesh_close(struct msy_mesh *mesh);
-/*
- * Appends to effects. *timer_at_ms: when to come with a TICK at the latest (monotonic ms). Links
- * made by listeners get even numbers from the shell. A status other than OK speaks of this event
- * only; the machine goes on.
- */
+/* Processes one event and appends to `effects`. The host must deliver a TICK by *timer_at_ms
+ * (monotonic), and must give accepted links even numbers. After E_INTERNAL or E_NO_MEMORY the host
+ * reopens the state machine. Any other error applies to this event only. */
 meshsync_status msy_mesh_step(struct msy_mesh *mesh, const struct msy_mesh_event *event,
                               struct msy_mesh_effects *effects, uint64_t *timer_at_ms);
 
-/* How many peers are known to hold a tip (its hash does not count) durably. peer: 32 bytes, only
- * this device is asked about; NULL: all. */
+/* Counts the peers that are known to store a tip durably. The tip's hash is ignored. If `peer` (a
+ * 32-byte device key) is not NULL, only that device is counted. */
 meshsync_status msy_mesh_holders(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  const uint8_t *peer, uint32_t *count);
-/* What peers in session have shown by their digests, since the record at an LSN is here. */
+/* Gets the results of the content digest comparisons with connected peers. A match counts only if
+ * the local log had reached `lsn` at the time. */
 void msy_mesh_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
                         struct msy_agreement *agreement);
-/* Do more of the peers in session lack it than hold it, by their word? */
+/* Sets *lacking if more connected peers report that they lack the tip than that they have it. */
 meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  bool *lacking);
-/* Peers for display, by index; E_END past the last. */
+/* Gets information about the peer at `index`. Returns E_END after the last peer. */
 meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync_peer_info *info);
-/* Gets the reason, direction and space of a refusal in the session with refusal->peer; E_END. */
+/* Gets the reason, direction and space of the refusal at `index` in the session with refusal->peer.
+ * Returns E_END after the last refusal. */
 meshsync_status msy_mesh_refusal_at(struct msy_mesh *mesh, uint32_t index, uint32_t *space,
                                     meshsync_refusal *refusal);
-/* Members of the mesh, as known here, in the order of their ids; E_END past the last. */
+/* Gets the known member of the mesh at `index`, in id order. Returns E_END after the last
+ * member. */
 meshsync_status msy_mesh_member_at(struct msy_mesh *mesh, uint32_t index,
                                    meshsync_member_info *info);
-/* What time the peers have; good until the next step. */
+/* Gets the time according to the peers' clocks. The result is valid until the next step. */
 void msy_mesh_get_peer_time(const struct msy_mesh *mesh, struct msy_peer_time *at_peers);
-/* The round of this id; E_NOT_FOUND: it has not begun, or another has since. */
+/* Gets the sync round with this id. Returns E_NOT_FOUND if it has not started, or if a later round
+ * has replaced it. */
 meshsync_status msy_mesh_get_round(const struct msy_mesh *mesh, uint64_t id,
                                    struct msy_pace_round *round);
 void msy_mesh_get_stats(const struct msy_mesh *mesh, struct msy_mesh_stats *stats);
-/* True when every session is in sync as far as known and nothing is in flight (simulator). */
+/* Returns true if all sessions appear to be in sync and nothing is in flight. For the simulator. */
 bool msy_mesh_quiet(const struct msy_mesh *mesh);
-/* Seals, credits and limits are in base/limits.h; the protocol is docs/internals/protocol.md. */
+/* The protocol is specified in docs/internals/protocol.md. Its limits are in base/limits.h and
+ * peer/bounds.h. */
 
 #endif

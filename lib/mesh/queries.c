@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is shown of the mesh machine: peers, counts, and whether it is at rest. */
+/* Read-only queries on the mesh state machine: peers, refusals, acknowledgements and statistics. */
 #include <string.h>
 
 #include "mesh/mesh.h"
@@ -7,7 +7,7 @@
 #include "presence/presence.h"
 #include "sync/sync.h"
 
-static int32_t show_state(const struct msy_mesh_link *link)
+static int32_t query_state(const struct msy_mesh_link *link)
 {
     switch (link->state) {
     case MSY_LINK_DIALING: return MESHSYNC_PEER_DIALING;
@@ -29,13 +29,14 @@ static int32_t show_state(const struct msy_mesh_link *link)
     if (undecided) {
         return MESHSYNC_PEER_SYNCING;
     }
-    /* Without a common space nobody is refused, and released programs expect this state. */
+    /* A peer without a common space is reported as live, not refused. Existing programs rely on
+     * this. */
     return link->channels_count == 0 ? MESHSYNC_PEER_LIVE : MESHSYNC_PEER_REFUSED;
 }
 
-/* Our refusal of the peer. A joining node that serves another joining node cannot verify its
- * changes, and leaves them waiting. That is shown as a refusal too. */
-static int32_t show_refusal(struct msy_mesh *mesh, const struct msy_channel *channel)
+/* Returns why we refuse the peer, or 0. A joining node that serves another joining node cannot
+ * verify that node's changes and leaves them pending. This is reported as a refusal too. */
+static int32_t query_refusal(struct msy_mesh *mesh, const struct msy_channel *channel)
 {
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     const bool stalled = space != NULL && space->joining && channel->has_invite &&
@@ -43,10 +44,10 @@ static int32_t show_refusal(struct msy_mesh *mesh, const struct msy_channel *cha
     return stalled ? MESHSYNC_REFUSAL_STILL_JOINING : channel->refuses;
 }
 
-static void show_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                      meshsync_peer_info *info)
+static void query_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                       meshsync_peer_info *info)
 {
-    info->state = show_state(link);
+    info->state = query_state(link);
     info->rtt_us = link->rtt_us;
     info->last_heard_ms = link->heard_unix_ms;
     info->bytes_in = link->bytes_in;
@@ -56,12 +57,13 @@ static void show_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
     info->outbound = link->accepted ? 0 : 1;
     if (link->state == MSY_LINK_LIVE) {
         info->has_id = 1;
-        const uint64_t second = MSY_FEATURE_SECOND | MSY_FEATURE_TOTALS; /* As an upgrade needs. */
+        const uint64_t second = MSY_FEATURE_SECOND | MSY_FEATURE_TOTALS; /* An upgrade needs
+                                                                            both. */
         info->space_version = (link->features & second) == second ? 2 : 1;
         memcpy(info->id, link->device, sizeof info->id);
     }
     for (uint32_t i = 0; i < link->channels_count; i++) {
-        info->refusals += show_refusal(mesh, link->channels[i]) != MESHSYNC_REFUSAL_NONE ? 1 : 0;
+        info->refusals += query_refusal(mesh, link->channels[i]) != MESHSYNC_REFUSAL_NONE ? 1 : 0;
         info->refusals += link->channels[i]->refused != MESHSYNC_REFUSAL_NONE ? 1 : 0;
         if (link->channels[i]->state == MSY_CHANNEL_OPEN) {
             info->spaces += 1;
@@ -78,7 +80,7 @@ meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync
     memset(info, 0, sizeof *info);
     info->size = size;
     if (index < mesh->links_count) {
-        show_link(mesh, mesh->links[index], info);
+        query_link(mesh, mesh->links[index], info);
         return MESHSYNC_OK;
     }
     index -= mesh->links_count;
@@ -91,7 +93,7 @@ meshsync_status msy_mesh_refusal_at(struct msy_mesh *mesh, uint32_t index, uint3
     const struct msy_mesh_link *link = msy_session_with(mesh, refusal->peer, NULL);
     for (uint32_t i = 0; link != NULL && i < 2 * link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i / 2];
-        refusal->reason = i % 2 == 0 ? show_refusal(mesh, channel) : channel->refused;
+        refusal->reason = i % 2 == 0 ? query_refusal(mesh, channel) : channel->refused;
         if (refusal->reason != MESHSYNC_REFUSAL_NONE && index-- == 0) {
             refusal->direction = i % 2 == 0 ? MESHSYNC_REFUSED_HERE : MESHSYNC_REFUSED_BY_PEER;
             *space = channel->space;
@@ -136,7 +138,7 @@ void msy_mesh_get_peer_time(const struct msy_mesh *mesh, struct msy_peer_time *a
     msy_peer_time_get(mesh, at_peers);
 }
 
-/* --- counts ---------------------------------------------------------------------------------- */
+/* --- statistics ------------------------------------------------------------------------------- */
 
 void msy_mesh_get_stats(const struct msy_mesh *mesh, struct msy_mesh_stats *stats)
 {

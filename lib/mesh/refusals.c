@@ -1,15 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decides whether to refuse a peer access to a space, and records why peers refuse this device. */
 #include "mesh/refusals.h"
 
 #include <string.h>
 
 #include "secure/ticket.h"
 
-/* May a joining node serve a peer that its records neither confirm nor rule out? Yes if the peer
- * made the node's ticket. While the node has no data of members (blank), it also serves the holder
- * of the same ticket, of an unlimited ticket that it made itself, and of any ticket in a space of
- * version 1, which has no removals. A blank node that has changed its ticket serves a peer that
- * waits for the new member record, because that record depends on the node's earlier changes. */
+/*
+ * Decides whether a joining node may serve a peer whose membership it can neither confirm nor rule
+ * out. The node serves:
+ * - the creator of its own ticket;
+ * - a holder of the same ticket, if the node is blank or the space has version 1;
+ * - if the node is blank, the holder of an unlimited ticket that the node created, and the holder
+ *   of any ticket in a space of version 1, which has no revocation;
+ * - if the node is blank and has changed its ticket, a peer that awaits the new member record,
+ *   because that record depends on the node's earlier changes.
+ *
+ * A node is blank while it has no data from members of the space.
+ */
 static bool refusals_trusts(const struct msy_mesh_space *space, const struct msy_channel *channel,
                             const struct msy_join_claim *claim,
                             const struct msy_mesh_verdict *verdict)
@@ -57,16 +65,17 @@ meshsync_status msy_refusals_judge(struct msy_mesh *mesh, struct msy_store_txn *
         status = ports->may_join(ports->user, txn, space->number, &claim, &may);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        /* The members cannot be read. All stays as it is until the record is repaired, for which a
-         * session may be needed. Then this is checked again. */
-        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh", "link %u: the members of space %u: %s",
-                      link->number, space->number, meshsync_strerror(status));
+        /* The member records are damaged. Keep the current grant, because the repair may need this
+         * session. The peer is evaluated again after the repair. */
+        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
+                      "link %u: cannot read members of space %u: %s", link->number, space->number,
+                      meshsync_strerror(status));
         may = msy_channel_is(channel, MSY_WAY_OUT);
         verdict.reason = MESHSYNC_REFUSAL_UNSPECIFIED;
         status = MESHSYNC_OK;
     }
     if (verdict.reason == MESHSYNC_REFUSAL_INVITER && verdict.blank && verdict.limited) {
-        verdict.reason = MESHSYNC_REFUSAL_PENDING; /* This node can admit it once it has synced. */
+        verdict.reason = MESHSYNC_REFUSAL_PENDING; /* We can admit it once we have synced. */
     }
     *reason = verdict.reason;
     if (may || (space->joining && refusals_trusts(space, channel, &claim, &verdict))) {
@@ -74,7 +83,7 @@ meshsync_status msy_refusals_judge(struct msy_mesh *mesh, struct msy_store_txn *
     } else if (space->joining && *reason == MESHSYNC_REFUSAL_UNKNOWN_DEVICE) {
         *reason = MESHSYNC_REFUSAL_STILL_JOINING;
     }
-    /* Any verdict on a device that is not a member can change with time alone. */
+    /* The result for a non-member can change with time alone, so schedule another check. */
     if (!member) {
         uint64_t wait_ms = MSY_RECONSIDER_MS;
         if (verdict.expires_ms != 0 && verdict.expires_ms >= mesh->unix_ms) {
@@ -94,7 +103,8 @@ bool msy_refusals_noted(struct msy_store_txn *txn, const struct msy_mesh_space *
                          &row) != MESHSYNC_E_NOT_FOUND;
 }
 
-/* Is the peer's reason about this device, rather than about what the peer itself lacks? */
+/* Returns true if the peer refuses us because of this device's status, and not because the peer
+ * lacks information. */
 static bool refusals_concern(const struct msy_mesh_space *space, const struct msy_channel *channel)
 {
     if (!space->joining) {
@@ -120,7 +130,8 @@ void msy_refusals_report(struct msy_mesh *mesh, struct msy_store_txn *txn,
             memcpy(report + 1, link->device, MSY_DEVICE_BYTES);
         }
     }
-    /* The grant of a member outweighs any unverified report. Without either, the note stays. */
+    /* A grant from a member overrides any unverified refusal. If there is neither, the stored
+     * refusal is kept. */
     report[0] = admitted ? MESHSYNC_REFUSAL_NONE : report[0];
     if (report[0] == MESHSYNC_REFUSAL_NONE && !(admitted && msy_refusals_noted(txn, space))) {
         return;

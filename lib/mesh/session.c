@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sessions: what happens on a link once both sides know each other (docs/internals/protocol.md,
- * section 4): messages to their places, beats, round trips, and two sessions with one peer. */
+/* Sessions, which are links after the handshake (docs/internals/protocol.md, section 4). This file
+ * dispatches messages, sends heartbeats, measures round trips and resolves duplicate sessions. */
 #include "mesh/session.h"
 
 #include <string.h>
@@ -11,10 +11,10 @@
 #include "presence/presence.h"
 #include "sync/sync.h"
 
-/* Clocks further apart than this are worth a line in the log, ms. */
+/* A larger difference between the peer's clock and ours is logged as a warning. */
 enum { SESSION_CLOCK_MS_MAX = 60000 };
 
-/* What a later version may add: kinds to skip, and elements behind the known ones. */
+/* Imitates a future release for tests: sends unknown optional message types and extra elements. */
 static void session_unknown(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     const uint64_t numbers[6] = {mesh->unix_ms, mesh->unix_ms, 0, 1, 2, 3};
@@ -24,7 +24,7 @@ static void session_unknown(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_session_numbers(mesh, link, MSY_MESSAGE_PONG, numbers, 6);
 }
 
-/* --- beginning and end ----------------------------------------------------------------------- */
+/* --- start and end ---------------------------------------------------------------------------- */
 
 static void session_notice(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                            meshsync_status status)
@@ -37,8 +37,9 @@ static void session_notice(struct msy_mesh *mesh, const struct msy_mesh_link *li
     }
 }
 
-/* The same run of the same device, over another link. */
-static struct msy_mesh_link *session_twin(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+/* Returns the oldest other session with the same device and instance, or NULL. */
+static struct msy_mesh_link *session_duplicate(struct msy_mesh *mesh,
+                                               const struct msy_mesh_link *link)
 {
     struct msy_mesh_link *oldest = NULL;
     for (uint32_t i = 0; i < mesh->links_count; i++) {
@@ -53,8 +54,9 @@ static struct msy_mesh_link *session_twin(struct msy_mesh *mesh, const struct ms
     return oldest;
 }
 
-/* One side alone decides which of two sessions stays, so that they cannot each close the other's
- * choice: the one with the smaller device key, and of clones the smaller instance. */
+/* Returns true if this side resolves duplicate sessions. Only one side does, or each might close
+ * the session that the other keeps. It is the side with the smaller device key or, between clones,
+ * the smaller instance. */
 static bool session_decides(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     int order = memcmp(mesh->device, link->device, sizeof link->device);
@@ -64,8 +66,8 @@ static bool session_decides(const struct msy_mesh *mesh, const struct msy_mesh_l
     return order < 0;
 }
 
-/* Says what waited for the session to last, when something did. */
-static void session_rest(struct msy_mesh *mesh, struct msy_mesh_link *link)
+/* Sends the messages that only a long-lived session needs, unless they were already sent. */
+static void session_send_deferred(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     if (link->rest_at_ms == MSY_NEVER || link->state != MSY_LINK_LIVE) {
         return;
@@ -85,7 +87,7 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     link->live_ms = mesh->now_ms;
     if (msy_presence_open_link(mesh, link) != MESHSYNC_OK ||
         msy_sync_open_link(mesh, link) != MESHSYNC_OK) {
-        msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "no memory for a session");
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "out of memory");
         return;
     }
     msy_peer_time_start(mesh, link);
@@ -101,9 +103,9 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (msy_session_with(mesh, link->device, link) == NULL) {
         session_notice(mesh, link, MESHSYNC_OK);
     }
-    struct msy_mesh_link *twin = session_twin(mesh, link);
-    if (twin != NULL) {
-        msy_session_ping(mesh, twin);
+    struct msy_mesh_link *duplicate = session_duplicate(mesh, link);
+    if (duplicate != NULL) {
+        msy_session_ping(mesh, duplicate);
         if (session_decides(mesh, link)) {
             msy_mesh_link_wake(mesh, &link->twin_at_ms, mesh->now_ms + MSY_TWIN_MS);
         }
@@ -120,12 +122,12 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
         uint64_t wait_ms = msy_spaces_reopen(mesh, link) ? MSY_REST_MS : 0;
         msy_mesh_link_wake(mesh, &link->rest_at_ms, mesh->now_ms + wait_ms);
         if (wait_ms == 0) {
-            session_rest(mesh, link);
+            session_send_deferred(mesh, link);
         }
     }
 }
 
-/* Is another session with its device there, or one that ended too and is told of later? */
+/* Returns true if the device has another session, or had one whose end is not yet reported. */
 static bool session_has_other(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
@@ -154,23 +156,24 @@ void msy_session_end(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
 }
 
-/* --- time ------------------------------------------------------------------------------------ */
+/* --- timers ----------------------------------------------------------------------------------- */
 
-/* The newer of two sessions gives way, unless the older was silent all the while. */
-static void session_judge(struct msy_mesh *mesh, struct msy_mesh_link *link)
+/* Closes the newer of two duplicate sessions, unless the older one has been silent since the newer
+ * one started. */
+static void session_resolve_duplicate(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    struct msy_mesh_link *twin = session_twin(mesh, link);
-    if (twin == NULL) {
+    struct msy_mesh_link *duplicate = session_duplicate(mesh, link);
+    if (duplicate == NULL) {
         return;
     }
-    if (twin->heard_ms >= link->live_ms) {
-        msy_mesh_link_close(mesh, link, MESHSYNC_E_EXISTS, "there is a session already");
+    if (duplicate->heard_ms >= link->live_ms) {
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_EXISTS, "duplicate session");
     } else {
-        msy_mesh_link_close(mesh, twin, MESHSYNC_E_UNREACHABLE, "silent beside a newer session");
+        msy_mesh_link_close(mesh, duplicate, MESHSYNC_E_UNREACHABLE, "replaced by a newer session");
     }
 }
 
-static void session_beat(struct msy_mesh *mesh, struct msy_mesh_link *link)
+static void session_heartbeat(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     uint64_t beat_ms = msy_pace_metered_beat_ms(mesh, link);
     uint64_t silent_ms = beat_ms * MSY_SILENT_KEEPALIVES;
@@ -178,23 +181,23 @@ static void session_beat(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (link->state != MSY_LINK_LIVE) {
         if (now_ms >= link->greet_by_ms) {
             msy_mesh_link_close(mesh, link, MESHSYNC_E_TIMEOUT,
-                                link->state == MSY_LINK_DIALING ? "no connection in time"
-                                                                : "no handshake in time");
+                                link->state == MSY_LINK_DIALING ? "connect timed out"
+                                                                : "handshake timed out");
             return;
         }
         msy_mesh_link_wake(mesh, &link->beat_at_ms, link->greet_by_ms);
         return;
     }
     if (now_ms - link->heard_ms >= silent_ms) {
-        msy_mesh_link_close(mesh, link, MESHSYNC_E_UNREACHABLE, "silent for too long");
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_UNREACHABLE, "heartbeat timed out");
         return;
     }
     uint64_t next_ms = link->sent_ms + beat_ms;
     uint64_t ask_ms = beat_ms > MSY_PEER_TIME_ASK_MS ? beat_ms : MSY_PEER_TIME_ASK_MS;
     bool ask = mesh->clock_ahead_ms_max > 0 && !link->ping_out && now_ms - link->ping_ms >= ask_ms;
     if (next_ms <= now_ms || ask) {
-        /* Not an answer to silence but a sign of life: the peer may be deaf to us only because our
-         * output waits, and must still be heard. */
+        /* Send a heartbeat whenever we have been idle, even if we hear from the peer. The peer must
+         * keep hearing us while its own output is backed up. */
         msy_session_ping(mesh, link);
         next_ms = now_ms + beat_ms;
     }
@@ -206,9 +209,9 @@ static void session_beat(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
 }
 
-/* True once, when the timer has come. */
-static bool session_rings(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                          uint64_t *timer_ms)
+/* If the timer of an open link has expired, clears it and returns true. */
+static bool session_timer_expired(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                                  uint64_t *timer_ms)
 {
     if (link->state == MSY_LINK_GONE || *timer_ms > mesh->now_ms) {
         return false;
@@ -219,19 +222,20 @@ static bool session_rings(const struct msy_mesh *mesh, const struct msy_mesh_lin
 
 void msy_session_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    if (session_rings(mesh, link, &link->beat_at_ms)) {
-        session_beat(mesh, link);
+    if (session_timer_expired(mesh, link, &link->beat_at_ms)) {
+        session_heartbeat(mesh, link);
     }
-    if (session_rings(mesh, link, &link->twin_at_ms)) {
-        session_judge(mesh, link);
+    if (session_timer_expired(mesh, link, &link->twin_at_ms)) {
+        session_resolve_duplicate(mesh, link);
     }
     if (link->rest_at_ms <= mesh->now_ms) {
-        session_rest(mesh, link);
+        session_send_deferred(mesh, link);
     }
-    if (session_rings(mesh, link, &link->tell_at_ms) && link->rest_at_ms == MSY_NEVER) {
-        msy_mesh_address_tell(mesh, link); /* Else the rest wakes it again. */
+    if (session_timer_expired(mesh, link, &link->tell_at_ms) && link->rest_at_ms == MSY_NEVER) {
+        msy_mesh_address_tell(mesh,
+                              link); /* Otherwise session_send_deferred() sets the timer again. */
     }
-    if (session_rings(mesh, link, &link->serve_at_ms)) {
+    if (session_timer_expired(mesh, link, &link->serve_at_ms)) {
         msy_serve_turn(mesh, link);
     }
 }
@@ -243,7 +247,7 @@ static void session_compare_clocks(const struct msy_mesh *mesh, const struct msy
 {
     uint64_t apart_ms = unix_ms > mesh->unix_ms ? unix_ms - mesh->unix_ms : mesh->unix_ms - unix_ms;
     if (apart_ms > SESSION_CLOCK_MS_MAX) {
-        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh", "the clock of link %u is %llu ms off ours",
+        msy_log_write(mesh->log, MSY_LOG_WARN, "mesh", "link %u: peer clock differs by %llu ms",
                       link->number, (unsigned long long)apart_ms);
     }
 }
@@ -257,7 +261,7 @@ meshsync_status msy_session_on_hello(struct msy_mesh *mesh, struct msy_mesh_link
     }
     link->hello = true;
     if (numbers[1] < MSY_MESSAGE_FULL_BYTES_MAX) {
-        return MESHSYNC_E_UNSUPPORTED; /* It could not take every change. */
+        return MESHSYNC_E_UNSUPPORTED; /* The peer could not receive the largest changes. */
     }
     session_compare_clocks(mesh, link, numbers[0]);
     return MESHSYNC_OK;
@@ -307,12 +311,12 @@ meshsync_status msy_session_on_bye(struct msy_mesh *mesh, struct msy_mesh_link *
                                    meshsync_bytes content)
 {
     meshsync_status reason = MESHSYNC_OK;
-    meshsync_bytes words;
-    if (!msy_message_get_bye(content, &reason, &words)) {
+    meshsync_bytes text;
+    if (!msy_message_get_bye(content, &reason, &text)) {
         return MESHSYNC_E_PROTOCOL;
     }
     link->bye = true;
-    msy_mesh_link_close(mesh, link, reason, "the peer said goodbye");
+    msy_mesh_link_close(mesh, link, reason, "closed by peer");
     return MESHSYNC_OK;
 }
 
@@ -326,7 +330,7 @@ static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_li
         msy_pace_metered_got(link, content.len);
     }
     if (type == MSY_MESSAGE_MEMBERS || type == MSY_MESSAGE_SIGHT || type == MSY_MESSAGE_TALLY) {
-        session_rest(mesh, link); /* A peer that tells of others means to stay. */
+        session_send_deferred(mesh, link); /* A peer that gossips about members intends to stay. */
     }
     msy_on_message on = msy_subjects_message(type);
     if (on != NULL) {
@@ -335,7 +339,8 @@ static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_li
     return type >= MSY_MESSAGE_TYPE_OPTIONAL ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
 }
 
-/* The largest message that the peer may send now: a stranger's cannot take much memory. */
+/* Returns the largest message that the peer may send now. The limit is low until the peer has
+ * opened a space, so that an unknown peer cannot use much memory. */
 static uint32_t session_message_max(const struct msy_mesh_link *link)
 {
     return link->opened ? MSY_MESSAGE_BYTES_MAX : MSY_CLOSED_MESSAGE_BYTES_MAX;
@@ -362,10 +367,10 @@ void msy_session_record(struct msy_mesh *mesh, struct msy_mesh_link *link, meshs
         at += MSY_MESSAGE_HEAD_BYTES + len;
     }
     if (status != MESHSYNC_OK) {
-        const char *words = status == MESHSYNC_E_AUTH       ? "a record was forged or damaged"
-                            : status == MESHSYNC_E_PROTOCOL ? "it broke the protocol"
-                                                            : "a message could not be taken in";
-        msy_mesh_link_close(mesh, link, status, words);
+        const char *text = status == MESHSYNC_E_AUTH       ? "record is forged or damaged"
+                           : status == MESHSYNC_E_PROTOCOL ? "protocol violation"
+                                                           : "cannot process message";
+        msy_mesh_link_close(mesh, link, status, text);
     }
     msy_buf_consume(&link->message, at);
 }

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sessions. */
+/* Start, end, timers and control messages (HELLO, PING, PONG, BYE) of a session. */
 #ifndef MSY_MESH_SESSION_H
 #define MSY_MESH_SESSION_H
 
 #include "peer/peer.h"
 
-/* The handshake is done. */
+/* Starts the session after the handshake has completed. */
 void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* The link has ended. */
+/* Releases the session's requests and reports the disconnect, after its link has closed. */
 void msy_session_end(struct msy_mesh *mesh, struct msy_mesh_link *link);
 void msy_session_record(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_bytes record);
-/* Timers of a live link. */
+/* Runs the expired timers of a link. */
 void msy_session_due(struct msy_mesh *mesh, struct msy_mesh_link *link);
 meshsync_status msy_session_on_hello(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      meshsync_bytes content);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which spaces two peers have in common, and whether a peer is let in (docs/internals/protocol.md,
- * section 5). A hash names a space. Only nodes that know its discovery secret can make that hash.
- * It is different in each session and direction: seeing it tells nothing, and repeating it gains
- * nothing.
+ * Finds the spaces that two peers share, and grants or refuses access to them
+ * (docs/internals/protocol.md, section 5). Messages identify a space by a blinded id: a hash that
+ * only nodes with the space's discovery secret can compute. The id differs for each session and
+ * direction, so it reveals nothing and cannot be replayed.
  */
 #include "mesh/spaces.h"
 
@@ -18,16 +18,16 @@
 #include "sync/sync.h"
 
 enum {
-    SPACES_LIST_MIN = 8, /* Lists are filled up to a power of two of at least this many. */
-    /* Spaces that are listed in a millisecond of the time until the list goes again: so making many
-     * spaces does not tell all of them for each. */
+    SPACES_LIST_MIN = 8, /* Lists are padded to a power of two of at least this size. */
+    /* The list is resent at most once per (number of spaces / SPACES_PER_MS) ms, so that creating
+     * many spaces does not send the whole list for each one. */
     SPACES_PER_MS = 16
 };
 
 static const char spaces_blind_label[] = "meshsync blind 1";
 static const char spaces_pad_label[] = "meshsync pad 1";
 
-/* --- the list -------------------------------------------------------------------------------- */
+/* --- list of spaces --------------------------------------------------------------------------- */
 
 static void space_free(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
@@ -69,7 +69,7 @@ static void spaces_shut(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_channel_remove(mesh, link, channel);
 }
 
-/* The space is no longer ours to offer. */
+/* Closes all channels of a space that this node no longer has. */
 static void space_leave(struct msy_mesh *mesh, const struct msy_mesh_space *space)
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
@@ -144,7 +144,7 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
     msy_wipe(&row, sizeof row);
     msy_store_abort(txn);
     if (status != MESHSYNC_E_END) {
-        return status; /* A list that was read in part says nothing about what is gone. */
+        return status; /* A partial list does not show which spaces are gone. */
     }
     spaces_sweep(mesh, changed);
     return MESHSYNC_OK;
@@ -167,16 +167,17 @@ static void spaces_blind(const struct msy_mesh_link *link, const struct msy_mesh
 
 static int spaces_compare_ids(const void *a, const void *b)
 {
-    return memcmp(a, b, MSY_BLIND_BYTES); /* Also for struct msy_expected: it begins with the id. */
+    return memcmp(a, b, MSY_BLIND_BYTES); /* struct msy_expected also starts with the id. */
 }
 
-/* May the peer be told anything of the space? If not, what it writes is still heard. */
-static bool spaces_speak(const struct msy_mesh_link *link, const struct msy_mesh_space *space)
+/* Returns true if the peer has the features that the space requires. Otherwise we send it no data
+ * of the space, but still accept its changes. */
+static bool spaces_supported(const struct msy_mesh_link *link, const struct msy_mesh_space *space)
 {
     return (link->features & space->needs) == space->needs;
 }
 
-/* What the peer must show for each of our spaces. */
+/* Computes the blinded id that the peer must present for each of our spaces. */
 static meshsync_status spaces_expect(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      uint32_t count)
 {
@@ -231,7 +232,7 @@ void msy_spaces_offer(struct msy_mesh *mesh, struct msy_mesh_link *link)
             spaces_blind(link, mesh->spaces[i], !link->accepted, id);
             continue;
         }
-        /* The same padding in each list of a session, so that lists cannot be compared. */
+        /* The padding is constant within a session, so comparing two lists does not reveal it. */
         const meshsync_bytes parts[2] = {
             {(const uint8_t *)spaces_pad_label, sizeof spaces_pad_label - 1}, {index, 4}};
         msy_hash_keyed(id, MSY_BLIND_BYTES, (meshsync_bytes){link->pad_key, sizeof link->pad_key},
@@ -241,7 +242,7 @@ void msy_spaces_offer(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_session_wrote(mesh, link, msy_message_put_spaces(&link->plain, ids, padded));
 }
 
-/* --- letting in ------------------------------------------------------------------------------ */
+/* --- granting access -------------------------------------------------------------------------- */
 
 static meshsync_status spaces_put_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                        struct msy_channel *channel,
@@ -263,9 +264,10 @@ static meshsync_status spaces_put_open(struct msy_mesh *mesh, struct msy_mesh_li
     return msy_message_put_open(&link->plain, &open);
 }
 
-/* The change by which an administrator put a peer out of the space; 0: none did. */
-static uint64_t spaces_removal(const struct msy_mesh *mesh, struct msy_store_txn *txn,
-                               const struct msy_mesh_link *link, const struct msy_mesh_space *space)
+/* Returns the LSN of the change that revoked the peer, or 0 if it is not revoked. */
+static uint64_t spaces_revocation(const struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                  const struct msy_mesh_link *link,
+                                  const struct msy_mesh_space *space)
 {
     const struct msy_mesh_ports *ports = &mesh->ports;
     uint64_t lsn = 0;
@@ -276,66 +278,70 @@ static uint64_t spaces_removal(const struct msy_mesh *mesh, struct msy_store_txn
     return lsn;
 }
 
-/* We listen to a peer that grants us access, with two exceptions. Nothing is taken from a newcomer
- * whose ticket may be invalid, whatever timestamp its member record bears; and nothing from a
- * removed device. Either is heard if it objects, because it then holds records that we lack. A
- * joining node knows few tickets, so it also listens to the holder of an unknown one. A pending
- * newcomer is heard, so that its member record reaches a member that can admit it. */
-static void spaces_hear(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                        struct msy_channel *channel, const struct msy_mesh_space *space,
-                        int32_t reason)
+/*
+ * Opens or closes the inbound direction. We accept data from a peer that grants us access, unless
+ * the peer is revoked or is joining with a ticket that may be invalid. The timestamp of its member
+ * record makes no difference. There are three exceptions:
+ * - A peer that disputes a revocation or an unknown ticket is accepted, because it has records that
+ *   we lack.
+ * - While we are joining we know few tickets, so we accept the holder of an unknown one.
+ * - A pending peer is accepted, so that its member record reaches a member that can admit it.
+ */
+static void spaces_update_inbound(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                  struct msy_channel *channel, const struct msy_mesh_space *space,
+                                  int32_t reason)
 {
     const bool may = reason == MESHSYNC_REFUSAL_NONE;
-    const bool out = reason == MESHSYNC_REFUSAL_REMOVED;
+    const bool revoked = reason == MESHSYNC_REFUSAL_REMOVED;
     const bool unknown = reason == MESHSYNC_REFUSAL_TICKET_UNKNOWN;
     channel->objects = channel->objects && !may;
     bool unheard = channel->has_invite ? !may && reason != MESHSYNC_REFUSAL_PENDING &&
                                              !(unknown && (channel->objects || space->joining))
-                                       : out && !channel->objects;
-    bool hears = channel->grants && !unheard;
-    if (channel->unheard && hears) {
-        /* It has told, and would not tell again in this session. */
-        msy_mesh_link_close(mesh, link, MESHSYNC_OK, "it is let in now, and begins anew");
+                                       : revoked && !channel->objects;
+    bool accepts = channel->grants && !unheard;
+    if (channel->unheard && accepts) {
+        /* We ignored the peer's version vector, and only a new session makes it send that again. */
+        msy_mesh_link_close(mesh, link, MESHSYNC_OK, "reconnecting after admission");
         return;
     }
-    if (unheard && !channel->unheard && !out) {
+    if (unheard && !channel->unheard && !revoked) {
         msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
                       "link %u: a newcomer is not let into space %u: the list of peers says why",
                       link->number, channel->space);
     }
     channel->unheard = unheard;
-    if (hears && !msy_channel_is(channel, MSY_WAY_IN)) {
+    if (accepts && !msy_channel_is(channel, MSY_WAY_IN)) {
         msy_channel_open_way(channel, MSY_WAY_IN);
         msy_presence_opened(mesh, link);
         msy_mesh_link_wake(mesh, &link->tell_at_ms, mesh->now_ms);
-    } else if (!hears && msy_channel_is(channel, MSY_WAY_IN)) {
+    } else if (!accepts && msy_channel_is(channel, MSY_WAY_IN)) {
         msy_channel_close_in(mesh, link, channel);
     }
 }
 
-/* Sends the OPEN, and begins or ends to tell the peer of the space. */
+/* Sends OPEN, and opens or closes the outbound direction to match it. */
 static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                        struct msy_mesh_link *link, struct msy_channel *channel,
                                        struct msy_mesh_space *space, bool objects)
 {
     const bool may = channel->refuses == MESHSYNC_REFUSAL_NONE;
     const bool was = msy_channel_is(channel, MSY_WAY_OUT);
-    const uint64_t removal = may ? 0 : spaces_removal(mesh, txn, link, space);
+    const uint64_t removal = may ? 0 : spaces_revocation(mesh, txn, link, space);
     if (!channel->has_ours) {
         channel->has_ours = true;
         channel->ours = link->ours_next;
         link->ours_next += 1;
     }
-    msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: is %s space %u", link->number,
-                  may ? "let into" : "not let into", space->number);
+    msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: %s in space %u", link->number,
+                  may ? "admitted" : "refused", space->number);
     if (may && !was && channel->was_let_in) {
-        /* What it asked before it was shut out may still be on its way: answered now, it would be
-         * an answer to nothing. */
+        /* Requests made under the earlier grant may still be in flight. Ignore them, because the
+         * peer no longer expects replies. */
         channel->fence = msy_session_fence(mesh, link);
     }
     meshsync_status status = spaces_put_open(mesh, link, channel, space,
                                              (struct msy_open){.grant = may, .objects = objects});
-    if (status == MESHSYNC_OK && removal != 0 && spaces_speak(link, space)) {
+    if (status == MESHSYNC_OK && removal != 0 && spaces_supported(link, space)) {
         status = msy_introduce_removal(mesh, txn, link, channel, removal);
     }
     if (status != MESHSYNC_OK || may == was) {
@@ -352,34 +358,34 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
     return MESHSYNC_OK;
 }
 
-/* Decides whether the peer is served and heard. Announces the result if asked to do so again, or if
- * anything that our last OPEN said has changed. */
-static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                    struct msy_mesh_link *link, struct msy_channel *channel,
-                                    struct msy_mesh_space *space, bool again)
+/* Decides whether to serve the peer and whether to accept its data. Sends OPEN if `again` is set,
+ * or if anything in our last OPEN has changed. */
+static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                       struct msy_mesh_link *link, struct msy_channel *channel,
+                                       struct msy_mesh_space *space, bool again)
 {
     int32_t reason = MESHSYNC_REFUSAL_NONE;
     meshsync_status status = msy_refusals_judge(mesh, txn, link, channel, space, &reason);
     if (status == MESHSYNC_OK) {
-        spaces_hear(mesh, link, channel, space, reason);
+        spaces_update_inbound(mesh, link, channel, space, reason);
     }
     if (status != MESHSYNC_OK || link->state != MSY_LINK_LIVE) {
         return status;
     }
-    if (reason == MESHSYNC_REFUSAL_NONE && !spaces_speak(link, space)) {
+    if (reason == MESHSYNC_REFUSAL_NONE && !spaces_supported(link, space)) {
         reason = MESHSYNC_REFUSAL_OUTDATED;
         if (channel->refuses != reason) {
-            msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
-                          "link %u: the peer gets no data of space %u, which has version 2: update "
-                          "meshsync there",
-                          link->number, space->number);
+            msy_log_write(
+                mesh->log, MSY_LOG_WARN, "mesh",
+                "link %u: the peer gets no data of space %u (version 2): update meshsync there",
+                link->number, space->number);
         }
     }
     const bool may = reason == MESHSYNC_REFUSAL_NONE;
     msy_introduce_let_in(channel, may, channel->grants);
     const bool objects = may && msy_introduce_objects(mesh, txn, channel, space);
     if (objects && msy_channel_is(channel, MSY_WAY_OUT)) {
-        msy_channel_close_out(mesh, channel); /* It has not heard what we told: begin again. */
+        msy_channel_close_out(mesh, channel); /* The peer ignored our data: start over. */
     }
     again = again || objects || !channel->has_ours || channel->refuses != reason ||
             channel->ticket != space->ticket;
@@ -387,8 +393,8 @@ static meshsync_status spaces_judge(struct msy_mesh *mesh, struct msy_store_txn 
     return again ? spaces_announce(mesh, txn, link, channel, space, objects) : MESHSYNC_OK;
 }
 
-/* A release before 0.3 does not say when it stops joining, so the ticket that it showed may be out
- * of date. A new channel makes it send a new OPEN. */
+/* Releases before 0.3 do not report when they finish joining, so the ticket that such a peer
+ * presented may be out of date. Reopening the channel makes the peer send a new OPEN. */
 static bool spaces_is_stale(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                             const struct msy_channel *channel)
 {
@@ -410,13 +416,13 @@ bool msy_spaces_reopen(struct msy_mesh *mesh, struct msy_mesh_link *link)
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK && link->state == MSY_LINK_LIVE; i++) {
         struct msy_mesh_space *space = mesh->spaces[i];
         joins = joins || space->joining;
-        if (space->joining || !spaces_speak(link, space) ||
+        if (space->joining || !spaces_supported(link, space) ||
             !msy_since_met(mesh, txn, link, space->number)) {
             continue;
         }
         struct msy_channel *channel = msy_channel_open(mesh, link, space->number);
         status = channel == NULL ? MESHSYNC_E_NO_MEMORY
-                                 : spaces_judge(mesh, txn, link, channel, space, false);
+                                 : spaces_evaluate(mesh, txn, link, channel, space, false);
         opened = opened || (channel != NULL && msy_channel_is(channel, MSY_WAY_OUT));
     }
     msy_store_abort(txn);
@@ -436,11 +442,12 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
         if (link->state != MSY_LINK_LIVE || channel == NULL) {
             continue;
         }
-        status = spaces_judge(mesh, txn, link, channel, space, false);
+        status = spaces_evaluate(mesh, txn, link, channel, space, false);
         if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE && space->joining &&
             channel->refused == MESHSYNC_REFUSAL_PENDING && channel->state == MSY_CHANNEL_REFUSED &&
             mesh->now_ms - channel->opened_ms >= MSY_RECONSIDER_MS) {
-            /* A busy peer drops an introduction, and has no other way to get our member record. */
+            /* Resend the introduction. A busy peer may have dropped it, and has no other way to get
+             * our member record. */
             channel->opened_ms = mesh->now_ms;
             status = msy_introduce_pending(mesh, txn, channel, space);
             if (status == MESHSYNC_OK) {
@@ -456,7 +463,7 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
         msy_refusals_report(mesh, txn, space);
     }
     msy_store_abort(txn);
-    mesh->held = true; /* Confirmations begin to count when this device is admitted. */
+    mesh->held = true; /* Acknowledgements start to count once this device is admitted. */
     msy_mesh_fail(mesh, status);
     if (status != MESHSYNC_OK) {
         msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + mesh->keepalive_ms);
@@ -526,16 +533,16 @@ meshsync_status msy_spaces_on_list(struct msy_mesh *mesh, struct msy_mesh_link *
         }
         struct msy_channel *channel = msy_channel_open(mesh, link, space->number);
         if (channel != NULL && channel->has_ours && channel->has_theirs) {
-            continue; /* Each has heard the other's judgement: a list changes nothing. */
+            continue; /* Both sides have already sent OPEN. */
         }
         status = channel == NULL ? MESHSYNC_E_NO_MEMORY
-                                 : spaces_judge(mesh, txn, link, channel, space, true);
+                                 : spaces_evaluate(mesh, txn, link, channel, space, true);
     }
     msy_store_abort(txn);
     return status;
 }
 
-/* The space that a blinded id of the peer stands for, or NULL. */
+/* Returns the space for a blinded id from the peer, or NULL. */
 static struct msy_mesh_space *spaces_unblind(struct msy_mesh *mesh,
                                              const struct msy_mesh_link *link, const uint8_t *id)
 {
@@ -556,7 +563,7 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
         return MESHSYNC_E_PROTOCOL;
     }
     struct msy_mesh_space *space = spaces_unblind(mesh, link, open.id);
-    if (space == NULL) { /* Left meanwhile; the number is taken nevertheless. */
+    if (space == NULL) { /* We have left the space, but the channel number is still used up. */
         return msy_channel_set_slot(mesh, link, NULL, open.channel);
     }
     struct msy_channel *channel = msy_channel_open(mesh, link, space->number);
@@ -580,7 +587,7 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
     if (open.reason > MESHSYNC_REFUSAL_UNSPECIFIED && open.reason <= MESHSYNC_REFUSAL_REMOVED) {
         channel->refused = open.reason;
     }
-    if (open.objects) { /* It tells everything again. */
+    if (open.objects) { /* The peer will advertise everything again. */
         channel->objects = true;
         channel->unheard = false;
     }
@@ -589,10 +596,10 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
         status = msy_introduce_pending(mesh, txn, channel, space);
     }
     if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE) {
-        status = spaces_judge(mesh, txn, link, channel, space, false);
+        status = spaces_evaluate(mesh, txn, link, channel, space, false);
     }
-    /* A joining node may serve nobody until it has caught up, and its ticket may expire meanwhile.
-     * So the peer gets its member record first. */
+    /* A joining node may be unable to serve anyone until it has caught up, and its ticket may
+     * expire meanwhile. So it sends its member record first. */
     if (status == MESHSYNC_OK && link->state == MSY_LINK_LIVE && (!open.grant || space->joining)) {
         status = msy_introduce_send(mesh, txn, link, channel, space);
     }
@@ -617,6 +624,6 @@ meshsync_status msy_spaces_on_shut(struct msy_mesh *mesh, struct msy_mesh_link *
     if (msy_channel_is(channel, MSY_WAY_IN)) {
         msy_channel_close_in(mesh, link, channel);
     }
-    msy_channel_remove(mesh, link, channel); /* A new one begins if the peer holds it again. */
+    msy_channel_remove(mesh, link, channel); /* The peer may open a new channel later. */
     return MESHSYNC_OK;
 }

@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which spaces two peers have in common, and whether a peer is let in (docs/internals/protocol.md,
- * section 5). */
+/* Negotiates shared spaces and access to them with each peer, through SPACES, OPEN and SHUT
+ * (docs/internals/protocol.md, section 5). */
 #ifndef MSY_MESH_SPACES_H
 #define MSY_MESH_SPACES_H
 
 #include "peer/peer.h"
 
-/* Reads the list of spaces, or only that one; *changed: what is offered is no longer the same. */
+/* Reloads the list of spaces from the store, or just the space `only` if that is not 0. Sets
+ * *changed if a space was added or removed. */
 meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *changed);
 void msy_spaces_free(struct msy_mesh *mesh);
-/* Offers all spaces to a peer. */
+/* Sends the peer the blinded ids of all our spaces. */
 void msy_spaces_offer(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Membership in a space changed; 0: the list of spaces, by only one or, with 0, by several. */
+/* Handles a change in the membership of the space `number`. If `number` is 0, the list of spaces
+ * has changed instead, and `only` is the affected space, or 0 if there may be several. */
 void msy_spaces_event(struct msy_mesh *mesh, uint32_t number, uint32_t only);
 void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space);
 meshsync_status msy_spaces_on_list(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -20,9 +22,10 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
                                    meshsync_bytes content);
 meshsync_status msy_spaces_on_shut(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                    meshsync_bytes content);
-/* Opens the spaces that both had when they last met. True: the list of all can wait. */
+/* Opens the spaces that both sides shared in their last session. Returns true if sending the full
+ * list can be deferred. */
 bool msy_spaces_reopen(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Tells all peers the list of spaces, when it changed and is due. */
+/* Sends the changed list of spaces to all peers, if its timer has expired. */
 void msy_spaces_offer_due(struct msy_mesh *mesh);
 
 #endif

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The list of subsystems of the mesh state machine, and the dispatch of events, messages and timers
+ * to them. */
 #include "mesh/subjects.h"
 
 #include "presence/presence.h"
 #include "sync/sync.h"
 
-/* All subjects, in the order of each step. They are opened from the last to the first: a subject
- * may need those after it. */
+/* The subsystems, in the order in which each step runs them. They are opened in reverse order,
+ * because a subsystem may depend on later ones. */
 static const struct msy_subject *const subjects[] = {
     &msy_mesh_subject,
     &msy_sync_subject,

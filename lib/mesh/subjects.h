@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The subjects of the mesh machine, as one: see peer/subject.h for what each function does. */
+/* Calls all subsystems of the mesh state machine. peer/subject.h describes each operation. */
 #ifndef MSY_MESH_SUBJECTS_H
 #define MSY_MESH_SUBJECTS_H
 
 #include "peer/peer.h"
 
-/* Links, sessions and spaces: mesh.c. */
+/* The subsystem for links, sessions and spaces, defined in mesh.c. */
 extern const struct msy_subject msy_mesh_subject;
 
 meshsync_status msy_subjects_open(struct msy_mesh *mesh, const struct msy_mesh_options *options);
 void msy_subjects_end(struct msy_mesh *mesh);
-/* What handles events or messages of this type; NULL: nothing does. */
+/* These return the handler for an event type or a message type, or NULL if there is none. */
 msy_on_event msy_subjects_event(enum msy_mesh_event_type type);
 msy_on_message msy_subjects_message(uint8_t type);
 void msy_subjects_due(struct msy_mesh *mesh);
