@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What follows from changes that became durable here: our own vector grows, peers get the changes
- * or notes of them, and nothing asks for them any more. Each job of this folder is told in turn.
- */
+/* Reacts to changes that have become durable here. It advances the local version vector, pushes or
+ * announces the changes to peers, and cancels requests for them. */
 #include "sync/commits.h"
 
 #include <string.h>
@@ -19,7 +17,7 @@
 #include "sync/serve_order.h"
 #include "sync/serve_push.h"
 
-/* A new epoch may imply entries of what a peer holds. */
+/* Drops the entries of the peer's vector that a new epoch implies. */
 static void commit_imply(struct msy_mesh *mesh, struct msy_store_txn *txn,
                          struct msy_channel *channel, const struct msy_actor *actor)
 {
@@ -51,14 +49,15 @@ static void commit_push(struct msy_mesh *mesh, struct msy_store_txn *txn,
                 msy_push_to(mesh, txn, link, channel, item);
             }
         } else {
-            /* The change may be the invitation or membership that admits the peer. */
+            /* The change may be the invitation or member record that admits the peer. */
             msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + MSY_RECHECK_MS);
         }
     }
 }
 
-/* Makes our own vector follow the log. Where an epoch ends or begins, we read the vector again.
- * Fork lines may be many, and have their new names in the vector already. */
+/* Advances the cached local vector. At an epoch boundary the vector is marked stale and reloaded
+ * later. Fork lines are applied in place, because there may be many and the vector already uses
+ * their new ids. */
 static void commit_raise_own(struct msy_store_txn *txn, struct msy_mesh_space *space,
                              const struct msy_push *item)
 {
@@ -73,9 +72,9 @@ static void commit_raise_own(struct msy_store_txn *txn, struct msy_mesh_space *s
     }
 }
 
-/* Names the change by its chain, if actors forked. */
-static meshsync_status commit_name(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
-                                   struct msy_push *item)
+/* If any actor has forked, replaces the actor in the item's tips with the id of their chain. */
+static meshsync_status commit_resolve_chain(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                            uint32_t space, struct msy_push *item)
 {
     struct msy_fork_line fork_line;
     struct msy_epoch epoch;
@@ -103,7 +102,8 @@ static meshsync_status commit_name(struct msy_mesh *mesh, struct msy_store_txn *
     return status == MESHSYNC_OK ? msy_fork_came(mesh, txn, space, &item->tip, &fork_line) : status;
 }
 
-/* Reads what a record has brought. Names and trimmed changes are not pushed, only noted. */
+/* Fills in `item` from a log record. Stubs and trimmed changes are announced but never pushed, so
+ * their item->change is empty. */
 static meshsync_status commit_read(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_space *space, const struct msy_record *record,
                                    struct msy_push *item)
@@ -141,7 +141,7 @@ static meshsync_status commit_record(struct msy_mesh *mesh, struct msy_store_txn
         *touched = space;
     }
     const struct msy_tip real = item.tip;
-    status = commit_name(mesh, txn, space->number, &item);
+    status = commit_resolve_chain(mesh, txn, space->number, &item);
     commit_raise_own(txn, space, &item);
     if (item.has_before) {
         msy_show_imply_fresh(space, &item.before);
@@ -165,7 +165,7 @@ void msy_sync_committed(struct msy_mesh *mesh, const struct msy_mesh_event *even
 {
     struct msy_store_txn *txn = NULL;
     struct msy_record record;
-    struct msy_mesh_space *touched = NULL; /* The first space with records of this commit. */
+    struct msy_mesh_space *touched = NULL; /* List of the spaces in this commit. */
     uint64_t lsn = event->lsn_first;
     mesh->committed_lsn = event->lsn_last;
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
@@ -198,7 +198,7 @@ void msy_sync_committed(struct msy_mesh *mesh, const struct msy_mesh_event *even
     }
     bool failed = status != MESHSYNC_OK && status != MESHSYNC_E_END;
     for (uint32_t i = 0; i < mesh->spaces_count && failed; i++) {
-        mesh->spaces[i]->stale = true; /* We missed records: the whole vector will tell. */
+        mesh->spaces[i]->stale = true; /* We missed records, so send the full vector. */
         msy_show_whole(mesh, mesh->spaces[i]);
     }
     msy_store_abort(txn);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What follows from changes that became durable here. */
+/* Handles the COMMITTED event, which reports that log records have become durable here. */
 #ifndef MSY_SYNC_COMMITS_H
 #define MSY_SYNC_COMMITS_H
 

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The first step of catching up (docs/internals/protocol.md, section 6). A side that admits a peer
- * shows a digest of its vector before it spends bytes on the vector. A peer with the same tips
- * computes the same digest, and knows everything. Any other peer asks for the vector. */
+/*
+ * The first step of catching up: comparing digests of version vectors (docs/internals/protocol.md,
+ * section 6). After granting access, a node sends a digest instead of its vector. A peer with an
+ * equal vector computes the same digest and needs nothing more. Any other peer requests a delta, a
+ * sketch or the full vector.
+ */
 #include "sync/compare_digest.h"
 
 #include <string.h>
@@ -16,9 +19,9 @@
 #include "sync/compare_sketching.h"
 #include "sync/serve_push.h"
 
-/* --- telling --------------------------------------------------------------------------------- */
+/* --- sending ---------------------------------------------------------------------------------- */
 
-static void clock_show(struct msy_mesh *mesh, struct msy_mesh_link *link,
+static void clock_send(struct msy_mesh *mesh, struct msy_mesh_link *link,
                        struct msy_channel *channel, const uint8_t digest[MSY_CLOCK_BYTES],
                        bool since)
 {
@@ -35,11 +38,11 @@ static void clock_show(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_session_wrote(mesh, link, status);
 }
 
-/* Shows our vector by its digest. Adds what changed since a common vector, if that takes at most
+/* Sends the digest of our vector. Includes the delta from a common base if that fits in
  * since_bytes_max. */
-static meshsync_status clock_tell(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                  struct msy_channel *channel, struct msy_mesh_space *space,
-                                  size_t since_bytes_max)
+static meshsync_status clock_advertise(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                       struct msy_channel *channel, struct msy_mesh_space *space,
+                                       size_t since_bytes_max)
 {
     struct msy_store_txn *txn = NULL;
     uint8_t digest[MSY_CLOCK_BYTES] = {0};
@@ -59,7 +62,7 @@ static meshsync_status clock_tell(struct msy_mesh *mesh, struct msy_mesh_link *l
     if (space->vector.count < MSY_CLOCK_TIPS_MIN) {
         msy_show_vector(mesh, link, channel);
     } else {
-        clock_show(mesh, link, channel, digest,
+        clock_send(mesh, link, channel, digest,
                    since && mesh->compare->since.len > MSY_BASE_NAME_BYTES);
     }
     return MESHSYNC_OK;
@@ -75,23 +78,23 @@ void msy_clock_tell(struct msy_mesh *mesh, struct msy_mesh_link *link, struct ms
         msy_show_vector(mesh, link, channel);
         return;
     }
-    meshsync_status status = clock_tell(mesh, link, channel, space, MSY_SINCE_SHOWN_BYTES_MAX);
+    meshsync_status status = clock_advertise(mesh, link, channel, space, MSY_SINCE_SHOWN_BYTES_MAX);
     if (status != MESHSYNC_OK) {
         msy_session_wrote(mesh, link, status);
     }
 }
 
-/* The peer could not tell our vector from its digest. We owe one answer for one digest, and do not
- * answer a second question. */
+/* Handles ASK, which means that the peer could not derive our vector from its digest. Each kind of
+ * request is answered once; repeated requests are ignored. */
 meshsync_status msy_clock_on_ask(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  meshsync_bytes content)
 {
     uint64_t numbers[2];
     struct msy_channel *channel = NULL;
-    uint64_t rung_max =
+    uint64_t level_max =
         (link->features & MSY_FEATURE_SINCE) != 0 ? MSY_CLOCK_RUNG_SINCE : MSY_CLOCK_RUNG_VECTOR;
     if ((link->features & MSY_FEATURE_CLOCK) == 0 ||
-        !msy_message_get_numbers(content, numbers, 2) || numbers[1] > rung_max) {
+        !msy_message_get_numbers(content, numbers, 2) || numbers[1] > level_max) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, numbers[0], MSY_WAY_OUT, &channel);
@@ -100,10 +103,11 @@ meshsync_status msy_clock_on_ask(struct msy_mesh *mesh, struct msy_mesh_link *li
     }
     if (numbers[1] == MSY_CLOCK_RUNG_SINCE) {
         struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-        bool owed = channel->compare->show.state != MSY_SHOW_NOTHING &&
-                    !channel->compare->show.since_told && space != NULL;
+        bool expected = channel->compare->show.state != MSY_SHOW_NOTHING &&
+                        !channel->compare->show.since_told && space != NULL;
         channel->compare->show.since_told = true;
-        return owed ? clock_tell(mesh, link, channel, space, MSY_SINCE_BYTES_MAX) : MESHSYNC_OK;
+        return expected ? clock_advertise(mesh, link, channel, space, MSY_SINCE_BYTES_MAX)
+                        : MESHSYNC_OK;
     }
     if (channel->compare->show.state != MSY_SHOW_NOTHING) {
         msy_show_vector(mesh, link, channel);
@@ -111,7 +115,7 @@ meshsync_status msy_clock_on_ask(struct msy_mesh *mesh, struct msy_mesh_link *li
     return msy_learn_unwait(mesh, link, channel);
 }
 
-/* --- being told ------------------------------------------------------------------------------ */
+/* --- receiving -------------------------------------------------------------------------------- */
 
 void msy_clock_beat(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
@@ -125,10 +129,12 @@ void msy_clock_beat(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
 }
 
-/* The vectors differ, and the peer did not tell how. We ask for more, the cheapest first. Only one
- * side compares by sketches, and tells the other what it found: the side that accepted the link.
- * The other side waits if it is sure that both look at the same two digests, because its own is
- * still the one that it showed, and that the peer does not know its vector. */
+/*
+ * The vectors differ and we cannot derive the peer's, so try the next cheapest method. Only the
+ * side that accepted the link runs a sketch comparison, and it sends the result to the other side.
+ * The dialling side waits for that only if it is sure that the peer will compare: its digest must
+ * be unchanged since it was sent, and the peer must not know its vector.
+ */
 static meshsync_status clock_differs(const struct msy_since_at *at, bool since,
                                      const uint8_t ours[MSY_CLOCK_BYTES])
 {
@@ -158,8 +164,8 @@ static meshsync_status clock_differs(const struct msy_since_at *at, bool since,
     return msy_sketch_seek(mesh, link, channel, at->space);
 }
 
-/* The peer's vector equals ours. If ours has only just become equal, the peer saw two digests that
- * differ, and may wait for us: we show it the new digest. */
+/* The peer's vector equals ours. If ours has changed since we sent its digest, the peer saw a
+ * mismatch and may be waiting for us, so we send the new digest. */
 static meshsync_status clock_equals(const struct msy_since_at *at,
                                     const uint8_t ours[MSY_CLOCK_BYTES])
 {
@@ -179,8 +185,8 @@ static meshsync_status clock_equals(const struct msy_since_at *at,
     if (status == MESHSYNC_OK && msy_sketch_may(mesh, at->link, channel, at->space) &&
         channel->compare->show.state != MSY_SHOW_NOTHING &&
         memcmp(channel->compare->show.clock, ours, MSY_CLOCK_BYTES) != 0) {
-        msy_show_move(channel, MSY_SHOW_DIGEST); /* The peer may compare once more. */
-        clock_show(mesh, at->link, channel, ours, false);
+        msy_show_move(channel, MSY_SHOW_DIGEST); /* Allows another sketch comparison. */
+        clock_send(mesh, at->link, channel, ours, false);
     }
     return status;
 }
@@ -196,9 +202,9 @@ static bool clock_get(const struct msy_mesh_link *link, enum msy_message_type ty
     return msy_message_get_clock(content, &since->channel, digest);
 }
 
-/* The peer has a vector in common with us, but we only showed a digest, or what changed since
- * another vector. We tell what changed now, so that the peer need not ask. */
-static meshsync_status clock_repay(const struct msy_since_at *at)
+/* We found a common base, but had sent only a digest or a delta from a different base. Sends the
+ * delta now, which saves the peer a request. */
+static meshsync_status clock_send_delta(const struct msy_since_at *at)
 {
     struct msy_channel *channel = at->channel;
     if (!channel->compare->show.since_none || channel->compare->show.state == MSY_SHOW_NOTHING ||
@@ -206,12 +212,12 @@ static meshsync_status clock_repay(const struct msy_since_at *at)
         return MESHSYNC_OK;
     }
     channel->compare->show.since_told = true;
-    return clock_tell(at->mesh, at->link, channel, at->space, MSY_SINCE_BYTES_MAX);
+    return clock_advertise(at->mesh, at->link, channel, at->space, MSY_SINCE_BYTES_MAX);
 }
 
-/* Learns the peer's vector from what it said, or asks for more. */
-static meshsync_status clock_look(const struct msy_since_at *at, const struct msy_since *since,
-                                  bool *known)
+/* Derives the peer's vector from a CLOCK or SINCE, or requests more information. */
+static meshsync_status clock_resolve(const struct msy_since_at *at, const struct msy_since *since,
+                                     bool *known)
 {
     uint8_t ours[MSY_CLOCK_BYTES] = {0};
     meshsync_status status = msy_clock_own(at->mesh, at->txn, at->link, at->space, ours);
@@ -219,7 +225,7 @@ static meshsync_status clock_look(const struct msy_since_at *at, const struct ms
     if (status != MESHSYNC_OK || *known) {
         return status == MESHSYNC_OK ? clock_equals(at, ours) : status;
     }
-    bool owed = msy_learn_is_owed(at->channel);
+    bool expected = msy_learn_is_owed(at->channel);
     status = msy_since_learn(at, since, known);
     if (status != MESHSYNC_OK) {
         return status;
@@ -227,9 +233,9 @@ static meshsync_status clock_look(const struct msy_since_at *at, const struct ms
     if (*known) {
         msy_push_lacks(at->mesh, at->txn, at->link, at->channel, at->space,
                        msy_since_lsn(at->mesh, at->link, at->space->number));
-        return clock_repay(at);
+        return clock_send_delta(at);
     }
-    return owed ? MESHSYNC_OK : clock_differs(at, since->base != NULL, ours);
+    return expected ? MESHSYNC_OK : clock_differs(at, since->base != NULL, ours);
 }
 
 static meshsync_status clock_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -244,7 +250,7 @@ static meshsync_status clock_on(struct msy_mesh *mesh, struct msy_mesh_link *lin
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, since.channel, MSY_WAY_IN, &at.channel);
-    /* While the peer's vector is on its way in another form, only a SINCE can save that. */
+    /* If we already expect the peer's vector in another form, only a SINCE is still useful. */
     if (status != MESHSYNC_OK || at.channel == NULL || at.channel->told ||
         (since.base == NULL && msy_learn_is_owed(at.channel))) {
         return status;
@@ -255,7 +261,7 @@ static meshsync_status clock_on(struct msy_mesh *mesh, struct msy_mesh_link *lin
     }
     status = msy_store_begin(mesh->store, MSY_TXN_READ, &at.txn);
     if (status == MESHSYNC_OK) {
-        status = clock_look(&at, &since, &known);
+        status = clock_resolve(&at, &since, &known);
     }
     msy_store_abort(at.txn);
     if (status == MESHSYNC_OK && known) {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks which changes a peer has received by early push, to avoid sending them twice. */
 #include "sync/compare_early.h"
 #include "peer/peer.h"
 #include "sync/compare.h"
@@ -10,7 +11,7 @@ uint64_t msy_early_knows(const struct msy_channel *channel, const struct msy_act
     return early != NULL && early->seq > seq ? early->seq : seq;
 }
 
-/* Forgets changes that the peer has since said to hold, or that we have since sent as durable. */
+/* Drops the entries that the peer has since acknowledged, or that we have since sent as durable. */
 static void early_sweep(struct msy_channel *channel)
 {
     for (uint32_t i = channel->compare->early.count; i > 0; i--) {
@@ -34,7 +35,8 @@ bool msy_early_room(struct msy_channel *channel, const struct msy_actor *actor)
 void msy_early_add(struct msy_channel *channel, const struct msy_tip *tip)
 {
     if (msy_early_room(channel, &tip->actor)) {
-        (void)msy_vector_raise(&channel->compare->early, tip); /* A failure costs a second copy. */
+        (void)msy_vector_raise(&channel->compare->early, tip); /* Failure only causes a
+                                                                  duplicate. */
     }
 }
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Peers and forks (docs/internals/protocol.md, section 6). Vectors name chains. A fork gives chains
- * other names, so we rename what we remember of peers. A peer may also hold a fork line under a
- * name that seems to mean a change we have. We look for such fork lines from time to time.
+ * Keeps the version vectors of peers correct when an actor forks (docs/internals/protocol.md,
+ * section 6). Vector entries identify chains, and a fork gives chains new ids, so stored entries
+ * must be renamed. A peer may also have an unknown fork line under an id that makes it look like a
+ * change we have. A periodic scan finds such fork lines.
  */
 #include "sync/compare_forks.h"
 #include "peer/peer.h"
@@ -15,12 +16,12 @@
 #include <string.h>
 
 enum {
-    FORK_DEPTH_MAX = 64,  /* Forks within forks to follow for one change. */
-    FORK_NOTED_MAX = 256, /* Recent tips of fork lines, of which every peer gets a note. */
-    FORK_LOOKS_MAX = 200, /* Entries of a peer to look up at one time. */
+    FORK_DEPTH_MAX = 64,    /* Maximum depth of nested forks followed for one change. */
+    FORK_NOTED_MAX = 256,   /* Maximum number of entries in fork_tips. */
+    FORK_LOOKUPS_MAX = 200, /* Maximum number of a peer's entries looked up in one scan. */
 };
 
-/* Renames the entry `id` of a vector, if its chain has another name now. */
+/* Renames the vector's entry for `id` if its chain now has a different id. */
 static meshsync_status fork_rename(struct msy_store_txn *txn, uint32_t space,
                                    struct msy_vector *vector, const struct msy_actor *id)
 {
@@ -86,7 +87,7 @@ meshsync_status msy_fork_came(struct msy_mesh *mesh, struct msy_store_txn *txn, 
         }
         id = tip->actor;
     }
-    /* A peer that knew fewer forks used the name of an earlier chain. */
+    /* A peer that knew of fewer forks used the id of an ancestor chain. */
     for (uint32_t i = 0; i < FORK_DEPTH_MAX && status == MESHSYNC_OK; i++) {
         status = msy_history_epoch(txn, space, &id, &epoch);
         if (status != MESHSYNC_OK || !epoch.fork_line || epoch.first_seq == 1) {
@@ -98,8 +99,8 @@ meshsync_status msy_fork_came(struct msy_mesh *mesh, struct msy_store_txn *txn, 
     return status == MESHSYNC_OK ? fork_rename_all(mesh, txn, space, &fork_line->actor) : status;
 }
 
-static void fork_note(struct msy_mesh *mesh, struct msy_mesh_space *space,
-                      const struct msy_tip *tip)
+static void fork_announce(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                          const struct msy_tip *tip)
 {
     if (space->compare->fork_tips.count >= FORK_NOTED_MAX) {
         msy_vector_reset(&space->compare->fork_tips);
@@ -111,30 +112,30 @@ static void fork_note(struct msy_mesh *mesh, struct msy_mesh_space *space,
 void msy_fork_fresh(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_space *space,
                     const struct msy_tip *tip, const struct msy_actor *twin)
 {
-    fork_note(mesh, space, tip);
+    fork_announce(mesh, space, tip);
     if (twin == NULL || msy_actor_equal(twin, &tip->actor)) {
         return;
     }
     msy_mesh_fail(mesh, msy_space_vector(mesh, txn, space));
     const struct msy_tip *other = msy_vector_get(&space->vector, twin);
     if (other != NULL) {
-        fork_note(mesh, space, other);
+        fork_announce(mesh, space, other);
     }
 }
 
-/* Wants tips that a peer named and that are not here, though we hold a later tip of that name. Goes
- * on where the last look ended. */
-static meshsync_status fork_look(struct msy_mesh *mesh, struct msy_store_txn *txn,
+/* Requests tips that the peer advertised and we lack, even if we have a later tip with the same id.
+ * Resumes where the previous scan stopped. */
+static meshsync_status fork_scan(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_mesh_space *space, const struct msy_channel *channel)
 {
     const struct msy_vector *own = &space->vector;
-    const struct msy_vector *told = &channel->durable;
+    const struct msy_vector *theirs = &channel->durable;
     uint32_t at = 0;
-    uint32_t looks = 0;
-    uint32_t i = space->compare->look_next < told->count ? space->compare->look_next : 0;
+    uint32_t lookups = 0;
+    uint32_t i = space->compare->look_next < theirs->count ? space->compare->look_next : 0;
     meshsync_status status = MESHSYNC_OK;
-    for (; i < told->count && status == MESHSYNC_OK && looks < FORK_LOOKS_MAX; i++) {
-        const struct msy_tip *tip = &told->tips[i];
+    for (; i < theirs->count && status == MESHSYNC_OK && lookups < FORK_LOOKUPS_MAX; i++) {
+        const struct msy_tip *tip = &theirs->tips[i];
         while (at < own->count && msy_actor_compare(&own->tips[at].actor, &tip->actor) < 0) {
             at += 1;
         }
@@ -147,10 +148,10 @@ static meshsync_status fork_look(struct msy_mesh *mesh, struct msy_store_txn *tx
         if (here || (ahead && msy_want_moves(space, &tip->actor))) {
             continue;
         }
-        looks += 1;
+        lookups += 1;
         status = msy_want_also(mesh, txn, space, tip, mesh->now_ms, false);
     }
-    space->compare->looked_to = i < told->count ? i : space->compare->looked_to;
+    space->compare->looked_to = i < theirs->count ? i : space->compare->looked_to;
     return status;
 }
 
@@ -173,7 +174,7 @@ void msy_fork_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
     while (status == MESHSYNC_OK &&
            (channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
         if (channel->told) {
-            status = fork_look(mesh, txn, space, channel);
+            status = fork_scan(mesh, txn, space, channel);
         }
     }
     space->compare->look_next = space->compare->looked_to;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes the hashes of version vectors that CLOCK, SINCE and DIGEST carry. */
 #include "sync/compare_hash.h"
 
 #include "peer/peer.h"
@@ -8,7 +9,7 @@ static const char clock_tips_label[] = "meshsync tips 1";
 static const char clock_label[] = "meshsync clock 1";
 static const char digest_label[] = "meshsync vector 1";
 
-/* Hashes a label and a vector, with hash_bytes of each change's hash. */
+/* Hashes a label and a vector, using the first hash_bytes of each change hash. */
 static meshsync_status hash_tips(struct msy_mesh *mesh, const struct msy_vector *vector,
                                  meshsync_bytes label, size_t hash_bytes, uint8_t hash[32])
 {
@@ -46,9 +47,9 @@ meshsync_status msy_digest_base(struct msy_mesh *mesh, struct msy_store_txn *txn
     return status == MESHSYNC_OK ? msy_history_last_lsn(txn, &base->lsn) : status;
 }
 
-/* --- in one session -------------------------------------------------------------------------- */
+/* --- per-session digests ---------------------------------------------------------------------- */
 
-/* Hashes a vector as messages tell it: with only the prefix of each change's hash. */
+/* Hashes a vector in its wire form, which has only the prefix of each change hash. */
 static meshsync_status clock_hash(struct msy_mesh *mesh, const struct msy_vector *vector,
                                   uint8_t hash[32])
 {
@@ -56,8 +57,8 @@ static meshsync_status clock_hash(struct msy_mesh *mesh, const struct msy_vector
                      MSY_TIP_PREFIX_BYTES, hash);
 }
 
-/* Binds the digest to the handshake, to which both sides gave their part. So nobody can look
- * beforehand for two vectors with the same digest. */
+/* Binds the digest to the handshake hash, to which both sides contributed. An attacker therefore
+ * cannot precompute two vectors with the same digest. */
 static void clock_bind(const struct msy_mesh_link *link, const uint8_t hash[32],
                        uint8_t digest[MSY_CLOCK_BYTES])
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Hashes of vectors, by which two nodes see whether theirs are equal (docs/internals/protocol.md,
- * sections 6 and 9). */
+/* Hashes of version vectors, which let two nodes check whether their vectors are equal
+ * (docs/internals/protocol.md, sections 6 and 9). */
 #ifndef MSY_SYNC_COMPARE_HASH_H
 #define MSY_SYNC_COMPARE_HASH_H
 
@@ -8,17 +8,17 @@
 
 struct msy_store_txn;
 
-/* Hashes a vector, with the whole hash of each change. */
+/* Hashes a vector, using the full hash of each change. */
 meshsync_status msy_digest_vector(struct msy_mesh *mesh, const struct msy_vector *vector,
                                   uint8_t hash[32]);
-/* Fills in base with the vector that the store has now. */
+/* Fills in the hash and LSN of `base` from the store's current vector. Overwrites mesh->tips. */
 meshsync_status msy_digest_base(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
                                 struct msy_base *base);
-/* Computes the digest of a vector for one session. */
+/* Computes the session-specific digest of a vector. */
 meshsync_status msy_clock_digest(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                  const struct msy_vector *vector, uint8_t digest[MSY_CLOCK_BYTES]);
-/* The digest of our own vector for one session. We keep the hash that it is made from: a peer that
- * makes us compare again and again costs nothing that grows with the space. */
+/* Computes the session-specific digest of our own vector. The underlying hash is cached, so a peer
+ * that repeats comparisons cannot cause work proportional to the size of the vector. */
 meshsync_status msy_clock_own(struct msy_mesh *mesh, struct msy_store_txn *txn,
                               const struct msy_mesh_link *link, struct msy_mesh_space *space,
                               uint8_t digest[MSY_CLOCK_BYTES]);

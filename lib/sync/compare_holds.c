@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Who holds which changes durably: the vectors of peers, and what we remember of peers without a
- * session.
- */
+/* Maintains the version vectors of peers, caches them for disconnected peers, and counts the peers
+ * that have acknowledged a change. */
 #include "sync/compare_holds.h"
 
 #include <string.h>
@@ -11,11 +9,11 @@
 #include "peer/peer.h"
 #include "sync/compare.h"
 
-/* Epochs of one device to walk for one tip. After more than that, a vector keeps an entry that
- * another one implies, and only says less than it could. */
+/* Maximum number of epochs to walk back from one tip. Beyond that, a vector may keep a redundant
+ * entry, which is harmless. */
 enum { HOLDS_EPOCHS_MAX = 256 };
 
-/* --- vectors of peers ------------------------------------------------------------------------ */
+/* --- version vectors of peers ----------------------------------------------------------------- */
 
 meshsync_status msy_holds_imply(struct msy_store_txn *txn, uint32_t space,
                                 struct msy_vector *vector, const struct msy_actor *actor)
@@ -28,14 +26,14 @@ meshsync_status msy_holds_imply(struct msy_store_txn *txn, uint32_t space,
         struct msy_epoch epoch;
         meshsync_status status = msy_history_epoch(txn, space, &at, &epoch);
         if (status != MESHSYNC_OK || !epoch.has_predecessor) {
-            /* A damaged record tells nothing until it is mended. */
+            /* A damaged record implies nothing until it is repaired. */
             bool unknown = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT;
             return unknown ? MESHSYNC_OK : status;
         }
         struct msy_tip before = epoch.predecessor;
         const struct msy_tip *entry = msy_vector_get(vector, &before.actor);
         if (entry != NULL) {
-            /* No entry implies another, so the vector has none from further back. */
+            /* No entry implies another, so the vector has no entry for an older epoch. */
             if (entry->seq <= before.seq) {
                 msy_vector_drop(vector, &before.actor);
             }
@@ -61,22 +59,22 @@ meshsync_status msy_holds_raise(struct msy_store_txn *txn, uint32_t space,
 }
 
 meshsync_status msy_holds_is_news(struct msy_store_txn *txn, const struct msy_mesh_space *space,
-                                  const struct msy_tip *tip, bool *news)
+                                  const struct msy_tip *tip, bool *is_new)
 {
     const struct msy_tip *own = msy_vector_get(&space->vector, &tip->actor);
     uint64_t lsn = 0;
-    if (*news || (own != NULL && own->seq < tip->seq)) {
-        *news = true;
+    if (*is_new || (own != NULL && own->seq < tip->seq)) {
+        *is_new = true;
         return MESHSYNC_OK;
     }
-    /* The change is of an earlier epoch, whose end another entry implies, or of a fork. */
+    /* The change may belong to an earlier epoch that another entry implies, or to a fork. */
     meshsync_status status =
         msy_history_find(txn, space->number, &tip->actor, tip->seq, tip->hash, &lsn);
-    *news = status == MESHSYNC_E_NOT_FOUND;
-    return *news ? MESHSYNC_OK : status;
+    *is_new = status == MESHSYNC_E_NOT_FOUND;
+    return *is_new ? MESHSYNC_OK : status;
 }
 
-/* --- memory of peers ------------------------------------------------------------------------- */
+/* --- cache of disconnected peers -------------------------------------------------------------- */
 
 static int known_order(const void *item, const void *key)
 {
@@ -137,7 +135,7 @@ void msy_holds_free(struct msy_mesh *mesh)
     mesh->compare->known_count = 0;
 }
 
-/* Makes room for one more device: forgets the one that was seen longest ago. */
+/* Evicts the least recently seen device. */
 static void known_evict(struct msy_mesh *mesh)
 {
     struct msy_compare *compare = mesh->compare;
@@ -161,11 +159,11 @@ static struct msy_known *known_make(struct msy_mesh *mesh, const uint8_t device[
     }
     if (compare->known_count >= MSY_KNOWN_MAX) {
         known_evict(mesh);
-        (void)known_at(compare, device, &at); /* Only to find the place. */
+        (void)known_at(compare, device, &at); /* Recompute the insertion index. */
     }
-    bool room = msy_array_grow(mesh->alloc, &compare->known, &compare->known_cap,
-                               compare->known_count + 1, sizeof *compare->known);
-    struct msy_known *known = room ? msy_new(mesh->alloc, sizeof *known) : NULL;
+    bool grown = msy_array_grow(mesh->alloc, &compare->known, &compare->known_cap,
+                                compare->known_count + 1, sizeof *compare->known);
+    struct msy_known *known = grown ? msy_new(mesh->alloc, sizeof *known) : NULL;
     if (known == NULL) {
         return NULL;
     }
@@ -176,7 +174,8 @@ static struct msy_known *known_make(struct msy_mesh *mesh, const uint8_t device[
     return known;
 }
 
-/* What is known of a device in a space, which is added if needed. NULL: no memory. */
+/* Returns the device's entry for the space, and adds it if necessary. Returns NULL if out of
+ * memory. */
 static struct msy_known_space *known_make_space(struct msy_mesh *mesh, struct msy_known *known,
                                                 uint32_t space)
 {
@@ -222,45 +221,50 @@ void msy_holds_keep(struct msy_mesh *mesh, const struct msy_mesh_link *link,
     struct msy_known_space *kept =
         known == NULL ? NULL : known_make_space(mesh, known, channel->space);
     if (kept == NULL || msy_vector_copy(&kept->durable, &channel->durable) != MESHSYNC_OK) {
-        return; /* Without memory the peer must tell us again. */
+        return; /* Out of memory: the peer's vector is unknown until it reconnects. */
     }
     known->seen_ms = mesh->now_ms;
 }
 
-/* --- who holds it ---------------------------------------------------------------------------- */
+/* --- counting acknowledgements ---------------------------------------------------------------- */
 
-/* The question: who holds this tip of a space? */
-struct holders_ask {
+/* A query for the devices that store a tip. */
+struct holders_query {
     struct msy_store_txn *txn;
     uint32_t space;
     struct msy_tip tip;
 };
 
-/* Does the vector that a device told include the tip? */
-static meshsync_status holders_cover(const struct msy_mesh *mesh, const struct holders_ask *ask,
+/* Sets *holds if a device's vector covers the tip. */
+static meshsync_status holders_cover(const struct msy_mesh *mesh, const struct holders_query *query,
                                      const struct msy_vector *vector, bool *holds)
 {
-    const struct msy_tip *exact = msy_vector_get(vector, &ask->tip.actor);
+    const struct msy_tip *exact = msy_vector_get(vector, &query->tip.actor);
     struct msy_epoch epoch;
     uint64_t lsn = 0;
-    meshsync_status status =
-        msy_history_covers(ask->txn, ask->space, vector, &ask->tip.actor, ask->tip.seq, holds);
+    meshsync_status status = msy_history_covers(query->txn, query->space, vector, &query->tip.actor,
+                                                query->tip.seq, holds);
     if (status != MESHSYNC_OK || !*holds || exact == NULL) {
         return status;
     }
-    /* Nobody is ahead of us in our own chain: a clone wrote this entry in our name. */
-    status = msy_history_find(ask->txn, ask->space, &exact->actor, exact->seq, exact->hash, &lsn);
+    /* No peer can be ahead of us in our own chain. An unknown entry there was written by a clone of
+     * this device and does not count. */
+    status =
+        msy_history_find(query->txn, query->space, &exact->actor, exact->seq, exact->hash, &lsn);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        status = msy_history_epoch(ask->txn, ask->space, &exact->actor, &epoch);
+        status = msy_history_epoch(query->txn, query->space, &exact->actor, &epoch);
         *holds =
             status == MESHSYNC_OK && memcmp(epoch.device, mesh->device, sizeof epoch.device) != 0;
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* What the sessions of a device say. *told: one of them has told what it holds in the space. */
-static meshsync_status holders_say(const struct msy_mesh *mesh, const struct holders_ask *ask,
-                                   const uint8_t device[MSY_DEVICE_BYTES], bool *told, bool *holds)
+/* Checks the sessions with a device. Sets *told if any of them knows the device's vector for the
+ * space, and *holds if such a vector covers the tip. */
+static meshsync_status holders_check_sessions(const struct msy_mesh *mesh,
+                                              const struct holders_query *query,
+                                              const uint8_t device[MSY_DEVICE_BYTES], bool *told,
+                                              bool *holds)
 {
     meshsync_status status = MESHSYNC_OK;
     *told = false;
@@ -270,16 +274,16 @@ static meshsync_status holders_say(const struct msy_mesh *mesh, const struct hol
         if (link->state != MSY_LINK_LIVE || memcmp(link->device, device, MSY_DEVICE_BYTES) != 0) {
             continue;
         }
-        const struct msy_channel *channel = msy_channel_find(link, ask->space);
+        const struct msy_channel *channel = msy_channel_find(link, query->space);
         if (channel != NULL && channel->told) {
             *told = true;
-            status = holders_cover(mesh, ask, &channel->durable, holds);
+            status = holders_cover(mesh, query, &channel->durable, holds);
         }
     }
     return status;
 }
 
-/* Is this the first live link of its device? */
+/* Returns true if the link at `index` is the first session with its device. */
 static bool holders_first(const struct msy_mesh *mesh, uint32_t index)
 {
     const struct msy_mesh_link *link = mesh->links[index];
@@ -300,7 +304,8 @@ static bool holders_ours(const struct msy_mesh *mesh, const uint8_t device[MSY_D
     return memcmp(device, mesh->device, MSY_DEVICE_BYTES) == 0;
 }
 
-/* Does a device count? With peer, only that one does; else all but ours. */
+/* Returns true if the device should be counted. This device never is. If `peer` is not NULL, only
+ * that device is. */
 static bool holders_counts(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
                            const uint8_t *peer)
 {
@@ -311,17 +316,17 @@ static bool holders_counts(const struct msy_mesh *mesh, const uint8_t device[MSY
 meshsync_status msy_holds_count(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                 const uint8_t *peer, uint32_t *count)
 {
-    struct holders_ask ask = {.space = space, .tip = {.actor = tip->actor, .seq = tip->seq}};
+    struct holders_query query = {.space = space, .tip = {.actor = tip->actor, .seq = tip->seq}};
     bool told = false;
     bool holds = false;
     *count = 0;
-    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &ask.txn);
+    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &query.txn);
     for (uint32_t i = 0; i < mesh->links_count && status == MESHSYNC_OK; i++) {
         const uint8_t *device = mesh->links[i]->device;
         if (!holders_first(mesh, i) || !holders_counts(mesh, device, peer)) {
             continue;
         }
-        status = holders_say(mesh, &ask, device, &told, &holds);
+        status = holders_check_sessions(mesh, &query, device, &told, &holds);
         *count += holds ? 1 : 0;
     }
     for (uint32_t i = 0; i < mesh->compare->known_count && status == MESHSYNC_OK; i++) {
@@ -330,35 +335,35 @@ meshsync_status msy_holds_count(struct msy_mesh *mesh, uint32_t space, const str
         if (kept == NULL || !holders_counts(mesh, known->device, peer)) {
             continue;
         }
-        /* A device in session counts by what it says now. */
-        status = holders_say(mesh, &ask, known->device, &told, &holds);
+        /* The vector from a current session takes precedence over the cached one. */
+        status = holders_check_sessions(mesh, &query, known->device, &told, &holds);
         if (status == MESHSYNC_OK && !told) {
-            status = holders_cover(mesh, &ask, &kept->durable, &holds);
+            status = holders_cover(mesh, &query, &kept->durable, &holds);
             *count += holds ? 1 : 0;
         }
     }
-    msy_store_abort(ask.txn);
+    msy_store_abort(query.txn);
     return status;
 }
 
 meshsync_status msy_holds_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                   bool *lacking)
 {
-    struct holders_ask ask = {.space = space, .tip = {.actor = tip->actor, .seq = tip->seq}};
+    struct holders_query query = {.space = space, .tip = {.actor = tip->actor, .seq = tip->seq}};
     uint32_t with = 0;
     uint32_t without = 0;
-    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &ask.txn);
+    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &query.txn);
     for (uint32_t i = 0; i < mesh->links_count && status == MESHSYNC_OK; i++) {
         const uint8_t *device = mesh->links[i]->device;
         bool told = false;
         bool holds = false;
         if (holders_first(mesh, i) && !holders_ours(mesh, device)) {
-            status = holders_say(mesh, &ask, device, &told, &holds);
+            status = holders_check_sessions(mesh, &query, device, &told, &holds);
             with += told && holds ? 1 : 0;
             without += told && !holds ? 1 : 0;
         }
     }
-    msy_store_abort(ask.txn);
+    msy_store_abort(query.txn);
     *lacking = without > with;
     return status;
 }

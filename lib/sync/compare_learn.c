@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Learns what a peer holds durably (docs/internals/protocol.md, sections 6 and 8): asks for its
- * whole vector, and takes in vectors and notes. */
+/* Requests a peer's full version vector, and processes its VECTOR and NOTE messages
+ * (docs/internals/protocol.md, sections 6 and 8). */
 #include "sync/compare_learn.h"
 
 #include "peer/peer.h"
@@ -12,17 +12,17 @@
 #include "sync/pace_metered.h"
 #include "sync/serve_stream.h"
 
-/* --- asking ---------------------------------------------------------------------------------- */
+/* --- requests --------------------------------------------------------------------------------- */
 
 meshsync_status msy_learn_put_ask(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                  struct msy_channel *channel, enum msy_clock_rung rung)
+                                  struct msy_channel *channel, enum msy_clock_rung level)
 {
-    const uint64_t numbers[2] = {channel->ours, rung};
+    const uint64_t numbers[2] = {channel->ours, level};
     size_t start = link->plain.len;
     if (!channel->has_ours) {
-        return MESHSYNC_E_INTERNAL; /* We answer each listed space with an OPEN at once. */
+        return MESHSYNC_E_INTERNAL; /* We reply with OPEN as soon as a space is listed. */
     }
-    msy_learn_move(channel, rung == MSY_CLOCK_RUNG_SINCE ? MSY_LEARN_SINCE : MSY_LEARN_ASKED);
+    msy_learn_move(channel, level == MSY_CLOCK_RUNG_SINCE ? MSY_LEARN_SINCE : MSY_LEARN_ASKED);
     meshsync_status status = msy_message_put_numbers(&link->plain, MSY_MESSAGE_ASK, numbers, 2);
     mesh->stats.clock_bytes_out += link->plain.len - start;
     return status;
@@ -43,27 +43,29 @@ meshsync_status msy_learn_unwait(struct msy_mesh *mesh, struct msy_mesh_link *li
                                                             : MESHSYNC_OK;
 }
 
-/* --- being told ------------------------------------------------------------------------------ */
+/* --- receiving -------------------------------------------------------------------------------- */
 
-/* How long a noted change may still come by itself. If a push is late, all nodes behind its
- * receiver hear of the change elsewhere at about the same time. If the others wait longer, the
- * first node that asks can serve them. So each node waits for a time of its own, the same for all
- * notes of a change. */
-static uint64_t learn_patience(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                               const struct msy_tip *tip)
+/*
+ * Returns how long to wait for the push of an announced change before requesting it. When a push is
+ * late, all nodes downstream of its receiver hear of the change from other peers at about the same
+ * time. Jitter lets the first node that requests the change forward it to the others. The jitter
+ * depends on the node and the change, so it is the same for all NOTEs of one change.
+ */
+static uint64_t learn_push_wait_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                                   const struct msy_tip *tip)
 {
-    uint64_t drawn = tip->hash[0] ^ mesh->device[0]; /* 0 to 255. */
+    uint64_t jitter = tip->hash[0] ^ mesh->device[0]; /* 0 to 255. */
     uint64_t wait_ms = 2 * link->rtt_us / 1000;
     wait_ms = wait_ms < MSY_PUSH_WAIT_MS_MIN ? MSY_PUSH_WAIT_MS_MIN : wait_ms;
     wait_ms = msy_min_u64(wait_ms, MSY_PUSH_WAIT_MS_MAX);
-    return wait_ms + wait_ms * MSY_PUSH_WAIT_SPREAD * drawn / 256;
+    return wait_ms + wait_ms * MSY_PUSH_WAIT_SPREAD * jitter / 256;
 }
 
 static meshsync_status learn_take(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                   const struct msy_mesh_link *link, struct msy_channel *channel,
                                   struct msy_mesh_space *space, const struct msy_tip *tip)
 {
-    /* Before the first whole vector has come, no entry implies another. */
+    /* Implied entries are dropped only after the first full vector has arrived. */
     meshsync_status status = channel->told
                                  ? msy_holds_raise(txn, space->number, &channel->durable, tip)
                                  : msy_vector_raise(&channel->durable, tip);
@@ -76,7 +78,7 @@ static meshsync_status learn_take(struct msy_mesh *mesh, struct msy_store_txn *t
     const struct msy_tip *own = msy_vector_get(&space->vector, &tip->actor);
     bool soon = !channel->told || msy_pace_metered_is_round(mesh, link) ||
                 ((own == NULL || own->seq < tip->seq) && !msy_prune_comes(mesh, txn, space, tip));
-    uint64_t at_ms = soon ? mesh->now_ms : mesh->now_ms + learn_patience(mesh, link, tip);
+    uint64_t at_ms = soon ? mesh->now_ms : mesh->now_ms + learn_push_wait_ms(mesh, link, tip);
     return msy_want_add(mesh, txn, space, tip, at_ms, false);
 }
 
@@ -98,7 +100,7 @@ void msy_learn_heard(struct msy_mesh *mesh, struct msy_mesh_space *space)
     msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
 }
 
-/* The peer's whole vector begins to come. It implies what the peer noted before. */
+/* Starts receiving the peer's full vector, which supersedes its earlier NOTEs. */
 static void learn_begin(struct msy_channel *channel)
 {
     if (!channel->told && channel->compare->learn.state != MSY_LEARN_COMES) {

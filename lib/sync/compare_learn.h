@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Learns what a peer holds durably (docs/internals/protocol.md, sections 6 and 8). */
+/* Receives a peer's version vector and its later updates (docs/internals/protocol.md, sections 6
+ * and 8). */
 #ifndef MSY_SYNC_COMPARE_LEARN_H
 #define MSY_SYNC_COMPARE_LEARN_H
 
@@ -7,22 +8,23 @@
 
 struct msy_store_txn;
 
-/* Writes an ASK: for the peer's whole vector, or for what changed since one that both had. */
+/* Sends ASK, to request either the peer's full vector or its delta from a common base. */
 meshsync_status msy_learn_put_ask(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                  struct msy_channel *channel, enum msy_clock_rung rung);
-/* Asks the peer for its whole vector. */
+                                  struct msy_channel *channel, enum msy_clock_rung level);
+/* Requests the peer's full vector. */
 meshsync_status msy_learn_ask(struct msy_mesh *mesh, struct msy_mesh_link *link,
                               struct msy_channel *channel);
-/* Asks for the whole vector if we wait for the peer to compare. */
+/* Requests the peer's full vector if we are waiting for the peer to run a sketch comparison. */
 meshsync_status msy_learn_unwait(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  struct msy_channel *channel);
-/* Call this when channel->durable has first become the peer's whole vector in a session. */
+/* Call this when channel->durable has become the peer's complete vector. */
 meshsync_status msy_learn_told(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                const struct msy_mesh_link *link, struct msy_channel *channel,
                                const struct msy_mesh_space *space);
-/* Call this after learning what a peer holds. */
+/* Call this after a peer's vector has changed. Updates the sync status and wakes waiting
+ * callers. */
 void msy_learn_heard(struct msy_mesh *mesh, struct msy_mesh_space *space);
-/* Handlers of VECTOR and NOTE. */
+/* Handlers for VECTOR and NOTE. */
 meshsync_status msy_learn_on_vector(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                     meshsync_bytes content);
 meshsync_status msy_learn_on_note(struct msy_mesh *mesh, struct msy_mesh_link *link,

@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How we learn what a peer holds (docs/internals/protocol.md, section 6). The cheapest step comes
- * first. What one step does not answer, a later one does:
+ * Transition tables of the two state machines that exchange version vectors with a peer
+ * (docs/internals/protocol.md, section 6).
+ *
+ * The first learns the peer's vector. It tries the cheapest method first and falls back to the
+ * next:
  *
  *   NEW --> SINCE --> WAITS --> SEEKS --> ASKED --> COMES --> KNOWN
  *
- * Steps may be left out. Each step leads to KNOWN at once if the peer's digest is that of a vector
- * we have. We may ask a peer that waited for us again what changed (WAITS --> SINCE). What we know
- * may turn out to be wrong (KNOWN --> ASKED). All ends when the peer no longer tells us of the
- * space (--> NEW).
+ * States may be skipped. Any state moves directly to KNOWN if the peer's digest matches a vector
+ * that we have. While waiting for the peer, we may still request a delta (WAITS --> SINCE). A
+ * derived vector may turn out to be wrong (KNOWN --> ASKED). Closing the inbound direction of the
+ * channel resets the state to NEW.
  *
- * How we show a peer what we hold:
+ * The second advertises our vector to the peer:
  *
- *              digest shown              peer asks for a sketch
+ *              digest sent               peer requests a sketch
  *   NOTHING ------------------> DIGEST ------------------------> SKETCH
  *      ^                          |  ^                             |  |
- *      +--------------------------+  +----- new digest shown ------+  |
- *      +------------------------- whole vector told ------------------+
+ *      +--------------------------+  +------ new digest sent ------+  |
+ *      +-------------------------- full vector sent ------------------+
  */
 #include "sync/compare_moves.h"
 

@@ -1,37 +1,38 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The two state machines of the comparison with a peer. compare_moves.c draws them. */
+/* States of the version vector exchange with a peer. compare_moves.c has the diagrams. */
 #ifndef MSY_SYNC_COMPARE_MOVES_H
 #define MSY_SYNC_COMPARE_MOVES_H
 
 #include "peer/peer.h"
 
-/* How much we have learnt of what the peer holds. */
+/* Our progress in learning the peer's version vector. */
 enum msy_learn_state {
-    MSY_LEARN_NEW = 0,   /* The peer has said nothing that we could use. */
-    MSY_LEARN_SINCE = 1, /* We asked what changed since a vector that both had. */
-    MSY_LEARN_WAITS = 2, /* We wait for the peer to compare: it saw the same two digests. */
-    MSY_LEARN_SEEKS = 3, /* We compare by the peer's sketch. */
-    MSY_LEARN_ASKED = 4, /* We asked for the peer's whole vector. */
-    MSY_LEARN_COMES = 5, /* A part of that vector has come. */
-    MSY_LEARN_KNOWN = 6, /* We know what the peer holds. */
+    MSY_LEARN_NEW = 0,   /* The peer has sent nothing usable yet. */
+    MSY_LEARN_SINCE = 1, /* We requested a delta from a common base. */
+    MSY_LEARN_WAITS = 2, /* We are waiting for the peer to run a sketch comparison. */
+    MSY_LEARN_SEEKS = 3, /* We are running a sketch comparison. */
+    MSY_LEARN_ASKED = 4, /* We requested the peer's full vector. */
+    MSY_LEARN_COMES = 5, /* Part of the peer's full vector has arrived. */
+    MSY_LEARN_KNOWN = 6, /* We know the peer's vector. */
     MSY_LEARN_STATE_COUNT = 7
 };
 
-/* What the peer may still ask about what we hold. */
+/* Which requests about our version vector the peer may still make. */
 enum msy_show_state {
-    MSY_SHOW_NOTHING = 0, /* We showed no digest, or have told everything since. */
-    MSY_SHOW_DIGEST = 1,  /* We showed a digest: the peer may ask for a sketch or the vector. */
-    MSY_SHOW_SKETCH = 2,  /* The peer asked for a sketch, and may still ask for the vector. */
+    MSY_SHOW_NOTHING = 0, /* None: we sent no digest, or have since sent the full vector. */
+    MSY_SHOW_DIGEST = 1,  /* We sent a digest. The peer may request a sketch or the full vector. */
+    MSY_SHOW_SKETCH = 2,  /* The peer requested a sketch, and may still request the full vector. */
     MSY_SHOW_STATE_COUNT = 3
 };
 
-/* Only these functions change the states. */
+/* These change a state and assert that the transition is allowed. */
 void msy_learn_move(struct msy_channel *channel, enum msy_learn_state next);
 void msy_show_move(struct msy_channel *channel, enum msy_show_state next);
 
-/* May the second state follow the first? */
+/* Returns true if the transition is allowed. */
 bool msy_learn_may(enum msy_learn_state from, enum msy_learn_state to);
-/* Is an answer on its way that tells all the peer holds? Then its next digest may be skipped. */
+/* Returns true if we expect a reply that will give us the peer's complete vector. Further digests
+ * from the peer can then be ignored. */
 bool msy_learn_is_owed(const struct msy_channel *channel);
 
 #endif

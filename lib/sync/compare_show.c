@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows peers what we hold durably (docs/internals/protocol.md, sections 6 and 8): whole vectors,
- * and notes of what came since. */
+/* Advertises our durable changes to peers, as full version vectors and as batched NOTEs of new tips
+ * (docs/internals/protocol.md, sections 6 and 8). */
 #include "sync/compare_show.h"
 
 #include "peer/peer.h"
@@ -34,7 +34,7 @@ void msy_show_vector(struct msy_mesh *mesh, struct msy_mesh_link *link, struct m
     } while (status == MESHSYNC_OK && at < space->vector.count);
     channel->compare->show.vector_due = false;
     msy_vector_reset(&channel->compare->owed);
-    msy_show_move(channel, MSY_SHOW_NOTHING); /* The peer need not ask any more. */
+    msy_show_move(channel, MSY_SHOW_NOTHING); /* The peer has nothing left to request. */
     msy_sketching_free(mesh, &channel->compare->show.sketching);
     mesh->stats.clock_bytes_out += link->plain.len - start;
     msy_session_wrote(mesh, link, status);
@@ -54,7 +54,7 @@ void msy_show_vectors(struct msy_mesh *mesh, struct msy_mesh_link *link)
     link->compare->vectors_due = due;
 }
 
-/* --- notes ----------------------------------------------------------------------------------- */
+/* --- NOTE messages ---------------------------------------------------------------------------- */
 
 void msy_show_whole(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
@@ -73,13 +73,13 @@ void msy_show_fresh(struct msy_mesh *mesh, struct msy_mesh_space *space, const s
 {
     msy_pace_changed(space);
     if (msy_vector_raise(&space->compare->fresh, tip) != MESHSYNC_OK) {
-        msy_show_whole(mesh, space); /* Without memory for a note, the whole vector goes later. */
+        msy_show_whole(mesh, space); /* Out of memory: send the full vector instead. */
     }
     msy_space_wake(mesh, &space->note_at_ms,
                    space->compare->noted_ms + MSY_NOTE_MS + msy_pace_gather_ms(space));
 }
 
-static void show_imply(struct msy_vector *notes, const struct msy_tip *before)
+static void advertise_drop_implied(struct msy_vector *notes, const struct msy_tip *before)
 {
     const struct msy_tip *noted = msy_vector_get(notes, &before->actor);
     if (noted != NULL && noted->seq <= before->seq) {
@@ -89,18 +89,20 @@ static void show_imply(struct msy_vector *notes, const struct msy_tip *before)
 
 void msy_show_imply_owed(struct msy_channel *channel, const struct msy_tip *before)
 {
-    show_imply(&channel->compare->owed, before);
+    advertise_drop_implied(&channel->compare->owed, before);
 }
 
 void msy_show_imply_fresh(struct msy_mesh_space *space, const struct msy_tip *before)
 {
-    show_imply(&space->compare->fresh, before);
+    advertise_drop_implied(&space->compare->fresh, before);
 }
 
-/* Adds to mesh->tips those of the tips that are news to a peer. The peer knows that we hold what we
- * sent it. But while it did not know of a fork, it may have taken two fork lines for one. */
-static meshsync_status show_select(struct msy_mesh *mesh, const struct msy_mesh_space *space,
-                                   const struct msy_vector *tips, const struct msy_channel *channel)
+/* Adds to mesh->tips the tips that must be announced to the peer. Changes that we sent to the peer
+ * need no announcement. Tips of fork lines are the exception, because a peer that was unaware of
+ * the fork may have confused two lines. */
+static meshsync_status advertise_select(struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                                        const struct msy_vector *tips,
+                                        const struct msy_channel *channel)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < tips->count && status == MESHSYNC_OK; i++) {
@@ -114,9 +116,9 @@ static meshsync_status show_select(struct msy_mesh *mesh, const struct msy_mesh_
     return status;
 }
 
-/* Is it too early to note mesh->tips? Then they wait in owed. */
-static bool show_early(struct msy_mesh *mesh, struct msy_mesh_space *space,
-                       const struct msy_mesh_link *link, struct msy_channel *channel)
+/* Returns true if it is too early to announce mesh->tips, and queues them in `owed`. */
+static bool advertise_defer(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                            const struct msy_mesh_link *link, struct msy_channel *channel)
 {
     uint64_t at_ms = channel->compare->noted_ms + msy_pace_note_ms(mesh, link, mesh->tips.count);
     channel->compare->owed_ms =
@@ -127,17 +129,17 @@ static bool show_early(struct msy_mesh *mesh, struct msy_mesh_space *space,
     }
     if (mesh->tips.count == 0 || at_ms <= mesh->now_ms ||
         msy_vector_copy(&channel->compare->owed, &mesh->tips) != MESHSYNC_OK) {
-        return false; /* Without memory the notes go at once. */
+        return false; /* If out of memory, announce the tips immediately. */
     }
     msy_space_wake(mesh, &space->note_at_ms, at_ms);
     return true;
 }
 
-static void show_note(struct msy_mesh *mesh, struct msy_mesh_space *space,
-                      struct msy_mesh_link *link, struct msy_channel *channel, bool now)
+static void advertise_note(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                           struct msy_mesh_link *link, struct msy_channel *channel, bool now)
 {
     if (msy_session_backlog(link) > MSY_PUSH_OUT_BYTES_MAX) {
-        channel->compare->show.vector_due = true; /* A vector later replaces the notes. */
+        channel->compare->show.vector_due = true; /* A later full vector replaces the NOTEs. */
         link->compare->vectors_due = true;
     }
     if (channel->compare->show.vector_due) {
@@ -147,11 +149,11 @@ static void show_note(struct msy_mesh *mesh, struct msy_mesh_space *space,
         return;
     }
     msy_vector_reset(&mesh->tips);
-    meshsync_status status = show_select(mesh, space, &channel->compare->owed, channel);
+    meshsync_status status = advertise_select(mesh, space, &channel->compare->owed, channel);
     if (status == MESHSYNC_OK) {
-        status = show_select(mesh, space, &space->compare->fresh, channel);
+        status = advertise_select(mesh, space, &space->compare->fresh, channel);
     }
-    if (status == MESHSYNC_OK && !now && show_early(mesh, space, link, channel)) {
+    if (status == MESHSYNC_OK && !now && advertise_defer(mesh, space, link, channel)) {
         return;
     }
     msy_vector_reset(&channel->compare->owed);
@@ -172,7 +174,7 @@ void msy_show_notes(struct msy_mesh *mesh, struct msy_mesh_space *space)
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_OUT, &at, &link)) != NULL) {
-        show_note(mesh, space, link, channel, false);
+        advertise_note(mesh, space, link, channel, false);
     }
     msy_pace_noted(space, mesh->now_ms - space->compare->noted_ms);
     msy_vector_reset(&space->compare->fresh);
@@ -187,7 +189,7 @@ void msy_show_owed(struct msy_mesh *mesh, struct msy_mesh_link *link)
         if (space != NULL && msy_channel_is(channel, MSY_WAY_OUT) &&
             !channel->compare->show.vector_due &&
             channel->compare->owed.count + space->compare->fresh.count > 0) {
-            show_note(mesh, space, link, channel, true);
+            advertise_note(mesh, space, link, channel, true);
         }
     }
 }

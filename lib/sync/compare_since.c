@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What changed since both sides had the same vector (docs/internals/protocol.md, section 6). Such a
- * vector is called a base. We remember the last bases of each peer by their hash, and by the place
- * in the log where this node had them. To rebuild a base, we take the records after that place back
- * out of our vector. If the hash then differs, there is no such base. So a base costs no memory
- * that grows with its tips, and a store that was restored or lost its end cannot name a wrong one.
+ * Encodes a version vector as a delta from a common base, which is a vector that both sides once
+ * had (docs/internals/protocol.md, section 6).
+ *
+ * For each peer we store only the hash of its recent bases and our LSN at the time. To reconstruct
+ * a base, we roll the later log records back out of our current vector. If the hash of the result
+ * differs, the base is not used. A base therefore takes constant space, and a store that was
+ * restored or truncated cannot refer to a wrong one.
  */
 #include "sync/compare_since.h"
 #include "peer/peer.h"
@@ -18,11 +20,11 @@
 
 static const char since_label[] = "meshsync base 1";
 
-/* --- bases ----------------------------------------------------------------------------------- */
+/* --- common bases ----------------------------------------------------------------------------- */
 
-/* Makes the replica store the bases of a peer. */
-static void since_keep(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                       const struct msy_known_space *known)
+/* Asks the replica to persist the bases of a peer. */
+static void since_persist(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                          const struct msy_known_space *known)
 {
     uint8_t bytes[MSY_DEVICE_BYTES + MSY_BASES_MAX * MSY_PEER_BASE_BYTES];
     size_t len = MSY_DEVICE_BYTES;
@@ -33,18 +35,18 @@ static void since_keep(struct msy_mesh *mesh, const struct msy_mesh_link *link,
         bytes[len + 40] = known->bases[i].heard ? 1 : 0;
         len += MSY_PEER_BASE_BYTES;
     }
-    uint8_t *room = msy_effect_room(mesh, len);
-    struct msy_mesh_effect *effect = room != NULL ? msy_effect_add(mesh, MSY_MESH_REMEMBER) : NULL;
+    uint8_t *copy = msy_effect_room(mesh, len);
+    struct msy_mesh_effect *effect = copy != NULL ? msy_effect_add(mesh, MSY_MESH_REMEMBER) : NULL;
     if (effect != NULL) {
-        memcpy(room, bytes, len);
+        memcpy(copy, bytes, len);
         effect->space = known->space;
-        effect->bytes = (meshsync_bytes){room, len};
+        effect->bytes = (meshsync_bytes){copy, len};
     }
 }
 
-/* Reads after a restart what the store remembers of the peer. */
-static void since_recall(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                         const struct msy_mesh_link *link, uint32_t space)
+/* Loads the peer's bases from the store if they are not in memory, as after a restart. */
+static void since_load(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                       const struct msy_mesh_link *link, uint32_t space)
 {
     struct msy_known_space *known = msy_holds_known(mesh, link, space, false);
     uint8_t key[MSY_PEER_KEY_BYTES];
@@ -52,7 +54,7 @@ static void since_recall(struct msy_mesh *mesh, struct msy_store_txn *txn,
     if ((link->features & MSY_FEATURE_SINCE) == 0 || (known != NULL && known->bases[0].lsn != 0) ||
         msy_store_get(txn, MSY_TABLE_PEERS, msy_key_peer(key, space, link->device), &value) !=
             MESHSYNC_OK) {
-        return; /* A damaged row tells nothing. */
+        return; /* A damaged row is treated like a missing one. */
     }
     known = msy_holds_known(mesh, link, space, true);
     for (uint32_t i = 0;
@@ -69,7 +71,7 @@ void msy_since_note(struct msy_mesh *mesh, const struct msy_mesh_link *link, uin
     struct msy_known_space *known =
         (link->features & MSY_FEATURE_SINCE) != 0 ? msy_holds_known(mesh, link, space, true) : NULL;
     if (known == NULL) {
-        return; /* Without memory a later step learns the peer's vector. */
+        return; /* Without a base, the vectors are compared by another method. */
     }
     struct msy_base *first = &known->bases[0];
     bool again = first->lsn != 0 && memcmp(first->hash, base->hash, sizeof base->hash) == 0;
@@ -77,17 +79,20 @@ void msy_since_note(struct msy_mesh *mesh, const struct msy_mesh_link *link, uin
         memmove(&known->bases[1], first, (MSY_BASES_MAX - 1) * sizeof *first);
     }
     bool heard = base->heard || (again && first->heard);
-    bool news = !again || heard != first->heard;
+    bool changed = !again || heard != first->heard;
     *first = *base;
     first->heard = heard;
-    if (news) {
-        since_keep(mesh, link, known);
+    if (changed) {
+        since_persist(mesh, link, known);
     }
 }
 
-/* Reads what a record added to the vector, and what stood there before: a change of the same chain,
- * or the end of the epoch before (seq 0: neither). A forgotten change is never the first of its
- * chain, and the change before it says its hash. */
+/*
+ * Gets the tip that a record added to the vector, and the tip that it replaced. The replaced tip is
+ * the previous change of the chain or the end of the previous epoch, and has seq 0 if there is
+ * neither. A stub is never the first of its chain, so the previous hash is read from the previous
+ * record.
+ */
 static meshsync_status since_read(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                   const struct msy_record *record, struct msy_tip *tip,
                                   struct msy_tip *before)
@@ -123,8 +128,9 @@ static meshsync_status since_read(struct msy_mesh *mesh, struct msy_store_txn *t
     return MESHSYNC_OK;
 }
 
-/* Takes a record back out of a vector. seen: the actors that had an earlier record taken back. */
-static meshsync_status since_take_back(struct msy_mesh *mesh, struct msy_store_txn *txn,
+/* Rolls one record back out of a vector. `seen` holds the actors that were already rolled back to
+ * an earlier record. */
+static meshsync_status since_roll_back(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                        uint32_t space, uint64_t lsn, struct msy_vector *seen,
                                        struct msy_vector *vector)
 {
@@ -133,7 +139,7 @@ static meshsync_status since_take_back(struct msy_mesh *mesh, struct msy_store_t
     struct msy_tip before;
     meshsync_status status = msy_history_record_raw(txn, lsn, &record);
     if (status != MESHSYNC_OK || record.space != space) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* The space is gone. */
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Its space was dropped. */
     }
     status = since_read(mesh, txn, &record, &tip, &before);
     if (status != MESHSYNC_OK || msy_vector_get(seen, &tip.actor) != NULL) {
@@ -147,7 +153,7 @@ static meshsync_status since_take_back(struct msy_mesh *mesh, struct msy_store_t
     return status == MESHSYNC_OK && had ? msy_vector_raise(vector, &before) : status;
 }
 
-/* Rebuilds the vector of a base. *known: this worked. */
+/* Reconstructs the vector of a base. Sets *known on success. */
 static meshsync_status since_rebuild(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      const struct msy_mesh_space *space,
                                      const struct msy_base *base, struct msy_vector *vector,
@@ -164,7 +170,7 @@ static meshsync_status since_rebuild(struct msy_mesh *mesh, struct msy_store_txn
     msy_vector_init(&seen, mesh->alloc);
     status = msy_vector_copy(vector, &space->vector);
     for (uint64_t lsn = base->lsn + 1; lsn <= last && status == MESHSYNC_OK; lsn++) {
-        status = since_take_back(mesh, txn, space->number, lsn, &seen, vector);
+        status = since_roll_back(mesh, txn, space->number, lsn, &seen, vector);
     }
     msy_vector_fini(&seen);
     if (status == MESHSYNC_OK) {
@@ -194,19 +200,20 @@ bool msy_since_may(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint
 bool msy_since_met(struct msy_mesh *mesh, struct msy_store_txn *txn,
                    const struct msy_mesh_link *link, uint32_t space)
 {
-    since_recall(mesh, txn, link, space);
+    since_load(mesh, txn, link, space);
     return msy_since_may(mesh, link, space);
 }
 
-/* --- telling --------------------------------------------------------------------------------- */
+/* --- sending ---------------------------------------------------------------------------------- */
 
-/* Writes which entries of the base have grown or gone. *good: nothing else happened to them. */
+/* Encodes the entries of the base that have advanced or disappeared. Clears *good if an entry
+ * changed in any other way, or if the output exceeds bytes_max. */
 static meshsync_status since_put_grown(const struct msy_vector *base, const struct msy_vector *own,
                                        size_t bytes_max, struct msy_buf *out, bool *good)
 {
     meshsync_status status = MESHSYNC_OK;
     uint32_t k = 0;
-    uint32_t last = 0; /* The index after the last entry that was written. */
+    uint32_t last = 0; /* One past the index of the last encoded entry. */
     for (uint32_t i = 0; i < base->count && status == MESHSYNC_OK && *good; i++) {
         const struct msy_tip *was = &base->tips[i];
         while (k < own->count && msy_actor_compare(&own->tips[k].actor, &was->actor) < 0) {
@@ -225,7 +232,7 @@ static meshsync_status since_put_grown(const struct msy_vector *base, const stru
     return status;
 }
 
-/* Writes the entries that the base did not have. */
+/* Encodes the entries that are not in the base. */
 static meshsync_status since_put_tips(const struct msy_vector *base, const struct msy_vector *own,
                                       size_t bytes_max, struct msy_buf *out, bool *good)
 {
@@ -250,8 +257,8 @@ static meshsync_status since_put_tips(const struct msy_vector *base, const struc
     return status;
 }
 
-/* The newest base that the peer surely remembers too. */
-static const struct msy_base *since_heard(const struct msy_known_space *known)
+/* Returns the newest base that the peer is known to remember, or NULL. */
+static const struct msy_base *since_confirmed_base(const struct msy_known_space *known)
 {
     for (uint32_t i = 0; i < MSY_BASES_MAX; i++) {
         if (known->bases[i].lsn != 0 && known->bases[i].heard) {
@@ -268,10 +275,10 @@ meshsync_status msy_since_make(struct msy_mesh *mesh, struct msy_store_txn *txn,
     struct msy_buf *out = &mesh->compare->since;
     uint8_t name[MSY_BASE_NAME_BYTES];
     struct msy_vector base;
-    since_recall(mesh, txn, link, space->number);
+    since_load(mesh, txn, link, space->number);
     const struct msy_base *heard =
         msy_since_may(mesh, link, space->number)
-            ? since_heard(msy_holds_known(mesh, link, space->number, false))
+            ? since_confirmed_base(msy_holds_known(mesh, link, space->number, false))
             : NULL;
     *made = false;
     if (heard == NULL) {
@@ -295,10 +302,10 @@ meshsync_status msy_since_make(struct msy_mesh *mesh, struct msy_store_txn *txn,
     return status;
 }
 
-/* --- being told ------------------------------------------------------------------------------ */
+/* --- receiving -------------------------------------------------------------------------------- */
 
-/* Adds an entry of the peer's vector whose hash was not told. If we have a change of that number,
- * we take it for the same. */
+/* Adds an entry of the peer's vector whose hash was omitted. If we have a change with that actor
+ * and seq, we assume that it is the same change. Otherwise *whole is cleared. */
 static meshsync_status since_add(const struct msy_since_at *at, struct msy_tip *tip, bool *whole)
 {
     struct msy_record record;
@@ -319,16 +326,16 @@ static meshsync_status since_add(const struct msy_since_at *at, struct msy_tip *
 
 void msy_since_came(struct msy_channel *channel, const struct msy_tip *tip)
 {
-    const struct msy_tip *told =
+    const struct msy_tip *theirs =
         channel->compare->learn.assumed ? msy_vector_get(&channel->durable, &tip->actor) : NULL;
-    if (told != NULL && told->seq == tip->seq && msy_tip_nameless(told)) {
-        memcpy(channel->durable.tips[told - channel->durable.tips].hash, tip->hash,
+    if (theirs != NULL && theirs->seq == tip->seq && msy_tip_nameless(theirs)) {
+        memcpy(channel->durable.tips[theirs - channel->durable.tips].hash, tip->hash,
                sizeof tip->hash);
     }
 }
 
-/* Makes the peer's vector from a base, in mesh->tips. *good: this worked; *whole: with all
- * hashes. */
+/* Applies a delta to a base, and leaves the peer's vector in mesh->tips. Sets *good on success, and
+ * *whole if all hashes are known. */
 static meshsync_status since_apply(const struct msy_since_at *at, const struct msy_vector *base,
                                    const struct msy_since *since, bool *good, bool *whole)
 {
@@ -374,8 +381,8 @@ static meshsync_status since_apply(const struct msy_since_at *at, const struct m
     return status;
 }
 
-/* Is this vector the base that the peer names, or if the peer only showed a digest, its vector?
- * Then mesh->tips has the peer's vector. */
+/* Builds a candidate for the peer's vector in mesh->tips, from the base and the delta, if any.
+ * Clears *good if the candidate does not match the peer's digest. */
 static meshsync_status since_try(const struct msy_since_at *at, const struct msy_vector *base,
                                  const struct msy_since *since, bool *good)
 {
@@ -385,7 +392,7 @@ static meshsync_status since_try(const struct msy_since_at *at, const struct msy
     meshsync_status status = since->base == NULL ? msy_vector_copy(&mesh->tips, base)
                                                  : since_apply(at, base, since, good, &whole);
     if (status == MESHSYNC_OK && *good && whole) {
-        /* If a hash is missing, comparing at rest finds what is wrong (section 9). */
+        /* With a hash missing, we rely on the later DIGEST exchange to detect errors. */
         status = msy_clock_digest(mesh, at->link, &mesh->tips, digest);
         *good = memcmp(digest, since->digest, sizeof digest) == 0;
     }
@@ -393,12 +400,12 @@ static meshsync_status since_try(const struct msy_since_at *at, const struct msy
     return status;
 }
 
-/* The peer has named this base: from now on we name it to the peer. */
+/* The peer has used this base, so we prefer it from now on. */
 static void since_prefer(struct msy_known_space *known, uint32_t index, struct msy_channel *channel)
 {
     struct msy_base base = known->bases[index];
     channel->compare->show.since_none =
-        channel->compare->show.since_none || since_heard(known) != &known->bases[index];
+        channel->compare->show.since_none || since_confirmed_base(known) != &known->bases[index];
     memmove(&known->bases[1], &known->bases[0], index * sizeof base);
     base.heard = true;
     known->bases[0] = base;
@@ -413,7 +420,7 @@ static meshsync_status since_search(const struct msy_since_at *at, const struct 
     struct msy_known_space *known = msy_holds_known(mesh, at->link, at->space->number, false);
     meshsync_status status = MESHSYNC_OK;
     *good = false;
-    if (since->base != NULL) { /* The peer's base may be our present vector. */
+    if (since->base != NULL) { /* The peer's base may be our current vector. */
         status = msy_digest_vector(mesh, &at->space->vector, hash);
         since_name(at->link, hash, name);
         if (status == MESHSYNC_OK && memcmp(name, since->base, sizeof name) == 0) {
@@ -444,7 +451,7 @@ meshsync_status msy_since_learn(const struct msy_since_at *at, const struct msy_
 {
     struct msy_mesh *mesh = at->mesh;
     struct msy_vector base;
-    since_recall(mesh, at->txn, at->link, at->space->number);
+    since_load(mesh, at->txn, at->link, at->space->number);
     msy_vector_init(&base, mesh->alloc);
     meshsync_status status = since_search(at, since, &base, good);
     msy_vector_fini(&base);
@@ -455,8 +462,8 @@ meshsync_status msy_since_learn(const struct msy_since_at *at, const struct msy_
     for (uint32_t i = 0; i < at->channel->durable.count && status == MESHSYNC_OK; i++) {
         const struct msy_tip *tip = &at->channel->durable.tips[i];
         if (msy_tip_nameless(tip)) {
-            /* The start of a chain proves its changes. Reading the start now finds damage before
-             * the replica needs it. */
+            /* The first change of a chain is needed to verify the later ones. Reading it now
+             * detects damage before the replica needs it. */
             struct msy_epoch epoch;
             (void)msy_history_epoch(at->txn, at->space->number, &tip->actor, &epoch);
             status = msy_want_add(mesh, at->txn, at->space, tip, mesh->now_ms, false);

@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Compares two vectors with many actors whose digests differ (docs/internals/protocol.md, section
- * 6).
+ * Set reconciliation of two large version vectors whose digests differ (docs/internals/protocol.md,
+ * section 6). The traffic is proportional to the number of differing entries.
  *
- *   the seeker                                 the teller
- *        SEEK  symbols 0 to n       ------->   keeps its vector as it is now
- *              takes its own out    <-------   SKETCH
- *        SEEK  some more            ------->
- *              opens the sketch     <-------   SKETCH
- *        SWAP  what it alone has    ------->   knows the seeker's vector
- *              knows the teller's   <-------   SWAP  what the seeker lacks
+ *   requester                                     responder
+ *        SEEK  symbols 0 to n         ------->    copies its current vector
+ *        subtracts its own entries    <-------    SKETCH
+ *        SEEK  more symbols           ------->
+ *        decodes the sketch           <-------    SKETCH
+ *        SWAP  its differing entries  ------->    derives the requester's vector
+ *        derives the responder's      <-------    SWAP  its differing entries
  *
- * Both check by a digest what they learnt. If the digest differs, if many entries differ, or if it
- * takes too many rounds, they ask for the whole vector. An item is 32 bits of a hash of the actor,
- * which is the actor's id in the session, and 32 bits of a hash of the whole entry.
+ * Each side checks the derived vector against a digest. It requests the full vector if the digest
+ * differs, if many entries differ, or if decoding takes too many rounds. A sketch item consists of
+ * a 32-bit hash of the actor, which is the actor's id in this session, and a 32-bit hash of the
+ * whole entry.
  */
 #include "sync/compare_sketch.h"
 
@@ -29,7 +30,7 @@
 #include "sync/compare_sketching.h"
 #include "sync/fetch_want.h"
 
-/* What handling a SWAP needs. */
+/* Context for handling a SWAP. */
 struct sketch_at {
     struct msy_mesh *mesh;
     struct msy_store_txn *txn;
@@ -45,7 +46,7 @@ bool msy_sketch_may(const struct msy_mesh *mesh, const struct msy_mesh_link *lin
            channel->has_ours && space->vector.count >= mesh->offer.sketch_tips_min;
 }
 
-/* --- asking for symbols ---------------------------------------------------------------------- */
+/* --- requesting symbols ----------------------------------------------------------------------- */
 
 static meshsync_status sketch_put_seek(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                        const struct msy_channel *channel, uint32_t count)
@@ -76,7 +77,8 @@ meshsync_status msy_sketch_seek(struct msy_mesh *mesh, struct msy_mesh_link *lin
     return sketch_put_seek(mesh, link, channel, count);
 }
 
-/* How many more symbols to ask for after a sketch did not open. 0: the vector is cheaper. */
+/* Returns how many more symbols to request after decoding failed, or 0 if the full vector is
+ * cheaper. */
 static uint32_t sketch_more(const struct msy_sketching *seeking, uint32_t guess, uint64_t theirs)
 {
     uint64_t total = (uint64_t)guess * 27 / 20 + 4;
@@ -89,10 +91,10 @@ static uint32_t sketch_more(const struct msy_sketching *seeking, uint32_t guess,
     return (uint32_t)total - seeking->given;
 }
 
-/* --- telling symbols ------------------------------------------------------------------------- */
+/* --- sending symbols -------------------------------------------------------------------------- */
 
-static meshsync_status sketch_tell(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                   const struct msy_channel *channel, uint32_t count)
+static meshsync_status sketch_send_symbols(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                           const struct msy_channel *channel, uint32_t count)
 {
     struct msy_sketching *sketching = channel->compare->show.sketching;
     uint32_t all = sketching->given + count;
@@ -120,10 +122,10 @@ static meshsync_status sketch_tell(struct msy_mesh *mesh, struct msy_mesh_link *
     return status;
 }
 
-/* The peer compares, but we do not have what it needs. We send the whole vector, if the peer may
- * still ask for it. */
-static meshsync_status sketch_tell_all(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                       struct msy_channel *channel)
+/* Fallback for when we cannot continue the peer's sketch comparison. Sends the full vector if the
+ * peer is still entitled to request it. */
+static meshsync_status sketch_send_full_vector(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                               struct msy_channel *channel)
 {
     if (channel->compare->show.state != MSY_SHOW_NOTHING) {
         msy_show_vector(mesh, link, channel);
@@ -149,7 +151,7 @@ meshsync_status msy_sketch_on_seek(struct msy_mesh *mesh, struct msy_mesh_link *
     if (space == NULL) {
         return status;
     }
-    /* We may owe another comparison while the peer still asks about the one before. */
+    /* We may have sent a new digest while the peer is still continuing the previous comparison. */
     bool begins = channel->compare->show.state == MSY_SHOW_DIGEST &&
                   (numbers[1] == 0 || channel->compare->show.sketching == NULL);
     if (begins) {
@@ -166,18 +168,19 @@ meshsync_status msy_sketch_on_seek(struct msy_mesh *mesh, struct msy_mesh_link *
     }
     struct msy_sketching *sketching = channel->compare->show.sketching;
     if (sketching == NULL) {
-        return sketch_tell_all(mesh, link, channel);
+        return sketch_send_full_vector(mesh, link, channel);
     }
     if (numbers[1] != sketching->given || sketching->rounds >= MSY_SKETCH_ROUNDS_MAX) {
         return MESHSYNC_E_PROTOCOL;
     }
     channel->compare->learn.waiting_ms = mesh->now_ms;
-    return sketch_tell(mesh, link, channel, (uint32_t)numbers[2]);
+    return sketch_send_symbols(mesh, link, channel, (uint32_t)numbers[2]);
 }
 
-/* --- what differs ---------------------------------------------------------------------------- */
+/* --- exchanging differences ------------------------------------------------------------------- */
 
-/* Appends our entries of the rows: those of pairs in order of id, or the others whole, in order of
+/* Appends our vector entries for the rows. If `pairs` is set, it encodes the paired rows, which
+ * must be sorted by id. Otherwise it encodes the other rows in full, and they must be sorted by
  * actor. */
 static meshsync_status sketch_put_rows(const struct msy_sketching *side,
                                        const struct msy_sketch_row *rows, uint32_t count,
@@ -195,8 +198,8 @@ static meshsync_status sketch_put_rows(const struct msy_sketching *side,
     return status;
 }
 
-/* Sends a SWAP. The scratch buffer has the asks already; pairs and whole entries are added here.
- * The rows are sorted by id before and after. */
+/* Sends a SWAP. The scratch buffer must already hold the requested ids; this function appends the
+ * pairs and the full entries. The rows are sorted by id on entry and on return. */
 static meshsync_status sketch_put_swap(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                        const struct msy_channel *channel,
                                        const struct msy_sketching *side,
@@ -225,7 +228,8 @@ static meshsync_status sketch_put_swap(struct msy_mesh *mesh, struct msy_mesh_li
     return status;
 }
 
-/* The sketch opened: tells the peer what we have and lack. *good: it was a sketch of a vector. */
+/* Sends the differences from a decoded sketch to the peer. Clears *good if the decoded items are
+ * inconsistent with our vector. */
 static meshsync_status sketch_swap(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                    const struct msy_channel *channel, struct msy_sketch_item *items,
                                    uint32_t count, bool *good)
@@ -243,7 +247,7 @@ static meshsync_status sketch_swap(struct msy_mesh *mesh, struct msy_mesh_link *
         seeking->rows_cap = count;
     }
     msy_buf_reset(&mesh->scratch);
-    meshsync_status status = msy_buf_reserve(&mesh->scratch, 1); /* Else data is NULL. */
+    meshsync_status status = msy_buf_reserve(&mesh->scratch, 1); /* Keeps data from being NULL. */
     if (status == MESHSYNC_OK) {
         status = msy_sketching_rows(seeking, items, count, &mesh->scratch, good);
     }
@@ -254,7 +258,7 @@ static meshsync_status sketch_swap(struct msy_mesh *mesh, struct msy_mesh_link *
     return status;
 }
 
-/* Tries to open the sketch with the symbols that came so far. */
+/* Tries to decode the sketch from the symbols received so far. */
 static meshsync_status sketch_try(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                   struct msy_channel *channel, uint64_t theirs)
 {
@@ -265,7 +269,7 @@ static meshsync_status sketch_try(struct msy_mesh *mesh, struct msy_mesh_link *l
     meshsync_status status = symbols == NULL || items == NULL ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
     uint32_t guess = 0;
     uint32_t count = 0;
-    bool opens = false;
+    bool decoded = false;
     bool good = true;
     if (status == MESHSYNC_OK) {
         for (uint32_t i = 0; i < have; i++) {
@@ -276,17 +280,17 @@ static meshsync_status sketch_try(struct msy_mesh *mesh, struct msy_mesh_link *l
                             msy_sketching_item(seeking->key, &seeking->mine.tips[i]));
         }
         guess = msy_sketch_guess(symbols, have, (int64_t)theirs - seeking->mine.count);
-        opens = msy_sketch_open(symbols, have, items, &count);
+        decoded = msy_sketch_open(symbols, have, items, &count);
     }
-    if (opens) {
+    if (decoded) {
         status = sketch_swap(mesh, link, channel, items, count, &good);
     }
     msy_free(mesh->alloc, symbols, have * sizeof *symbols);
     msy_free(mesh->alloc, items, have * sizeof *items);
-    if (status != MESHSYNC_OK || (opens && good)) {
+    if (status != MESHSYNC_OK || (decoded && good)) {
         return status;
     }
-    uint32_t more = opens ? 0 : sketch_more(seeking, guess, theirs);
+    uint32_t more = decoded ? 0 : sketch_more(seeking, guess, theirs);
     return more > 0 ? sketch_put_seek(mesh, link, channel, more)
                     : msy_learn_ask(mesh, link, channel);
 }
@@ -307,18 +311,18 @@ meshsync_status msy_sketch_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
     struct msy_sketching *seeking = channel->compare->learn.seeking;
     uint64_t have = seeking->symbols.len / MSY_SKETCH_SYMBOL_BYTES;
     if (part.first != have || have + part.count != seeking->given) {
-        return MESHSYNC_E_PROTOCOL; /* We did not ask for this, or no longer do. */
+        return MESHSYNC_E_PROTOCOL; /* These are not the symbols that we requested. */
     }
     if (!msy_channel_is(channel, MSY_WAY_BOTH)) {
-        return msy_learn_ask(mesh, link, channel); /* We may not tell the peer what we have. */
+        return msy_learn_ask(mesh, link, channel); /* The peer may not see our entries. */
     }
     status = msy_buf_append(&seeking->symbols, part.symbols.data, part.symbols.len);
     return status == MESHSYNC_OK ? sketch_try(mesh, link, channel, part.tips) : status;
 }
 
-/* --- being told ------------------------------------------------------------------------------ */
+/* --- receiving differences -------------------------------------------------------------------- */
 
-/* Wants the peer's entries that are not here. */
+/* Requests the peer's differing entries that we lack. */
 static meshsync_status sketch_want(const struct sketch_at *at, const struct msy_sketching *side,
                                    const struct msy_sketch_row *rows, uint32_t count,
                                    const struct msy_swap *swap)
@@ -343,8 +347,8 @@ static meshsync_status sketch_want(const struct sketch_at *at, const struct msy_
     return status;
 }
 
-/* Takes what a SWAP says as the peer's whole vector, if the digest confirms it. Adds what the peer
- * noted since it froze that vector. */
+/* Derives the peer's vector from a SWAP, and accepts it if the digest matches. Then merges in the
+ * tips that the peer has announced since it copied that vector. */
 static meshsync_status sketch_learn(const struct sketch_at *at, const struct msy_sketching *side,
                                     const struct msy_sketch_row *rows, uint32_t count,
                                     const struct msy_swap *swap, bool *good)
@@ -380,14 +384,14 @@ static meshsync_status sketch_learn(const struct sketch_at *at, const struct msy
     return status;
 }
 
-/* Handles the answer to our SWAP. */
+/* Handles the reply to our SWAP. */
 static meshsync_status sketch_on_reply(const struct sketch_at *at, const struct msy_swap *swap,
-                                       bool *news)
+                                       bool *learned)
 {
     struct msy_sketching *seeking = at->channel->compare->learn.seeking;
     struct msy_cursor pairs;
     struct msy_tip tip;
-    uint32_t id = 0; /* A reply has no ids: its pairs are in our order. */
+    uint32_t id = 0; /* A reply has no ids; its pairs are in the order of our request. */
     bool good = true;
     msy_cursor_init(&pairs, swap->pairs);
     for (uint32_t i = 0; i < seeking->rows_count && good; i++) {
@@ -403,12 +407,12 @@ static meshsync_status sketch_on_reply(const struct sketch_at *at, const struct 
     if (good) {
         status = sketch_learn(at, seeking, seeking->rows, seeking->rows_count, swap, &good);
     }
-    *news = good;
+    *learned = good;
     return status == MESHSYNC_OK && !good ? msy_learn_ask(at->mesh, at->link, at->channel) : status;
 }
 
-/* Answers with our entries. Also learns the peer's vector, unless the peer may not tell us or has
- * told us already. *good: there is nothing to ask for. */
+/* Replies with our entries. Also derives the peer's vector, unless it is already known or the
+ * inbound direction is closed. Clears *good if the derived vector is wrong. */
 static meshsync_status sketch_answer(const struct sketch_at *at, const struct msy_swap *swap,
                                      struct msy_sketch_row *rows, uint32_t count, bool *good)
 {
@@ -428,8 +432,8 @@ static meshsync_status sketch_answer(const struct sketch_at *at, const struct ms
     return status;
 }
 
-static meshsync_status sketch_on_question(const struct sketch_at *at, const struct msy_swap *swap,
-                                          bool *news)
+static meshsync_status sketch_on_request(const struct sketch_at *at, const struct msy_swap *swap,
+                                         bool *learned)
 {
     struct msy_mesh *mesh = at->mesh;
     struct msy_channel *channel = at->channel;
@@ -444,13 +448,14 @@ static meshsync_status sketch_on_question(const struct sketch_at *at, const stru
     if (msy_sketching_read(channel->compare->show.sketching, swap, rows, count)) {
         status = sketch_answer(at, swap, rows, count, &good);
     } else {
-        status = sketch_tell_all(mesh, at->link, channel); /* Two actors may have the same id. */
+        status =
+            sketch_send_full_vector(mesh, at->link, channel); /* Two actors may have the same id. */
     }
     msy_free(mesh->alloc, rows, (count + 1) * sizeof *rows);
     msy_sketching_free(mesh, &channel->compare->show.sketching);
-    *news = !told && channel->told;
+    *learned = !told && channel->told;
     if (status == MESHSYNC_OK && !good) {
-        return msy_learn_ask(mesh, at->link, channel); /* The peer told a wrong vector. */
+        return msy_learn_ask(mesh, at->link, channel); /* The derived vector is wrong. */
     }
     return status == MESHSYNC_OK ? msy_learn_unwait(mesh, at->link, channel) : status;
 }
@@ -461,7 +466,7 @@ meshsync_status msy_sketch_on_swap(struct msy_mesh *mesh, struct msy_mesh_link *
     struct msy_swap swap;
     struct sketch_at at = {.mesh = mesh, .link = link};
     struct msy_channel *channel = NULL;
-    bool news = false;
+    bool learned = false;
     if ((link->features & MSY_FEATURE_SKETCH) == 0 || !msy_message_get_swap(content, &swap)) {
         return MESHSYNC_E_PROTOCOL;
     }
@@ -474,21 +479,21 @@ meshsync_status msy_sketch_on_swap(struct msy_mesh *mesh, struct msy_mesh_link *
     at.space = msy_space_find(mesh, channel->space);
     if (at.space == NULL || (swap.reply && (channel->compare->learn.seeking == NULL ||
                                             !channel->compare->learn.seeking->swapped))) {
-        return MESHSYNC_OK; /* The peer has told everything since. */
+        return MESHSYNC_OK; /* The peer has sent its full vector meanwhile. */
     }
     if (!swap.reply && channel->compare->show.sketching == NULL) {
-        return sketch_tell_all(mesh, link, channel);
+        return sketch_send_full_vector(mesh, link, channel);
     }
     status = msy_store_begin(mesh->store, MSY_TXN_READ, &at.txn);
     if (status == MESHSYNC_OK) {
         status = msy_space_vector(mesh, at.txn, at.space);
     }
     if (status == MESHSYNC_OK) {
-        status =
-            swap.reply ? sketch_on_reply(&at, &swap, &news) : sketch_on_question(&at, &swap, &news);
+        status = swap.reply ? sketch_on_reply(&at, &swap, &learned)
+                            : sketch_on_request(&at, &swap, &learned);
     }
     msy_store_abort(at.txn);
-    if (status == MESHSYNC_OK && news) {
+    if (status == MESHSYNC_OK && learned) {
         msy_learn_heard(mesh, at.space);
     }
     return status;

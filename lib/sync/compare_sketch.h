@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compares vectors by sketches (compare_sketch.c). */
+/* Compares large version vectors by exchanging sketches: the SEEK, SKETCH and SWAP messages. */
 #ifndef MSY_SYNC_COMPARE_SKETCH_H
 #define MSY_SYNC_COMPARE_SKETCH_H
 
@@ -7,15 +7,15 @@
 
 #include <meshsync/types.h>
 
-struct msy_mesh; /* peer/machine.h */
+struct msy_mesh; /* Defined in peer/machine.h. */
 struct msy_mesh_link;
 struct msy_mesh_space;
 struct msy_channel;
 
-/* Can we compare the vectors of a space by sketches with this peer? */
+/* Returns true if a sketch comparison is possible and worthwhile on this channel. */
 bool msy_sketch_may(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                     const struct msy_channel *channel, const struct msy_mesh_space *space);
-/* Begins a comparison: asks the peer for the first symbols of its vector. */
+/* Starts a comparison by requesting the first symbols of the peer's sketch. */
 meshsync_status msy_sketch_seek(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                 struct msy_channel *channel, const struct msy_mesh_space *space);
 meshsync_status msy_sketch_on_seek(struct msy_mesh *mesh, struct msy_mesh_link *link,

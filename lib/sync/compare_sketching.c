@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Maps version vector entries to sketch items and back, and derives the peer's vector from the
+ * differences. */
 #include "sync/compare_sketching.h"
 
 #include <stdlib.h>
@@ -24,7 +26,7 @@ void msy_sketching_free(struct msy_mesh *mesh, struct msy_sketching **sketching)
 void msy_sketching_expire(struct msy_mesh *mesh, struct msy_sketching **sketching)
 {
     if (*sketching != NULL && mesh->now_ms - (*sketching)->began_ms >= MSY_SKETCH_KEPT_MS) {
-        msy_sketching_free(mesh, sketching); /* A peer that still asks gets the whole vector. */
+        msy_sketching_free(mesh, sketching); /* Later requests get the full vector. */
     }
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compares at rest (docs/internals/protocol.md, section 9): equal vectors must mean equal content.
- * If two nodes differ then, they raise an alarm, and are never wrong in silence. */
+/* Detects divergence by comparing content digests while a space is idle
+ * (docs/internals/protocol.md, section 9). Nodes with equal version vectors must have equal
+ * content. If they do not, both raise an alarm. */
 #include "sync/compare_state.h"
 
 #include <stdio.h>
@@ -15,12 +16,12 @@
 #include "sync/compare_since.h"
 #include "sync/fetch_want.h"
 
-/* The least time between two DIGESTs of a peer that we compare, ms. */
-enum { DIGEST_LOOK_MS = 500 };
-/* When to send digests again after they differed, at first and at most, ms. */
+/* Minimum interval between two comparisons of a peer's DIGESTs. */
+enum { DIGEST_COMPARE_MS = 500 };
+/* Initial and maximum delay before a DIGEST is resent after a mismatch. */
 enum { DIGEST_AGAIN_MS_MIN = 5000, DIGEST_AGAIN_MS_MAX = 3600000 };
 
-/* The hash of the vector and the digest of the content, both of one moment. */
+/* Gets our vector hash and content digest from the same snapshot. */
 static meshsync_status digest_own(struct msy_mesh *mesh, uint32_t space, uint8_t hashes[2][32],
                                   struct msy_base *base)
 {
@@ -53,8 +54,8 @@ static bool digest_equal(const struct msy_vector *a, const struct msy_vector *b)
     return true;
 }
 
-/* If our own digest is damaged, it can be computed from the log again. */
-static void digest_unread(struct msy_mesh *mesh, uint32_t space, meshsync_status status)
+/* Handles the status of reading our digest. A damaged digest is recomputed from the log. */
+static void digest_check_read(struct msy_mesh *mesh, uint32_t space, meshsync_status status)
 {
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         msy_store_doubt(mesh->store, space);
@@ -62,10 +63,10 @@ static void digest_unread(struct msy_mesh *mesh, uint32_t space, meshsync_status
     msy_mesh_fail(mesh, status);
 }
 
-/* We take the peer's vector for our own, but the peer has another one: a tip whose hash it left out
- * is another change. Its whole vector says which. */
-static meshsync_status digest_doubt(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                    struct msy_channel *channel)
+/* The vector hashes differ. If the peer's vector seemed equal to ours, then a tip whose hash it
+ * omitted is a different change. Requests the full vector to find that tip. */
+static meshsync_status digest_recheck_vector(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                             struct msy_channel *channel)
 {
     struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     if (!channel->compare->learn.assumed || !channel->told || space == NULL || space->stale ||
@@ -76,14 +77,14 @@ static meshsync_status digest_doubt(struct msy_mesh *mesh, struct msy_mesh_link 
     return msy_learn_ask(mesh, link, channel);
 }
 
-/* Either side may be wrong. Each compares its state with its log, and both send their digests again
- * after a while, ever more seldom. */
+/* Handles a content mismatch. Either side may be wrong, so each verifies its state against its log.
+ * Both resend their digests with exponential backoff. */
 static void digest_differs(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                            struct msy_channel *channel)
 {
     struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     uint64_t wait_ms = DIGEST_AGAIN_MS_MIN;
-    char words[96];
+    char message[96];
     for (uint32_t i = 0; i < channel->compare->digest_differs && wait_ms < DIGEST_AGAIN_MS_MAX;
          i++) {
         wait_ms *= 2;
@@ -92,24 +93,25 @@ static void digest_differs(struct msy_mesh *mesh, const struct msy_mesh_link *li
     channel->compare->agreed_lsn = 0;
     channel->compare->digest_again_ms = mesh->now_ms + msy_min_u64(wait_ms, DIGEST_AGAIN_MS_MAX);
     msy_store_doubt(mesh->store, channel->space);
-    (void)snprintf(words, sizeof words,
-                   "peer %02x%02x%02x%02x holds the same changes and has another content",
+    (void)snprintf(message, sizeof message,
+                   "peer %02x%02x%02x%02x has the same changes but different content",
                    link->device[0], link->device[1], link->device[2], link->device[3]);
-    msy_effect_alarm(mesh, channel->space, words);
+    msy_effect_alarm(mesh, channel->space, message);
     if (space != NULL) {
         msy_space_wake(mesh, &space->digest_at_ms, channel->compare->digest_again_ms);
     }
 }
 
-/* Compares the peer's last DIGEST with our own, now or in a moment. */
-static meshsync_status digest_judge(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                    struct msy_channel *channel, struct msy_mesh_space *space)
+/* Compares the peer's last DIGEST with ours, or defers that if the previous comparison was too
+ * recent. */
+static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                      struct msy_channel *channel, struct msy_mesh_space *space)
 {
     struct msy_compare_channel *compare = channel->compare;
     uint8_t ours[2][32];
     struct msy_base base = {.heard = true};
-    if (compare->digest_ms != 0 && mesh->now_ms - compare->digest_ms < DIGEST_LOOK_MS) {
-        msy_space_wake(mesh, &space->digest_at_ms, compare->digest_ms + DIGEST_LOOK_MS);
+    if (compare->digest_ms != 0 && mesh->now_ms - compare->digest_ms < DIGEST_COMPARE_MS) {
+        msy_space_wake(mesh, &space->digest_at_ms, compare->digest_ms + DIGEST_COMPARE_MS);
         return MESHSYNC_OK;
     }
     compare->digest_waits = false;
@@ -119,7 +121,7 @@ static meshsync_status digest_judge(struct msy_mesh *mesh, struct msy_mesh_link 
         return status;
     }
     if (memcmp(ours[0], compare->digest_theirs[0], sizeof ours[0]) != 0) {
-        return digest_doubt(mesh, link, channel);
+        return digest_recheck_vector(mesh, link, channel);
     }
     msy_since_note(mesh, link, channel->space, &base);
     if (memcmp(ours[1], compare->digest_theirs[1], sizeof ours[1]) != 0) {
@@ -127,20 +129,21 @@ static meshsync_status digest_judge(struct msy_mesh *mesh, struct msy_mesh_link 
     } else {
         compare->digest_differs = 0;
         compare->agreed_lsn = base.lsn;
-        mesh->held = true; /* Callers that wait look again. */
+        mesh->held = true; /* Wake waiting callers. */
     }
     return MESHSYNC_OK;
 }
 
-/* A peer tells its digest only once, also to a node that is in the middle of a roll call. */
-static void digest_judge_waiting(struct msy_mesh *mesh, struct msy_mesh_space *space)
+/* Compares the DIGESTs that were deferred, for example during live-set reconciliation. A peer sends
+ * each DIGEST only once. */
+static void digest_compare_deferred(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     uint32_t at = 0;
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_BOTH, &at, &link)) != NULL) {
         if (channel->compare->digest_waits) {
-            digest_unread(mesh, space->number, digest_judge(mesh, link, channel, space));
+            digest_check_read(mesh, space->number, digest_compare(mesh, link, channel, space));
         }
     }
 }
@@ -162,9 +165,9 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
         return;
     }
     if (!msy_want_is_idle(space) || space->stale || msy_want_owes(space)) {
-        return; /* The changes that come will wake us, or the end of a roll call. */
+        return; /* The next commit, or the end of reconciliation, sets the timer again. */
     }
-    digest_judge_waiting(mesh, space);
+    digest_compare_deferred(mesh, space);
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_BOTH, &at, &link)) != NULL) {
         bool rare = msy_pace_metered_cost(mesh, link) && channel->compare->digest_out_ms != 0 &&
                     mesh->now_ms - channel->compare->digest_out_ms < MSY_METERED_DIGEST_MS;
@@ -179,7 +182,7 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
         if (!have) {
             meshsync_status status = digest_own(mesh, space->number, hashes, &base);
             if (status != MESHSYNC_OK) {
-                digest_unread(mesh, space->number, status);
+                digest_check_read(mesh, space->number, status);
                 return;
             }
             have = true;
@@ -206,18 +209,19 @@ void msy_digest_part(struct msy_mesh *mesh, const struct msy_mesh_link *link)
         const struct msy_channel *channel = link->channels[i];
         const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
         if (space == NULL || !msy_channel_is(channel, MSY_WAY_BOTH) || !channel->told ||
-            channel->compare->digest_out_ms > space->compare->changed_ms || /* Noted already. */
+            channel->compare->digest_out_ms > space->compare->changed_ms || /* Already recorded. */
             !digest_equal(&channel->durable, &space->vector)) {
             continue;
         }
-        /* If the peer told us last, it surely knows too. If we stop, we told the peer before. */
+        /* The peer also knows this base if it advertised after our last change. It does too if we
+         * are stopping, because we then flushed our NOTEs. */
         struct msy_base base = {.heard = mesh->stopping ||
                                          channel->compare->told_ms >= space->compare->changed_ms};
         if ((txn != NULL || msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK) &&
             msy_digest_base(mesh, txn, space->number, &base) == MESHSYNC_OK &&
             digest_equal(&channel->durable, &mesh->tips)) {
             msy_since_note(mesh, link, space->number, &base);
-        } /* This only saves work: what fails here also fails elsewhere, and is reported there. */
+        } /* Errors are ignored: a base is only an optimization. */
     }
     msy_store_abort(txn);
 }
@@ -239,8 +243,8 @@ meshsync_status msy_digest_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
     memcpy(channel->compare->digest_theirs, theirs, sizeof theirs);
     channel->compare->digest_waits = true;
-    /* While we owe, some of our values may be dead. */
-    return msy_want_owes(space) ? MESHSYNC_OK : digest_judge(mesh, link, channel, space);
+    /* Until reconciliation completes, our state may include superseded values. */
+    return msy_want_owes(space) ? MESHSYNC_OK : digest_compare(mesh, link, channel, space);
 }
 
 static bool digest_agrees(const struct msy_channel *channel, uint64_t lsn)
@@ -248,7 +252,8 @@ static bool digest_agrees(const struct msy_channel *channel, uint64_t lsn)
     return channel->compare->agreed_lsn >= lsn;
 }
 
-/* A device counts once, however many sessions it has, and a copy of this one not at all. */
+/* Returns true if this link's agreement counts. Each device counts once, however many sessions it
+ * has. Clones of this device do not count. */
 static bool digest_counts(struct msy_mesh *mesh, uint32_t space, const struct msy_mesh_link *link,
                           uint64_t lsn)
 {

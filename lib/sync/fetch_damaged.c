@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Repairs damaged records of the log (docs/internals/protocol.md, section 13). Whoever reads one
- * writes its number down in the store. The index tells which change it is, we ask a peer for the
- * change, and the replica writes it into the old place. We repair a few records at a time, and ask
- * each link for one.
+ * Repairs damaged log records with copies from peers (docs/internals/protocol.md, section 13). A
+ * reader that finds a damaged record registers its LSN with the store. We identify the change from
+ * the index and request it from a peer, and the replica rewrites the record in place. A few records
+ * are repaired at a time, with at most one request per link.
  */
 #include "sync/fetch_damaged.h"
 
@@ -15,9 +15,9 @@
 #include "sync/fetch_submit.h"
 #include "sync/serve_stream.h"
 
-/* --- which ------------------------------------------------------------------------------------ */
+/* --- identifying damaged records -------------------------------------------------------------- */
 
-static struct msy_mend *mend_find(struct msy_mesh *mesh, uint64_t lsn)
+static struct msy_mend *repair_find(struct msy_mesh *mesh, uint64_t lsn)
 {
     for (uint32_t i = 0; i < mesh->fetch->mends_count; i++) {
         if (mesh->fetch->mends[i].lsn == lsn) {
@@ -27,20 +27,20 @@ static struct msy_mend *mend_find(struct msy_mesh *mesh, uint64_t lsn)
     return NULL;
 }
 
-/* Looks at new damage at once, however long the other records still wait. */
+/* Newly found damage is processed immediately, even while other repairs are backing off. */
 void msy_mend_look(struct msy_mesh *mesh)
 {
     uint64_t lsns[MSY_STORE_DAMAGED_MAX];
     uint32_t count = msy_store_damaged(mesh->store, lsns);
     for (uint32_t i = 0; i < count; i++) {
-        if (mend_find(mesh, lsns[i]) == NULL) {
+        if (repair_find(mesh, lsns[i]) == NULL) {
             mesh->fetch->mend_at_ms = mesh->now_ms;
         }
     }
 }
 
-/* Makes our list follow that of the store. */
-static void mend_follow(struct msy_mesh *mesh)
+/* Updates our list of repairs from the store's list of damaged records. */
+static void repair_refresh_list(struct msy_mesh *mesh)
 {
     uint64_t lsns[MSY_STORE_DAMAGED_MAX];
     uint32_t count = msy_store_damaged(mesh->store, lsns);
@@ -57,48 +57,50 @@ static void mend_follow(struct msy_mesh *mesh)
     }
     mesh->fetch->mends_count = kept;
     for (uint32_t k = 0; k < count; k++) {
-        if (mend_find(mesh, lsns[k]) == NULL && mesh->fetch->mends_count < MSY_STORE_DAMAGED_MAX) {
+        if (repair_find(mesh, lsns[k]) == NULL &&
+            mesh->fetch->mends_count < MSY_STORE_DAMAGED_MAX) {
             mesh->fetch->mends[mesh->fetch->mends_count] =
                 (struct msy_mend){.lsn = lsns[k], .at_ms = mesh->now_ms};
             mesh->fetch->mends_count += 1;
             memset(mesh->fetch->mend_key, 0,
-                   sizeof mesh->fetch->mend_key); /* Search from the start. */
+                   sizeof mesh->fetch->mend_key); /* Restart the index scan. */
         }
     }
 }
 
-static void mend_later(const struct msy_mesh *mesh, struct msy_mend *mend)
+static void repair_back_off(const struct msy_mesh *mesh, struct msy_mend *repair)
 {
     uint64_t wait_ms = MSY_MEND_BACKOFF_MS_MIN;
-    for (uint32_t i = 0; i < mend->tries && wait_ms < MSY_MEND_BACKOFF_MS_MAX; i++) {
+    for (uint32_t i = 0; i < repair->tries && wait_ms < MSY_MEND_BACKOFF_MS_MAX; i++) {
         wait_ms *= 2;
     }
-    mend->tries += mend->tries < UINT32_MAX ? 1 : 0;
-    mend->link = 0;
-    mend->at_ms = mesh->now_ms + msy_min_u64(wait_ms, MSY_MEND_BACKOFF_MS_MAX);
+    repair->tries += repair->tries < UINT32_MAX ? 1 : 0;
+    repair->link = 0;
+    repair->at_ms = mesh->now_ms + msy_min_u64(wait_ms, MSY_MEND_BACKOFF_MS_MAX);
 }
 
-static void mend_name(struct msy_mesh *mesh, struct msy_store_txn *txn, meshsync_bytes key,
-                      meshsync_bytes value)
+static void repair_identify(struct msy_mesh *mesh, struct msy_store_txn *txn, meshsync_bytes key,
+                            meshsync_bytes value)
 {
-    struct msy_mend *mend = value.len == 8 && key.len == MSY_BY_ACTOR_KEY_BYTES
-                                ? mend_find(mesh, msy_get_be64(value.data))
-                                : NULL;
-    if (mend != NULL && !mend->named) {
-        memset(&mend->tip, 0, sizeof mend->tip);
-        mend->named = true;
-        mend->space = msy_get_be32(key.data);
-        memcpy(mend->tip.actor.id, key.data + 4, sizeof mend->tip.actor.id);
-        (void)msy_history_actor(txn, mend->space, &mend->tip.actor, &mend->tip.actor);
-        mend->tip.seq = msy_get_be64(key.data + 20);
-        memcpy(mend->tip.hash, key.data + 28, MSY_TIP_PREFIX_BYTES);
-        mend->at_ms = mesh->now_ms;
+    struct msy_mend *repair = value.len == 8 && key.len == MSY_BY_ACTOR_KEY_BYTES
+                                  ? repair_find(mesh, msy_get_be64(value.data))
+                                  : NULL;
+    if (repair != NULL && !repair->named) {
+        memset(&repair->tip, 0, sizeof repair->tip);
+        repair->named = true;
+        repair->space = msy_get_be32(key.data);
+        memcpy(repair->tip.actor.id, key.data + 4, sizeof repair->tip.actor.id);
+        (void)msy_history_actor(txn, repair->space, &repair->tip.actor, &repair->tip.actor);
+        repair->tip.seq = msy_get_be64(key.data + 20);
+        memcpy(repair->tip.hash, key.data + 28, MSY_TIP_PREFIX_BYTES);
+        repair->at_ms = mesh->now_ms;
     }
 }
 
-/* Searches a part of the index for the records without a name. *more: the index has not ended. A
- * damaged row of the index names nothing. */
-static meshsync_status mend_search(struct msy_mesh *mesh, struct msy_store_txn *txn, bool *more)
+/* Scans the next part of the index to identify damaged records. Sets *more unless the scan reached
+ * the end. Damaged index rows are skipped. */
+static meshsync_status repair_scan_index(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                         bool *more)
 {
     meshsync_bytes key;
     meshsync_bytes value;
@@ -112,7 +114,7 @@ static meshsync_status mend_search(struct msy_mesh *mesh, struct msy_store_txn *
                             &key, &value);
     for (uint32_t i = 0; i < MSY_MEND_ROWS_MAX; i++) {
         if (status == MESHSYNC_OK) {
-            mend_name(mesh, txn, key, value);
+            repair_identify(mesh, txn, key, value);
         } else if (status != MESHSYNC_E_STORE_CORRUPT) {
             break;
         }
@@ -126,66 +128,67 @@ static meshsync_status mend_search(struct msy_mesh *mesh, struct msy_store_txn *
     return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
-static meshsync_status mend_name_all(struct msy_mesh *mesh, struct msy_store_txn *txn)
+static meshsync_status repair_identify_all(struct msy_mesh *mesh, struct msy_store_txn *txn)
 {
     bool more = false;
-    bool nameless = false;
+    bool unidentified = false;
     for (uint32_t i = 0; i < mesh->fetch->mends_count; i++) {
-        nameless = nameless ||
-                   (!mesh->fetch->mends[i].named && mesh->fetch->mends[i].at_ms <= mesh->now_ms);
+        unidentified = unidentified || (!mesh->fetch->mends[i].named &&
+                                        mesh->fetch->mends[i].at_ms <= mesh->now_ms);
     }
-    if (!nameless) {
+    if (!unidentified) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = mend_search(mesh, txn, &more);
+    meshsync_status status = repair_scan_index(mesh, txn, &more);
     for (uint32_t i = 0; i < mesh->fetch->mends_count; i++) {
-        struct msy_mend *mend = &mesh->fetch->mends[i];
-        if (mend->named || mend->at_ms > mesh->now_ms) {
+        struct msy_mend *repair = &mesh->fetch->mends[i];
+        if (repair->named || repair->at_ms > mesh->now_ms) {
             continue;
         }
         if (more && status == MESHSYNC_OK) {
-            mend->at_ms = mesh->now_ms + MSY_MEND_TURN_MS;
-        } else { /* No row names the record: its space was erased, or the index is damaged too. */
-            mend_later(mesh, mend);
+            repair->at_ms = mesh->now_ms + MSY_MEND_TURN_MS;
+        } else { /* No row refers to the record: its space was dropped, or the index is damaged
+                    too. */
+            repair_back_off(mesh, repair);
             memset(mesh->fetch->mend_key, 0, sizeof mesh->fetch->mend_key);
         }
     }
     return status;
 }
 
-/* --- asking ----------------------------------------------------------------------------------- */
+/* --- requests --------------------------------------------------------------------------------- */
 
-/* Is the record whole? Then it was mended, or the fault has passed. */
-static meshsync_status mend_is_whole(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                     const struct msy_mend *mend, bool *whole)
+/* Sets *whole if the record is intact, because it was repaired or the fault was transient. */
+static meshsync_status repair_is_intact(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                        const struct msy_mend *repair, bool *whole)
 {
     struct msy_record record;
-    meshsync_status status = msy_history_record(txn, mend->lsn, &record);
+    meshsync_status status = msy_history_record(txn, repair->lsn, &record);
     if (status == MESHSYNC_OK) {
-        status = msy_serve_check(mesh, &record, &mend->tip);
+        status = msy_serve_check(mesh, &record, &repair->tip);
     }
     *whole = status == MESHSYNC_OK;
     return status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
                                                                                 : status;
 }
 
-static struct msy_channel *mend_choose(struct msy_mesh *mesh, const struct msy_mend *mend,
-                                       struct msy_mesh_link **chosen)
+static struct msy_channel *repair_choose_peer(struct msy_mesh *mesh, const struct msy_mend *repair,
+                                              struct msy_mesh_link **chosen)
 {
     uint32_t at = 0;
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
     struct msy_channel *best = NULL;
     bool best_knows = false;
-    while ((channel = msy_channel_next(mesh, mend->space, MSY_WAY_IN, &at, &link)) != NULL) {
-        bool knows = msy_channel_knows(channel, &mend->tip.actor) >= mend->tip.seq;
+    while ((channel = msy_channel_next(mesh, repair->space, MSY_WAY_IN, &at, &link)) != NULL) {
+        bool knows = msy_channel_knows(channel, &repair->tip.actor) >= repair->tip.seq;
         if ((link->features & MSY_FEATURE_MEND) == 0 || link->fetch->mending) {
             continue;
         }
-        /* A peer that does not say it has the change may have it: vectors have the ends of epochs
-         * only. */
-        if (best == NULL || (*chosen)->number == mend->avoid ||
-            (knows && !best_knows && link->number != mend->avoid)) {
+        /* Any peer may have the change, even without a vector entry for it, because vectors omit
+         * earlier epochs. */
+        if (best == NULL || (*chosen)->number == repair->avoid ||
+            (knows && !best_knows && link->number != repair->avoid)) {
             best = channel;
             best_knows = knows;
             *chosen = link;
@@ -194,30 +197,30 @@ static struct msy_channel *mend_choose(struct msy_mesh *mesh, const struct msy_m
     return best;
 }
 
-static void mend_ask(struct msy_mesh *mesh, struct msy_mend *mend)
+static void repair_request(struct msy_mesh *mesh, struct msy_mend *repair)
 {
     struct msy_mesh_link *link = NULL;
-    struct msy_channel *channel = mend_choose(mesh, mend, &link);
-    if (channel == NULL) { /* We asked nobody: this does not count as a failure. */
-        mend->at_ms = mesh->now_ms + MSY_MEND_ALONE_MS;
-        mend->waits = true;
+    struct msy_channel *channel = repair_choose_peer(mesh, repair, &link);
+    if (channel == NULL) { /* No request was sent, so this is not a failed attempt. */
+        repair->at_ms = mesh->now_ms + MSY_MEND_ALONE_MS;
+        repair->waits = true;
         return;
     }
     meshsync_status status =
-        msy_message_put_tips(&link->plain, MSY_MESSAGE_MEND, channel->ours, 0, &mend->tip, 1);
-    mend->link = link->number;
-    mend->avoid = link->number;
-    mend->waits = false;
-    mend->at_ms = mesh->now_ms + MSY_MEND_ANSWER_MS;
+        msy_message_put_tips(&link->plain, MSY_MESSAGE_MEND, channel->ours, 0, &repair->tip, 1);
+    repair->link = link->number;
+    repair->avoid = link->number;
+    repair->waits = false;
+    repair->at_ms = mesh->now_ms + MSY_MEND_ANSWER_MS;
     link->fetch->mending = status == MESHSYNC_OK;
     mesh->stats.mends_asked += 1;
-    msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "link %u: asked for damaged record %llu",
-                  link->number, (unsigned long long)mend->lsn);
+    msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "link %u: requested damaged record %llu",
+                  link->number, (unsigned long long)repair->lsn);
     msy_session_wrote(mesh, link, status);
 }
 
-/* The record may have said who is a member: looks again at whom to admit. */
-static void mend_members(struct msy_mesh *mesh, uint32_t number)
+/* Re-evaluates the peers' access, because the repaired record may be a member record. */
+static void repair_recheck_access(struct msy_mesh *mesh, uint32_t number)
 {
     struct msy_mesh_space *space = msy_space_find(mesh, number);
     if (space != NULL) {
@@ -229,46 +232,47 @@ void msy_mend_due(struct msy_mesh *mesh)
 {
     struct msy_store_txn *txn = NULL;
     uint64_t next_ms = MSY_NEVER;
-    mend_follow(mesh);
+    repair_refresh_list(mesh);
     meshsync_status status = mesh->fetch->mends_count > 0
                                  ? msy_store_begin(mesh->store, MSY_TXN_READ, &txn)
                                  : MESHSYNC_OK;
     if (txn != NULL) {
-        status = mend_name_all(mesh, txn);
+        status = repair_identify_all(mesh, txn);
     }
     for (uint32_t i = 0; i < mesh->fetch->mends_count; i++) {
-        struct msy_mend *mend = &mesh->fetch->mends[i];
+        struct msy_mend *repair = &mesh->fetch->mends[i];
         bool whole = false;
-        if (mend->at_ms <= mesh->now_ms && mend->named && status == MESHSYNC_OK) {
-            status = mend_is_whole(mesh, txn, mend, &whole);
+        if (repair->at_ms <= mesh->now_ms && repair->named && status == MESHSYNC_OK) {
+            status = repair_is_intact(mesh, txn, repair, &whole);
             if (whole) {
-                msy_store_mended(mesh->store, mend->lsn);
-                mend->at_ms = mesh->now_ms;
-                mend_members(mesh, mend->space);
-            } else if (status == MESHSYNC_OK && mend->link != 0) {
-                mend_later(mesh, mend); /* No answer, or one that did not help. */
+                msy_store_mended(mesh->store, repair->lsn);
+                repair->at_ms = mesh->now_ms;
+                repair_recheck_access(mesh, repair->space);
+            } else if (status == MESHSYNC_OK && repair->link != 0) {
+                repair_back_off(mesh,
+                                repair); /* The request timed out, or the reply did not help. */
             } else if (status == MESHSYNC_OK) {
-                mend_ask(mesh, mend);
+                repair_request(mesh, repair);
             }
         }
         if (status != MESHSYNC_OK) {
-            mend_later(mesh, mend);
+            repair_back_off(mesh, repair);
         }
-        next_ms = msy_min_u64(next_ms, mend->at_ms);
+        next_ms = msy_min_u64(next_ms, repair->at_ms);
     }
     msy_store_abort(txn);
     msy_mesh_fail(mesh, status);
-    /* Entries that are whole are gone by the next look. */
+    /* The next run removes the entries of repaired records. */
     mesh->fetch->mend_at_ms = next_ms == MSY_NEVER || next_ms > mesh->now_ms + MSY_MEND_TURN_MS
                                   ? next_ms
                                   : mesh->now_ms + MSY_MEND_TURN_MS;
 }
 
-/* --- the other side --------------------------------------------------------------------------- */
+/* --- serving requests ------------------------------------------------------------------------- */
 
-/* Lends the record of a change, if it is here and whole. */
-static meshsync_status mend_read(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
-                                 const struct msy_tip *tip, struct msy_record *record)
+/* Gets the record of a change, borrowed from txn. Fails unless the record is present and intact. */
+static meshsync_status repair_read(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
+                                   const struct msy_tip *tip, struct msy_record *record)
 {
     uint64_t lsn = 0;
     meshsync_status status = msy_history_find(txn, space, &tip->actor, tip->seq, tip->hash, &lsn);
@@ -276,7 +280,7 @@ static meshsync_status mend_read(struct msy_mesh *mesh, struct msy_store_txn *tx
         status = msy_history_record(txn, lsn, record);
     }
     if (status == MESHSYNC_OK && msy_record_forgotten(record)) {
-        return MESHSYNC_E_NOT_FOUND; /* Only the name is here. */
+        return MESHSYNC_E_NOT_FOUND; /* We have only a stub. */
     }
     if (status == MESHSYNC_OK) {
         status = msy_store_suspect(txn, lsn, msy_serve_check(mesh, record, tip));
@@ -307,7 +311,7 @@ meshsync_status msy_mend_on_ask(struct msy_mesh *mesh, struct msy_mesh_link *lin
     if (status == MESHSYNC_OK && may) {
         meshsync_status found = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
         if (found == MESHSYNC_OK) {
-            found = mend_read(mesh, txn, channel->space, &tip, &record);
+            found = repair_read(mesh, txn, channel->space, &tip, &record);
         }
         if (found == MESHSYNC_OK &&
             (msy_record_full(&record) || (link->features & MSY_FEATURE_TRIMMED) != 0)) {
@@ -321,11 +325,12 @@ meshsync_status msy_mend_on_ask(struct msy_mesh *mesh, struct msy_mesh_link *lin
     return MESHSYNC_OK;
 }
 
-/* --- answers ---------------------------------------------------------------------------------- */
+/* --- replies ---------------------------------------------------------------------------------- */
 
-/* Is this the change that we asked for, as far as its name says? The replica looks closer. */
-static bool mend_is_it(struct msy_mesh *mesh, const struct msy_mend *mend, meshsync_bytes change,
-                       bool *trimmed)
+/* Returns true if the change has the requested actor, seq and hash prefix. The replica verifies the
+ * rest. */
+static bool repair_matches(struct msy_mesh *mesh, const struct msy_mend *repair,
+                           meshsync_bytes change, bool *trimmed)
 {
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
     meshsync_bytes header_bytes;
@@ -337,13 +342,13 @@ static bool mend_is_it(struct msy_mesh *mesh, const struct msy_mend *mend, meshs
     }
     *trimmed = msy_change_form_of(body) != MSY_FORM_FULL;
     msy_change_hash(&msy_hasher_default, header_bytes, signature, hash);
-    return mesh->header.seq == mend->tip.seq &&
-           msy_actor_equal(&mesh->header.actor, &mend->tip.actor) &&
-           memcmp(hash, mend->tip.hash, MSY_TIP_PREFIX_BYTES) == 0;
+    return mesh->header.seq == repair->tip.seq &&
+           msy_actor_equal(&mesh->header.actor, &repair->tip.actor) &&
+           memcmp(hash, repair->tip.hash, MSY_TIP_PREFIX_BYTES) == 0;
 }
 
-/* A link is free: another record may use it. */
-static void mend_next(struct msy_mesh *mesh)
+/* Wakes the repairs that were waiting for a free link. */
+static void repair_wake_waiting(struct msy_mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->fetch->mends_count; i++) {
         if (mesh->fetch->mends[i].waits) {
@@ -359,37 +364,37 @@ meshsync_status msy_mend_on_answer(struct msy_mesh *mesh, struct msy_mesh_link *
     uint32_t number = 0;
     meshsync_bytes change;
     struct msy_channel *channel = NULL;
-    struct msy_mend *mend = NULL;
+    struct msy_mend *repair = NULL;
     if (!link->fetch->mending || !msy_message_get_mended(content, &number, &change)) {
         return MESHSYNC_E_PROTOCOL;
     }
     link->fetch->mending = false;
-    mend_next(mesh);
+    repair_wake_waiting(mesh);
     meshsync_status status = msy_channel_slot(link, number, MSY_WAY_IN, &channel);
     struct msy_mesh_space *space = channel != NULL ? msy_space_find(mesh, channel->space) : NULL;
     for (uint32_t i = 0; i < mesh->fetch->mends_count && space != NULL; i++) {
         if (mesh->fetch->mends[i].link == link->number &&
             mesh->fetch->mends[i].space == space->number) {
-            mend = &mesh->fetch->mends[i];
+            repair = &mesh->fetch->mends[i];
         }
     }
-    if (status != MESHSYNC_OK || mend == NULL) {
-        return status; /* The answer came too late, or we no longer want it. */
+    if (status != MESHSYNC_OK || repair == NULL) {
+        return status; /* The reply is too late, or no longer needed. */
     }
     bool trimmed = false;
-    if (change.len > 0 && !mend_is_it(mesh, mend, change, &trimmed)) {
+    if (change.len > 0 && !repair_matches(mesh, repair, change, &trimmed)) {
         return MESHSYNC_E_PROTOCOL;
     }
     if (change.len == 0 || (trimmed && !msy_space_believes(mesh, NULL, space, link->device))) {
-        mend_later(mesh, mend);
-        mesh->fetch->mend_at_ms = msy_min_u64(mesh->fetch->mend_at_ms, mend->at_ms);
+        repair_back_off(mesh, repair);
+        mesh->fetch->mend_at_ms = msy_min_u64(mesh->fetch->mend_at_ms, repair->at_ms);
         return MESHSYNC_OK;
     }
-    mend->at_ms = mesh->now_ms + MSY_MEND_LANDS_MS;
-    mesh->fetch->mend_at_ms = msy_min_u64(mesh->fetch->mend_at_ms, mend->at_ms);
+    repair->at_ms = mesh->now_ms + MSY_MEND_LANDS_MS;
+    mesh->fetch->mend_at_ms = msy_min_u64(mesh->fetch->mend_at_ms, repair->at_ms);
     const struct msy_submit one = {.count = 1, .may_owe = trimmed};
     const meshsync_bytes list = {content.data + MSY_CHANGES_HEAD_BYTES,
                                  content.len - MSY_CHANGES_HEAD_BYTES};
-    return msy_submit_is_full(mesh) ? MESHSYNC_OK /* We ask again. */
+    return msy_submit_is_full(mesh) ? MESHSYNC_OK /* We will retry. */
                                     : msy_submit_put(mesh, link, channel, space, &one, list);
 }

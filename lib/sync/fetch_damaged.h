@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Repairs damaged records of the log (docs/internals/protocol.md, section 13). */
+/* Fetches replacements for damaged log records from peers, and serves such requests
+ * (docs/internals/protocol.md, section 13). */
 #ifndef MSY_SYNC_FETCH_DAMAGED_H
 #define MSY_SYNC_FETCH_DAMAGED_H
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Takes in changes that peers push or stream (docs/internals/protocol.md, section 6), learns from
- * them what the peer has, and hands them to the replica. If the changes of a device come from
- * elsewhere first, we ask the peer not to push more of them. */
+/* Receives the changes that peers push or stream, and submits them to the replica
+ * (docs/internals/protocol.md, section 6). Received changes also update the sender's version
+ * vector. If a peer pushes duplicates, we ask it to stop pushing that device's changes. */
 #include "sync/fetch_intake.h"
 
 #include <string.h>
@@ -20,19 +20,20 @@
 #include "sync/serve_introduction.h"
 #include "wire/message_stubs.h"
 
-/* What we know of a received list. */
+/* Properties of a received batch of changes. */
 struct intake_list {
     struct msy_submit submit;
-    bool durable; /* The sender holds the changes durably. */
-    bool news;    /* Some change is not here. */
-    bool trimmed; /* Changes may be. */
-    bool partial; /* Ops of one are gone. */
+    bool durable; /* The sender stores the changes durably. */
+    bool is_new;  /* We lack at least one of the changes. */
+    bool trimmed; /* The batch may contain trimmed changes. */
+    bool partial; /* At least one change has had ops removed. */
 };
 
-/* Looks at one received change: who has it, is it news, and until when must it be here? */
-static meshsync_status intake_look(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                   struct msy_channel *channel, struct msy_mesh_space *space,
-                                   meshsync_bytes change, struct intake_list *list)
+/* Inspects one received change. Checks whether it is new, records that the sender has it, and sets
+ * a deadline after which it is fetched if it is still not durable here. */
+static meshsync_status intake_inspect(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                      struct msy_channel *channel, struct msy_mesh_space *space,
+                                      meshsync_bytes change, struct intake_list *list)
 {
     struct msy_change_header *header = &mesh->header;
     meshsync_bytes header_bytes;
@@ -58,15 +59,16 @@ static meshsync_status intake_look(struct msy_mesh *mesh, struct msy_store_txn *
     list->submit.count += 1;
     meshsync_status status = msy_history_expect(txn, space->number, header, &tip);
     if (status == MESHSYNC_OK) {
-        status = msy_holds_is_news(txn, space, &tip, &list->news);
+        status = msy_holds_is_news(txn, space, &tip, &list->is_new);
     }
-    const struct msy_tip *told = msy_vector_get(&channel->durable, &tip.actor);
-    if (list->submit.stream && (told == NULL || told->seq >= tip.seq)) {
-        /* The peer told us of these changes before we asked, except for those committed since. */
+    const struct msy_tip *theirs = msy_vector_get(&channel->durable, &tip.actor);
+    if (list->submit.stream && (theirs == NULL || theirs->seq >= tip.seq)) {
+        /* The peer has already advertised this change. Only changes that it committed after our
+         * request need recording. */
         return status;
     }
     if (!list->durable) {
-        msy_early_add(channel, &tip); /* A note will say when we can ask the peer for it. */
+        msy_early_add(channel, &tip); /* We can fetch it only after the peer's NOTE. */
         return status;
     }
     if (status == MESHSYNC_OK) {
@@ -78,9 +80,9 @@ static meshsync_status intake_look(struct msy_mesh *mesh, struct msy_store_txn *
     return status;
 }
 
-static meshsync_status intake_look_all(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                       struct msy_channel *channel, struct msy_mesh_space *space,
-                                       meshsync_bytes bytes, struct intake_list *list)
+static meshsync_status intake_inspect_all(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                          struct msy_channel *channel, struct msy_mesh_space *space,
+                                          meshsync_bytes bytes, struct intake_list *list)
 {
     struct msy_cursor cursor;
     meshsync_bytes change;
@@ -90,7 +92,7 @@ static meshsync_status intake_look_all(struct msy_mesh *mesh, struct msy_store_t
         msy_vector_reset(&space->fetch->flying);
     }
     while (status == MESHSYNC_OK && msy_changes_next(&cursor, &change)) {
-        status = intake_look(mesh, txn, channel, space, change, list);
+        status = intake_inspect(mesh, txn, channel, space, change, list);
         if (status == MESHSYNC_OK) {
             struct msy_tip flying = {.actor = mesh->header.actor, .seq = mesh->header.seq};
             status = msy_vector_raise(&space->fetch->flying, &flying);
@@ -99,7 +101,7 @@ static meshsync_status intake_look_all(struct msy_mesh *mesh, struct msy_store_t
     return status;
 }
 
-/* Puts back the start that was left out of each pushed change. */
+/* Restores the common prefix that the sender omitted from each pushed change. */
 static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                        const struct msy_mesh_space *space, uint32_t flags,
                                        meshsync_bytes *list)
@@ -134,31 +136,31 @@ static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_m
     return status;
 }
 
-/* The peer need not know its rights yet, or we do not. So this is no breach. */
+/* Closes the session with a peer that is not trusted about compacted changes. This is not a
+ * protocol violation, because either side may not yet know the peer's current permissions. */
 static void intake_refuse(struct msy_mesh *mesh, struct msy_mesh_link *link,
                           const struct msy_mesh_space *space)
 {
-    msy_log_write(
-        mesh->log, MSY_LOG_WARN, "mesh",
-        "link %u: the peer has compacted or erased what is missing in space %u, and is not known "
-        "here as a device that may delete: sync with one that is, or erase the space "
-        "here and join again",
-        link->number, space->number);
-    msy_mesh_link_close(mesh, link, MESHSYNC_E_REFUSED,
-                        "it left something out, and may not delete");
+    msy_log_write(mesh->log, MSY_LOG_WARN, "mesh",
+                  "link %u: the peer has compacted or erased changes missing in space %u, and is "
+                  "not known here as a device that may delete: sync with such a device, or erase "
+                  "the space here and join again",
+                  link->number, space->number);
+    msy_mesh_link_close(mesh, link, MESHSYNC_E_REFUSED, "compacted data needs delete permission");
 }
 
-/* Hands over what a stream brought. Where ops are missing in it, what the sender said of its last
- * changes goes first: it may have come with names that were no news. A node that takes no names
- * owes nothing for these changes. */
+/* Submits a streamed batch. If ops are missing from it, first submits the stub dependencies that
+ * arrived earlier with stubs that we already had. They were held back because a node that stores no
+ * new stubs has nothing to reconcile. */
 static meshsync_status intake_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                   struct msy_channel *channel, struct msy_mesh_space *space,
                                   const struct intake_list *list, meshsync_bytes bytes)
 {
     struct msy_buf *tips = &channel->fetch->tips;
-    const struct msy_submit before = {.load = MSY_MESH_LOAD_NAMES}; /* Its credit is given back. */
+    const struct msy_submit before = {.load = MSY_MESH_LOAD_NAMES}; /* Credit already returned. */
     uint64_t id = 0;
-    /* An old ticket lets a newcomer in long before it has read who may delete today. */
+    /* With an old ticket, a new node is admitted long before it has read the current delete
+     * permissions. It therefore trusts all peers until it has caught up. */
     if (list->trimmed && !space->newcomer && !msy_space_believes(mesh, NULL, space, link->device)) {
         intake_refuse(mesh, link, space);
         return MESHSYNC_OK;
@@ -181,7 +183,7 @@ static meshsync_status intake_stream(struct msy_mesh *mesh, struct msy_mesh_link
 {
     channel->fetch->fetch_credit -= (int64_t)bytes.len;
     channel->fetch->progress_ms = mesh->now_ms;
-    if (list->news) {
+    if (list->is_new) {
         return intake_put(mesh, link, channel, space, list, bytes);
     }
     channel->fetch->flying += 1;
@@ -212,8 +214,8 @@ meshsync_status msy_intake_on_changes(struct msy_mesh *mesh, struct msy_mesh_lin
         return status;
     }
     if (introduces) {
-        status = msy_introduce_on(mesh, link, channel, space, bytes, &list.news);
-        return status == MESHSYNC_OK && list.news && !msy_submit_is_full(mesh)
+        status = msy_introduce_on(mesh, link, channel, space, bytes, &list.is_new);
+        return status == MESHSYNC_OK && list.is_new && !msy_submit_is_full(mesh)
                    ? msy_submit_put(mesh, link, channel, space, &list.submit, bytes)
                    : status;
     }
@@ -222,7 +224,7 @@ meshsync_status msy_intake_on_changes(struct msy_mesh *mesh, struct msy_mesh_lin
     list.trimmed = list.submit.stream && (flags & MSY_CHANGES_TRIMMED) != 0 &&
                    (link->features & MSY_FEATURE_TRIMMED) != 0;
     if (list.submit.stream && (!channel->fetching || channel->fetch->fetch_credit <= 0)) {
-        return MESHSYNC_E_PROTOCOL; /* We did not ask, or asked for less. */
+        return MESHSYNC_E_PROTOCOL; /* The stream is unrequested or exceeds its credit. */
     }
     if (list.submit.stream && !list.trimmed &&
         msy_fetch_parts_take(mesh, link, channel, space, bytes)) {
@@ -230,9 +232,9 @@ meshsync_status msy_intake_on_changes(struct msy_mesh *mesh, struct msy_mesh_lin
     }
     status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK) {
-        status = intake_look_all(mesh, txn, channel, space, bytes, &list);
+        status = intake_inspect_all(mesh, txn, channel, space, bytes, &list);
     }
-    if (status == MESHSYNC_OK && !list.submit.stream && !list.news && list.submit.one_actor) {
+    if (status == MESHSYNC_OK && !list.submit.stream && !list.is_new && list.submit.one_actor) {
         msy_prune_ask(mesh, txn, link, channel, &list.submit.actor);
     }
     msy_store_abort(txn);
@@ -241,20 +243,21 @@ meshsync_status msy_intake_on_changes(struct msy_mesh *mesh, struct msy_mesh_lin
         return status;
     }
     if (list.submit.stream) {
-        mesh->stats.changes_again += list.news ? 0 : list.submit.count;
+        mesh->stats.changes_again += list.is_new ? 0 : list.submit.count;
         return intake_stream(mesh, link, channel, space, &list, bytes);
     }
-    if (!list.news || msy_submit_is_full(mesh) ||
+    if (!list.is_new || msy_submit_is_full(mesh) ||
         link->fetch->push_flying_bytes + bytes.len > MSY_SUBMIT_PUSH_BYTES_MAX) {
-        return MESHSYNC_OK; /* The change is wanted: we ask for it if nobody else brings it. */
+        return MESHSYNC_OK; /* Drop the push. A change that we lack is fetched later. */
     }
     list.submit.early = msy_early_wanted(mesh, link, space->number);
     return msy_submit_put(mesh, link, channel, space, &list.submit, bytes);
 }
 
-/* Looks at a run of names: is the last one news? It has all before it with it. */
-static meshsync_status intake_look_run(struct msy_store_txn *txn, struct msy_mesh_space *space,
-                                       const struct msy_names_run *run, bool *news)
+/* Sets *is_new if we lack the last stub of a run. If we have that stub, we have the earlier ones
+ * too. */
+static meshsync_status intake_inspect_run(struct msy_store_txn *txn, struct msy_mesh_space *space,
+                                          const struct msy_names_run *run, bool *is_new)
 {
     if (run->count == 0) {
         return MESHSYNC_OK;
@@ -262,9 +265,9 @@ static meshsync_status intake_look_run(struct msy_store_txn *txn, struct msy_mes
     struct msy_tip last = {.actor = run->actor, .seq = run->first + run->count - 1};
     memcpy(last.hash, run->hashes + (size_t)(run->count - 1) * MSY_NAMES_HASH_BYTES,
            sizeof last.hash);
-    bool is_news = false;
-    meshsync_status status = msy_holds_is_news(txn, space, &last, &is_news);
-    *news = *news || is_news;
+    bool run_is_new = false;
+    meshsync_status status = msy_holds_is_news(txn, space, &last, &run_is_new);
+    *is_new = *is_new || run_is_new;
     return status == MESHSYNC_OK ? msy_vector_raise(&space->fetch->flying, &last) : status;
 }
 
@@ -277,7 +280,7 @@ meshsync_status msy_intake_on_names(struct msy_mesh *mesh, struct msy_mesh_link 
     struct msy_names_run run;
     struct msy_channel *channel = NULL;
     struct msy_store_txn *txn = NULL;
-    struct intake_list names = {
+    struct intake_list stubs = {
         .submit = {.stream = true, .load = MSY_MESH_LOAD_NAMES}, .trimmed = true, .partial = true};
     size_t tips_len = 0;
     if ((link->features & MSY_FEATURE_NAMES) == 0 ||
@@ -301,24 +304,25 @@ meshsync_status msy_intake_on_names(struct msy_mesh *mesh, struct msy_mesh_link 
     }
     msy_cursor_init(&cursor, list);
     while (status == MESHSYNC_OK && msy_names_next(&cursor, &run)) {
-        names.submit.count += run.count;
-        status = intake_look_run(txn, space, &run, &names.news);
-        tips_len = names.submit.count == 0 ? list.len - msy_cursor_left(&cursor) : tips_len;
+        stubs.submit.count += run.count;
+        status = intake_inspect_run(txn, space, &run, &stubs.is_new);
+        tips_len = stubs.submit.count == 0 ? list.len - msy_cursor_left(&cursor) : tips_len;
     }
     msy_store_abort(txn);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (tips_len > 0) {
-        msy_buf_reset(&channel->fetch->tips); /* It says it anew. */
+        msy_buf_reset(&channel->fetch->tips); /* The new dependencies replace the saved ones. */
     }
-    status = names.news ? MESHSYNC_OK : msy_buf_append(&channel->fetch->tips, list.data, tips_len);
-    return status == MESHSYNC_OK ? intake_stream(mesh, link, channel, space, &names, list) : status;
+    status =
+        stubs.is_new ? MESHSYNC_OK : msy_buf_append(&channel->fetch->tips, list.data, tips_len);
+    return status == MESHSYNC_OK ? intake_stream(mesh, link, channel, space, &stubs, list) : status;
 }
 
-static void intake_landed(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                          struct msy_channel *channel, const struct msy_submit *submit,
-                          const struct msy_mesh_event *event)
+static void intake_push_done(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                             struct msy_channel *channel, const struct msy_submit *submit,
+                             const struct msy_mesh_event *event)
 {
     struct msy_store_txn *txn = NULL;
     link->fetch->push_flying_bytes -= msy_min_u64(submit->bytes, link->fetch->push_flying_bytes);
@@ -363,13 +367,13 @@ void msy_intake_received(struct msy_mesh *mesh, const struct msy_mesh_event *eve
         return;
     }
     if (event->rejected_count > 0 || event->status == MESHSYNC_E_PROTOCOL) {
-        msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "it sent changes that cannot be");
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_PROTOCOL, "peer sent invalid changes");
         return;
     }
     struct msy_channel *channel = msy_channel_find(link, submit.space);
     if (submit.stream && channel != NULL) {
         msy_want_dealt(mesh, link, channel, submit.bytes);
     } else if (!submit.stream) {
-        intake_landed(mesh, link, channel, &submit, event);
+        intake_push_done(mesh, link, channel, &submit, event);
     }
 }

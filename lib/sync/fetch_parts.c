@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Catches up from several peers at once (docs/internals/protocol.md, section 17). We ask a peer
- * that streams to us for long to tell in parts what is left. Then we ask each peer for parts as
- * fast as it delivers them. We keep a part until all before it have come, and then hand it to the
- * replica.
+ * The fetching side of a parallel fetch (docs/internals/protocol.md, section 17). When a peer has
+ * streamed to us for a while, we ask it to act as the planner and split the rest into parts. We
+ * then request parts from all peers, as fast as each delivers. A part is buffered until all earlier
+ * parts have arrived, and is then submitted to the replica.
  *
- *   known ---> asked of a link ---> whole ---> at the replica ---> durable: forgotten
+ *   planned ---> requested ---> complete ---> submitted ---> durable (entry is freed)
  *     ^              |
- *     +--------------+  the link ended its stream, went, or was too slow
+ *     +--------------+  the peer ended its stream, disconnected or was too slow
  */
 #include "sync/fetch_parts.h"
 
@@ -19,51 +19,52 @@
 #include "sync/fetch_want.h"
 #include "sync/pace_metered.h"
 
-/* Changes of one actor in a part. */
+/* The range of one actor's changes in a part. */
 struct fetch_span {
     struct msy_actor actor;
     uint64_t first;
-    uint64_t next; /* The next one to come. */
+    uint64_t next; /* The next seq that we expect. */
     uint64_t last;
 };
 
-/* The link that sent the bytes up to end. We close the link if they cannot be valid. */
+/* The bytes of a part that one link delivered, up to offset `end`. That link is closed if the
+ * replica rejects them. */
 struct fetch_piece {
     uint32_t link;
     size_t end;
 };
 
-/* How many pieces a part may have, because we took it back from slow peers, and how often it may
- * fail to come. After that we ask for its changes in another way. */
+/* Maximum number of pieces per part (each reassignment can add one), and of failed requests per
+ * part. Beyond either limit, the parallel fetch is abandoned for an ordinary one. */
 enum { PART_PIECES_MAX = 8, PART_TRIES_MAX = 8 };
 
 struct fetch_part {
-    struct fetch_span *spans; /* Owned, ascending by actor. */
+    struct fetch_span *spans; /* Owned, sorted by actor. */
     uint32_t spans_count;
-    uint32_t left;      /* Spans that are not whole. */
-    uint32_t landed;    /* Spans that are durable. */
-    uint32_t link;      /* The link that we asked; 0: none. */
-    uint32_t avoid;     /* A link that did not deliver the part. */
-    uint32_t tries;     /* How often a link ended its stream without the part. */
-    uint64_t asked_ms;  /* When we asked. */
-    uint64_t bytes_max; /* The size that the guide told. */
+    uint32_t left;      /* Number of incomplete spans. */
+    uint32_t landed;    /* Number of durable spans. */
+    uint32_t link;      /* The link on which the part was requested, or 0. */
+    uint32_t avoid;     /* A link that failed to deliver the part, or 0. */
+    uint32_t tries;     /* Number of streams that ended without delivering the part. */
+    uint64_t asked_ms;  /* When the part was last requested. */
+    uint64_t bytes_max; /* The size that the planner announced. */
     struct msy_buf bytes;
     struct fetch_piece pieces[PART_PIECES_MAX];
     uint32_t pieces_count;
-    bool handed;     /* The replica has the part. */
-    uint64_t submit; /* The last submit of the part. */
+    bool handed;     /* The part was submitted to the replica. */
+    uint64_t submit; /* Id of the last batch submitted for the part. */
 };
 
 struct msy_fetch_parts {
-    uint32_t guide;    /* The link that tells the parts; 0: it has told all, or is gone. */
-    uint32_t owed;     /* Parts that the guide may still tell unasked. */
-    uint64_t told_ms;  /* When the guide last told a part, or first could. */
-    uint32_t failed;   /* A guide that told no parts, or 0. */
-    uint64_t moved_ms; /* When something last came or was committed. */
-    bool stuck;        /* Fetching in parts cannot go on. */
-    bool any;          /* The guide has told a part. */
+    uint32_t planner;  /* The planner's link, or 0 if it has finished or is gone. */
+    uint32_t owed;     /* Number of parts that the planner may still announce. */
+    uint64_t told_ms;  /* When we last got a part from the planner, or started to expect one. */
+    uint32_t failed;   /* The link of a planner that timed out, or 0. */
+    uint64_t moved_ms; /* When data last arrived or was committed. */
+    bool stuck;        /* The parallel fetch cannot continue. */
+    bool any;          /* The planner has announced at least one part. */
     uint32_t count;
-    struct fetch_part items[MSY_PARTS_MAX]; /* In the guide's order. */
+    struct fetch_part items[MSY_PARTS_MAX]; /* In the planner's order. */
 };
 
 /* --- parts ----------------------------------------------------------------------------------- */
@@ -100,7 +101,7 @@ static struct fetch_span *part_span(const struct fetch_part *part, const struct 
     return found ? &part->spans[at] : NULL;
 }
 
-/* Finds the part that a change belongs to, or NULL. */
+/* Returns the part that contains a change, or NULL. */
 static struct fetch_part *parts_find(struct msy_fetch_parts *parts, const struct msy_actor *actor,
                                      uint64_t seq, struct fetch_span **span)
 {
@@ -113,13 +114,14 @@ static struct fetch_part *parts_find(struct msy_fetch_parts *parts, const struct
     return NULL;
 }
 
-static void part_recall(struct fetch_part *part)
+static void part_unassign(struct fetch_part *part)
 {
     part->avoid = part->link;
     part->link = 0;
 }
 
-/* The channel on which a link still tells us of the space, or NULL. */
+/* Returns the space's channel on the link `number` if its inbound direction is open, or else
+ * NULL. */
 static struct msy_channel *parts_channel(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                                          uint32_t number)
 {
@@ -128,8 +130,9 @@ static struct msy_channel *parts_channel(struct msy_mesh *mesh, const struct msy
     return channel != NULL && msy_channel_is(channel, MSY_WAY_IN) ? channel : NULL;
 }
 
-/* Takes parts back from peers that ended their stream without them, or are gone. */
-static void parts_left(struct msy_mesh *mesh, const struct msy_mesh_space *space)
+/* Unassigns the parts of peers that have disconnected or ended their stream without delivering
+ * them. */
+static void parts_reclaim(struct msy_mesh *mesh, const struct msy_mesh_space *space)
 {
     struct msy_fetch_parts *parts = space->fetch->parts;
     for (uint32_t i = 0; i < parts->count; i++) {
@@ -137,17 +140,17 @@ static void parts_left(struct msy_mesh *mesh, const struct msy_mesh_space *space
         const struct msy_channel *channel =
             part->left > 0 ? parts_channel(mesh, space, part->link) : NULL;
         if (part->left > 0 && part->link != 0 && (channel == NULL || !channel->fetching)) {
-            part_recall(part);
+            part_unassign(part);
             part->tries += channel == NULL ? 0 : 1;
             parts->stuck = parts->stuck || part->tries >= PART_TRIES_MAX;
         }
     }
-    parts->guide = parts_channel(mesh, space, parts->guide) != NULL ? parts->guide : 0;
+    parts->planner = parts_channel(mesh, space, parts->planner) != NULL ? parts->planner : 0;
 }
 
-/* --- what others tell ------------------------------------------------------------------------ */
+/* --- receiving the plan ----------------------------------------------------------------------- */
 
-/* Reads a part that the guide told. */
+/* Initializes a part from the planner's PART message. */
 static meshsync_status part_read(struct msy_mesh *mesh, struct fetch_part *part,
                                  struct msy_tips *tips)
 {
@@ -184,12 +187,12 @@ meshsync_status msy_fetch_parts_on_part(struct msy_mesh *mesh, struct msy_mesh_l
     meshsync_status status = msy_channel_slot(link, tips.channel, MSY_WAY_IN, &channel);
     struct msy_mesh_space *space = channel != NULL ? msy_space_find(mesh, channel->space) : NULL;
     struct msy_fetch_parts *parts = space != NULL ? space->fetch->parts : NULL;
-    if (status != MESHSYNC_OK || parts == NULL || parts->guide != link->number) {
-        return status; /* We have given this up. */
+    if (status != MESHSYNC_OK || parts == NULL || parts->planner != link->number) {
+        return status; /* We no longer use this planner. */
     }
     msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
     if (tips.count == 0) {
-        parts->guide = 0;
+        parts->planner = 0;
         return MESHSYNC_OK;
     }
     if (parts->owed == 0 || parts->count >= MSY_PARTS_MAX) {
@@ -207,11 +210,12 @@ meshsync_status msy_fetch_parts_on_part(struct msy_mesh *mesh, struct msy_mesh_l
     return status;
 }
 
-/* --- changes --------------------------------------------------------------------------------- */
+/* --- receiving changes ------------------------------------------------------------------------ */
 
-/* A part is whole. We ask a peer for as many parts at once as it delivers in MSY_PULL_MS. */
-static void parts_whole(struct msy_mesh *mesh, struct msy_mesh_space *space,
-                        struct msy_channel *channel, const struct fetch_part *part)
+/* Updates the peer's statistics after it has completed a part. The number of parts requested at a
+ * time grows until they take the peer MSY_PULL_MS to deliver. */
+static void parts_completed(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                            struct msy_channel *channel, const struct fetch_part *part)
 {
     struct msy_pull *pull = &channel->fetch->pull;
     uint64_t since_ms = part->asked_ms > pull->done_ms ? part->asked_ms : pull->done_ms;
@@ -225,7 +229,7 @@ static void parts_whole(struct msy_mesh *mesh, struct msy_mesh_space *space,
     msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
 }
 
-/* Adds a change to its part, if it is the next one and comes from the link that we asked. */
+/* Appends a change to its part, if it is the next expected one and comes from the assigned link. */
 static meshsync_status parts_add(struct msy_mesh *mesh, struct msy_mesh_space *space,
                                  const struct msy_mesh_link *link, struct msy_channel *channel,
                                  meshsync_bytes change)
@@ -257,7 +261,7 @@ static meshsync_status parts_add(struct msy_mesh *mesh, struct msy_mesh_space *s
         part->left -= 1;
     }
     if (part->left == 0) {
-        parts_whole(mesh, space, channel, part);
+        parts_completed(mesh, space, channel, part);
     }
     return MESHSYNC_OK;
 }
@@ -274,7 +278,8 @@ static bool parts_parse(struct msy_mesh *mesh, const struct msy_mesh_space *spac
            msy_change_form_of(body) == MSY_FORM_FULL;
 }
 
-/* Does some change of the list belong to a part? Else the list is an ordinary stream. */
+/* Returns true if any change in the batch belongs to a part. Otherwise the batch is from an
+ * ordinary stream. */
 static bool parts_concerns(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                            meshsync_bytes list)
 {
@@ -285,7 +290,7 @@ static bool parts_concerns(struct msy_mesh *mesh, const struct msy_mesh_space *s
     msy_cursor_init(&cursor, list);
     while (!concerns && msy_changes_next(&cursor, &change)) {
         if (!parts_parse(mesh, space, change)) {
-            return false; /* The function that reads the list next reports this. */
+            return false; /* The ordinary receive path handles or rejects the batch. */
         }
         concerns =
             parts_find(space->fetch->parts, &mesh->header.actor, mesh->header.seq, &span) != NULL;
@@ -309,11 +314,11 @@ bool msy_fetch_parts_take(struct msy_mesh *mesh, struct msy_mesh_link *link,
         status = parts_parse(mesh, space, change) ? parts_add(mesh, space, link, channel, change)
                                                   : MESHSYNC_E_PROTOCOL;
     }
-    if (status == MESHSYNC_E_LIMIT) { /* Larger than the guide told: a peer lies. */
+    if (status == MESHSYNC_E_LIMIT) { /* The part exceeds its announced size or piece limit. */
         space->fetch->parts->stuck = true;
         msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
     } else if (status != MESHSYNC_OK) {
-        msy_mesh_link_close(mesh, link, status, "a part could not be taken in");
+        msy_mesh_link_close(mesh, link, status, "cannot process part");
         return true;
     }
     channel->fetch->fetch_credit -= (int64_t)list.len;
@@ -323,8 +328,8 @@ bool msy_fetch_parts_take(struct msy_mesh *mesh, struct msy_mesh_link *link,
     return true;
 }
 
-/* Hands the replica the parts up to the first one that is not whole. */
-static meshsync_status parts_hand(struct msy_mesh *mesh, struct msy_mesh_space *space)
+/* Submits the complete parts to the replica, up to the first incomplete one. */
+static meshsync_status parts_submit(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     struct msy_fetch_parts *parts = space->fetch->parts;
     meshsync_status status = MESHSYNC_OK;
@@ -335,7 +340,7 @@ static meshsync_status parts_hand(struct msy_mesh *mesh, struct msy_mesh_space *
             continue;
         }
         if (mesh->fetch->submits_count + part->pieces_count > MSY_SUBMITS_MAX) {
-            break; /* The others go when the replica has answered some. */
+            break; /* Continue when the replica has answered some batches. */
         }
         for (uint32_t k = 0; k < part->pieces_count && status == MESHSYNC_OK; k++) {
             const struct fetch_piece *piece = &part->pieces[k];
@@ -354,9 +359,9 @@ static meshsync_status parts_hand(struct msy_mesh *mesh, struct msy_mesh_space *
     return status;
 }
 
-/* Forgets the parts that are durable. */
-static meshsync_status parts_land(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                  const struct msy_mesh_space *space)
+/* Frees the leading parts that have become durable. */
+static meshsync_status parts_free_durable(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                          const struct msy_mesh_space *space)
 {
     struct msy_fetch_parts *parts = space->fetch->parts;
     while (parts->count > 0 && parts->items[0].handed) {
@@ -379,7 +384,7 @@ static meshsync_status parts_land(struct msy_mesh *mesh, struct msy_store_txn *t
     return MESHSYNC_OK;
 }
 
-/* --- asking ---------------------------------------------------------------------------------- */
+/* --- requests --------------------------------------------------------------------------------- */
 
 static uint32_t parts_asked(const struct msy_fetch_parts *parts, uint32_t link)
 {
@@ -390,29 +395,30 @@ static uint32_t parts_asked(const struct msy_fetch_parts *parts, uint32_t link)
     return asked;
 }
 
-/* Does the peer say that it lacks some of the part? It says nothing of epochs that are not known
- * here; if it lacks those, its stream ends without them. */
+/* Returns true if the peer's vector shows that it lacks some of the part. An actor without an entry
+ * may be implied by an epoch that we do not know, so we try anyway. If the peer lacks those
+ * changes, its stream ends without them. */
 static bool parts_lacks(const struct msy_channel *channel, const struct fetch_part *part)
 {
     for (uint32_t i = 0; i < part->spans_count; i++) {
-        const struct msy_tip *told = msy_vector_get(&channel->durable, &part->spans[i].actor);
-        if (told != NULL && told->seq < part->spans[i].last) {
+        const struct msy_tip *theirs = msy_vector_get(&channel->durable, &part->spans[i].actor);
+        if (theirs != NULL && theirs->seq < part->spans[i].last) {
             return true;
         }
     }
     return false;
 }
 
-static bool parts_asks(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                       const struct msy_channel *channel)
+static bool parts_may_request(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                              const struct msy_channel *channel)
 {
     return (link->features & MSY_FEATURE_SHARE) != 0 && channel->told &&
            !msy_pace_metered_cost(mesh, link) && msy_pace_metered_ask(mesh, link) &&
            channel->fetch->pull.rest_ms <= mesh->now_ms;
 }
 
-/* Chooses the peer to ask for a part: of those with room, the one that is asked for least. It is
- * not the peer that failed the part, if there is another one. */
+/* Chooses the peer with the fewest outstanding parts, among those below their limit. The peer that
+ * last failed to deliver this part is chosen only if there is no other. */
 static struct msy_channel *parts_choose(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                                         const struct fetch_part *part,
                                         struct msy_mesh_link **chosen)
@@ -423,10 +429,11 @@ static struct msy_channel *parts_choose(struct msy_mesh *mesh, const struct msy_
     struct msy_channel *channel = NULL;
     struct msy_channel *best = NULL;
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
-        uint32_t room = channel->fetch->pull.room == 0 ? MSY_PULL_MIN : channel->fetch->pull.room;
+        uint32_t capacity =
+            channel->fetch->pull.room == 0 ? MSY_PULL_MIN : channel->fetch->pull.room;
         uint32_t asked = parts_asked(space->fetch->parts, link->number);
-        if (asked >= room || link->number == part->link || !parts_asks(mesh, link, channel) ||
-            parts_lacks(channel, part)) {
+        if (asked >= capacity || link->number == part->link ||
+            !parts_may_request(mesh, link, channel) || parts_lacks(channel, part)) {
             continue;
         }
         bool avoids = best != NULL && (*chosen)->number == part->avoid;
@@ -440,7 +447,7 @@ static struct msy_channel *parts_choose(struct msy_mesh *mesh, const struct msy_
     return best;
 }
 
-/* Asks a peer for what is missing of a part. */
+/* Requests the missing changes of a part from a peer. */
 static meshsync_status parts_fetch(struct msy_mesh *mesh, struct fetch_part *part,
                                    struct msy_mesh_link *link, struct msy_channel *channel)
 {
@@ -463,7 +470,8 @@ static meshsync_status parts_fetch(struct msy_mesh *mesh, struct fetch_part *par
     return status;
 }
 
-/* Has the peer of a part taken much longer than the idle peer would? */
+/* Returns true if the assigned peer has taken much longer for the part than the idle peer would. In
+ * that case the slow peer gets no parts for a while. */
 static bool parts_slow(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                        const struct fetch_part *part, const struct msy_channel *idle)
 {
@@ -474,10 +482,10 @@ static bool parts_slow(struct msy_mesh *mesh, const struct msy_mesh_space *space
     uint64_t since_ms = part->asked_ms > channel->fetch->pull.done_ms
                             ? part->asked_ms
                             : channel->fetch->pull.done_ms;
-    uint64_t patience_ms = idle->fetch->pull.part_ms == 0
-                               ? MSY_WANT_PROGRESS_MS
-                               : MSY_PULL_SLOW_MS + MSY_PULL_SLOW_TIMES * idle->fetch->pull.part_ms;
-    if (mesh->now_ms - since_ms < patience_ms) {
+    uint64_t timeout_ms = idle->fetch->pull.part_ms == 0
+                              ? MSY_WANT_PROGRESS_MS
+                              : MSY_PULL_SLOW_MS + MSY_PULL_SLOW_TIMES * idle->fetch->pull.part_ms;
+    if (mesh->now_ms - since_ms < timeout_ms) {
         return false;
     }
     channel->fetch->pull.rest_ms = mesh->now_ms + MSY_PULL_REST_MS;
@@ -485,7 +493,7 @@ static bool parts_slow(struct msy_mesh *mesh, const struct msy_mesh_space *space
     return true;
 }
 
-/* Takes parts back from peers that do not deliver. */
+/* Unassigns the parts of peers whose streams have stalled. */
 static void parts_stall(struct msy_mesh *mesh, const struct msy_mesh_space *space)
 {
     for (uint32_t i = 0; i < space->fetch->parts->count; i++) {
@@ -495,13 +503,13 @@ static void parts_stall(struct msy_mesh *mesh, const struct msy_mesh_space *spac
         if (channel != NULL && channel->fetch->progress_ms + MSY_WANT_PROGRESS_MS <= mesh->now_ms) {
             channel->fetch->pull.rest_ms = mesh->now_ms + MSY_PULL_REST_MS;
             channel->fetch->pull.room = 0;
-            part_recall(part);
+            part_unassign(part);
         }
     }
 }
 
-/* Asks peers for parts, as far as there is room for them here. slow: asks for parts that another
- * peer is too slow with. */
+/* Requests unassigned parts, within the buffer limit. If `slow` is set, reassigns the parts of slow
+ * peers instead. */
 static void parts_ask(struct msy_mesh *mesh, const struct msy_mesh_space *space, bool slow)
 {
     struct msy_fetch_parts *parts = space->fetch->parts;
@@ -524,61 +532,62 @@ static void parts_ask(struct msy_mesh *mesh, const struct msy_mesh_space *space,
     }
 }
 
-/* --- the whole ------------------------------------------------------------------------------- */
+/* --- starting and ending a parallel fetch ----------------------------------------------------- */
 
 static void parts_put_share(struct msy_mesh *mesh, struct msy_mesh_space *space,
                             struct msy_mesh_link *link, const struct msy_channel *channel)
 {
     struct msy_fetch_parts *parts = space->fetch->parts;
-    uint32_t room = MSY_PARTS_MAX - parts->count - parts->owed;
-    if (room >= MSY_PARTS_MAX / 4) {
-        const uint64_t numbers[2] = {channel->ours, room};
+    uint32_t capacity = MSY_PARTS_MAX - parts->count - parts->owed;
+    if (capacity >= MSY_PARTS_MAX / 4) {
+        const uint64_t numbers[2] = {channel->ours, capacity};
         parts->told_ms = parts->owed == 0 ? mesh->now_ms : parts->told_ms;
-        parts->owed += room;
+        parts->owed += capacity;
         msy_session_numbers(mesh, link, MSY_MESSAGE_SHARE, numbers, 2);
     }
 }
 
-/* Does the peer have some of what we want? */
+/* Returns true if the peer has some of the changes that we want. */
 static bool parts_helps(const struct msy_mesh_space *space, const struct msy_channel *channel)
 {
     for (uint32_t i = 0; i < space->fetch->wants_count; i++) {
         const struct msy_tip *tip = &space->fetch->wants[i].tip;
-        const struct msy_tip *told = msy_vector_get(&channel->durable, &tip->actor);
+        const struct msy_tip *theirs = msy_vector_get(&channel->durable, &tip->actor);
         const struct msy_tip *own = msy_vector_get(&space->vector, &tip->actor);
-        if (told != NULL && (own == NULL || told->seq > own->seq)) {
+        if (theirs != NULL && (own == NULL || theirs->seq > own->seq)) {
             return true;
         }
     }
     return false;
 }
 
-/* Chooses as the guide a peer that has streamed to us for long enough, if another peer could help.
- * *again: look again later. */
-static struct msy_channel *parts_guide(struct msy_mesh *mesh, const struct msy_mesh_space *space,
-                                       struct msy_mesh_link **chosen, bool *again)
+/* Chooses as planner a peer that has streamed to us for long enough, provided that another peer can
+ * help. Sets *again if the caller should retry later. */
+static struct msy_channel *parts_choose_planner(struct msy_mesh *mesh,
+                                                const struct msy_mesh_space *space,
+                                                struct msy_mesh_link **chosen, bool *again)
 {
     uint32_t at = 0;
     uint32_t others = 0;
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
-    struct msy_channel *guide = NULL;
-    *again = false; /* True while a peer streams. */
+    struct msy_channel *planner = NULL;
+    *again = false; /* Becomes true if any peer is streaming. */
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
         uint64_t after_ms = msy_want_alone_ms(mesh, link->rtt_us);
         *again = *again || channel->fetching;
-        if (!parts_asks(mesh, link, channel)) {
+        if (!parts_may_request(mesh, link, channel)) {
             continue;
         }
-        if (guide == NULL && channel->fetching && channel->fetch->wants_count > 0 &&
+        if (planner == NULL && channel->fetching && channel->fetch->wants_count > 0 &&
             mesh->now_ms - channel->fetch->pull.began_ms >= after_ms) {
-            guide = channel;
+            planner = channel;
             *chosen = link;
         } else {
             others += parts_helps(space, channel) ? 1 : 0;
         }
     }
-    return others > 0 ? guide : NULL;
+    return others > 0 ? planner : NULL;
 }
 
 static void parts_begin(struct msy_mesh *mesh, struct msy_mesh_space *space)
@@ -589,58 +598,60 @@ static void parts_begin(struct msy_mesh *mesh, struct msy_mesh_space *space)
     for (uint32_t i = 0; i < mesh->spaces_count; i++) {
         active += mesh->spaces[i]->fetch->parts != NULL ? 1 : 0;
     }
-    const struct msy_channel *guide = parts_guide(mesh, space, &link, &again);
+    const struct msy_channel *planner = parts_choose_planner(mesh, space, &link, &again);
     if (again) {
         msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms + MSY_FETCH_PARTS_AFTER_MS);
     }
-    if (guide == NULL || active >= MSY_FETCH_PARTS_MAX ||
+    if (planner == NULL || active >= MSY_FETCH_PARTS_MAX ||
         mesh->now_ms < space->fetch->parts_rest_ms) {
         return;
     }
     space->fetch->parts = msy_new(mesh->alloc, sizeof *space->fetch->parts);
     if (space->fetch->parts == NULL) {
-        return; /* We go on with one peer. */
+        return; /* Out of memory: continue with a single peer. */
     }
-    space->fetch->parts->guide = link->number;
+    space->fetch->parts->planner = link->number;
     space->fetch->parts->moved_ms = mesh->now_ms;
-    parts_put_share(mesh, space, link, guide);
-    msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: guides in space %u", link->number,
+    parts_put_share(mesh, space, link, planner);
+    msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "link %u: planner for space %u", link->number,
                   space->number);
 }
 
-/* All parts have come, or we cannot go on: we ask as usual for what is still wanted. */
+/* Ends a complete or stuck parallel fetch. Tips that are still wanted are requested in the ordinary
+ * way. */
 static void parts_end(struct msy_mesh *mesh, struct msy_mesh_space *space, bool stuck)
 {
     uint32_t at = 0;
-    uint32_t failed = stuck ? space->fetch->parts->guide : space->fetch->parts->failed;
+    uint32_t failed = stuck ? space->fetch->parts->planner : space->fetch->parts->failed;
     bool rests = stuck || !space->fetch->parts->any;
     struct msy_mesh_link *link = NULL;
     msy_log_write(mesh->log, MSY_LOG_DEBUG, "mesh", "space %u: parts %s", space->number,
-                  stuck ? "do not come" : "are through");
+                  stuck ? "stalled" : "complete");
     msy_fetch_parts_free(mesh, space);
     space->fetch->parts_rest_ms = rests ? mesh->now_ms + MSY_FETCH_PARTS_REST_MS : mesh->now_ms;
     while (msy_channel_next(mesh, space->number, MSY_WAY_BOTH, &at, &link) != NULL) {
-        msy_show_owed(mesh, link); /* Peers do not send again what they know to be here. */
+        msy_show_owed(mesh, link); /* Keeps peers from resending what we now have. */
     }
     msy_want_now(mesh, space, failed);
 }
 
-/* Lets the guide tell more parts, or goes on without a guide that tells none. */
-static void parts_lead(struct msy_mesh *mesh, struct msy_mesh_space *space)
+/* Requests more parts from the planner, or drops a planner that has timed out. */
+static void parts_drive_planner(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     struct msy_fetch_parts *parts = space->fetch->parts;
-    struct msy_mesh_link *link = parts->guide != 0 ? msy_mesh_link_find(mesh, parts->guide) : NULL;
+    struct msy_mesh_link *link =
+        parts->planner != 0 ? msy_mesh_link_find(mesh, parts->planner) : NULL;
     struct msy_channel *channel = link != NULL ? msy_channel_find(link, space->number) : NULL;
     if (channel == NULL) {
         return;
     }
-    /* The first part comes after what was streamed before. */
+    /* The first PART is queued behind the changes that were already streamed. */
     uint64_t told_ms = parts->any ? parts->told_ms : channel->fetch->progress_ms;
     parts->moved_ms = told_ms > parts->moved_ms ? told_ms : parts->moved_ms;
     if (parts->owed > 0 && told_ms + MSY_WANT_PROGRESS_MS <= mesh->now_ms) {
         channel->fetch->pull.rest_ms = mesh->now_ms + MSY_PULL_REST_MS;
-        parts->failed = parts->guide;
-        parts->guide = 0;
+        parts->failed = parts->planner;
+        parts->planner = 0;
         msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
         return;
     }
@@ -650,7 +661,8 @@ static void parts_lead(struct msy_mesh *mesh, struct msy_mesh_space *space)
     parts_put_share(mesh, space, link, channel);
 }
 
-/* Does nothing move, though the replica is not busy with what we gave it? */
+/* Returns true if there has been no progress for too long. Time spent waiting for the replica
+ * counts as progress. */
 static bool parts_stuck(const struct msy_mesh *mesh, struct msy_fetch_parts *parts)
 {
     const struct fetch_part *first = &parts->items[0];
@@ -668,26 +680,26 @@ void msy_fetch_parts_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
         parts_begin(mesh, space);
         return;
     }
-    parts_left(mesh, space);
+    parts_reclaim(mesh, space);
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK) {
-        status = parts_land(mesh, txn, space);
+        status = parts_free_durable(mesh, txn, space);
     }
     msy_store_abort(txn);
     if (status == MESHSYNC_OK) {
-        status = parts_hand(mesh, space);
+        status = parts_submit(mesh, space);
     }
     msy_mesh_fail(mesh, status);
     struct msy_fetch_parts *parts = space->fetch->parts;
     bool stuck = parts_stuck(mesh, parts);
-    if (stuck || (parts->count == 0 && parts->guide == 0)) {
+    if (stuck || (parts->count == 0 && parts->planner == 0)) {
         parts_end(mesh, space, stuck);
         return;
     }
     parts_stall(mesh, space);
     parts_ask(mesh, space, false);
     parts_ask(mesh, space, true);
-    parts_lead(mesh, space);
+    parts_drive_planner(mesh, space);
     msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms + MSY_FETCH_PARTS_LOOK_MS);
 }
 

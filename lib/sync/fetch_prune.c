@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends PRUNE for duplicate pushes, and tracks which devices are pruned on each channel. */
 #include "sync/fetch_prune.h"
 
 #include <string.h>
@@ -13,7 +14,7 @@ void msy_prune_ask(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_
     struct msy_epoch epoch;
     uint64_t asked_ms = 0;
     if (msy_history_epoch(txn, channel->space, actor, &epoch) != MESHSYNC_OK) {
-        return; /* We do not know the device yet: the next copy will tell. */
+        return; /* The device is not known yet; a later duplicate will trigger the PRUNE. */
     }
     memcpy(device[0], epoch.device, sizeof device[0]);
     if (msy_lazy_has(&channel->fetch->pruned, device[0], &asked_ms) &&
@@ -37,7 +38,7 @@ bool msy_prune_comes(struct msy_mesh *mesh, struct msy_store_txn *txn,
     struct msy_mesh_link *link = NULL;
     const struct msy_channel *channel = NULL;
     if (msy_history_epoch(txn, space->number, &tip->actor, &epoch) != MESHSYNC_OK) {
-        return true; /* We never asked a peer not to push changes of an unknown device. */
+        return true; /* An unknown device cannot have been pruned. */
     }
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
         if (!msy_lazy_has(&channel->fetch->pruned, epoch.device, NULL)) {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Emits SUBMIT effects, and keeps the table of batches that the replica has not yet answered. */
 #include "sync/fetch_submit.h"
 
 #include <string.h>
@@ -12,7 +13,7 @@ bool msy_submit_is_full(const struct msy_mesh *mesh)
            mesh->now_ms < mesh->fetch->full_until_ms;
 }
 
-static const char *const loads[] = {"changes", "names", "dead values", "settled names"};
+static const char *const loads[] = {"changes", "stubs", "removals", "reconciled"};
 
 static meshsync_status submit_enter(struct msy_mesh *mesh, uint32_t link,
                                     struct msy_mesh_space *space, const struct msy_submit *about,
@@ -22,19 +23,19 @@ static meshsync_status submit_enter(struct msy_mesh *mesh, uint32_t link,
                         mesh->fetch->submits_count + 1, sizeof *mesh->fetch->submits)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    uint8_t *room = msy_effect_room(mesh, list.len);
-    struct msy_mesh_effect *effect = room != NULL ? msy_effect_add(mesh, MSY_MESH_SUBMIT) : NULL;
+    uint8_t *copy = msy_effect_room(mesh, list.len);
+    struct msy_mesh_effect *effect = copy != NULL ? msy_effect_add(mesh, MSY_MESH_SUBMIT) : NULL;
     if (effect == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    memcpy(room, list.data, list.len);
+    memcpy(copy, list.data, list.len);
     mesh->fetch->submit_next += 1;
     effect->link = link;
     effect->space = space->number;
     effect->id = mesh->fetch->submit_next;
     effect->early = about->early;
     effect->load = about->load;
-    effect->bytes = (meshsync_bytes){room, list.len};
+    effect->bytes = (meshsync_bytes){copy, list.len};
     struct msy_submit *submit = &mesh->fetch->submits[mesh->fetch->submits_count];
     mesh->fetch->submits_count += 1;
     *submit = *about;
@@ -69,7 +70,7 @@ meshsync_status msy_submit_put(struct msy_mesh *mesh, struct msy_mesh_link *link
 meshsync_status msy_submit_late(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
                                 meshsync_bytes list)
 {
-    const struct msy_submit part = {.bytes = 0}; /* There is no credit to give back. */
+    const struct msy_submit part = {.bytes = 0}; /* The credit was already returned. */
     return submit_enter(mesh, link, space, &part, list);
 }
 

@@ -1,25 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Hands lists of changes to the replica, and remembers those that it has not answered. */
+/* Submits batches of received changes to the replica, and tracks them until it answers. */
 #ifndef MSY_SYNC_FETCH_SUBMIT_H
 #define MSY_SYNC_FETCH_SUBMIT_H
 
 #include "sync/fetch.h"
 
-/* Is there no room for another list, here or in the store? */
+/* Returns true if no batch can be submitted, because too many are outstanding or the store is
+ * full. */
 bool msy_submit_is_full(const struct msy_mesh *mesh);
-/* Hands over a list that has come from a peer just now. submit says what is known of the list. */
+/* Submits a batch that has just arrived from a peer. `submit` describes the batch. */
 meshsync_status msy_submit_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                struct msy_channel *channel, struct msy_mesh_space *space,
                                const struct msy_submit *submit, meshsync_bytes list);
-/* Hands over a list that a peer sent earlier. The peer's session may be over. */
+/* Submits a batch that was buffered. The sender's session may have ended since. */
 meshsync_status msy_submit_late(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
                                 meshsync_bytes list);
-/* Hands over what a roll call has shown. *id: the number of the answer. */
+/* Submits stub dependencies or a result of live-set reconciliation. *id receives the id that the
+ * replica's answer will carry. */
 meshsync_status msy_submit_load(struct msy_mesh *mesh, uint32_t link, struct msy_mesh_space *space,
                                 const struct msy_submit *about, meshsync_bytes list, uint64_t *id);
-/* Takes a list out of the table once the replica has answered. False: it is unknown. */
+/* Removes a batch from the table when the replica has answered. Returns false if the id is
+ * unknown. */
 bool msy_submit_take(struct msy_mesh *mesh, uint64_t id, struct msy_submit *out);
-/* Has the replica answered all that the channel streamed? */
+/* Returns true if the replica has answered all batches that were streamed on the channel. */
 bool msy_submit_is_idle(const struct msy_channel *channel);
 
 #endif

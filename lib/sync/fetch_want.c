@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which changes are missing here, and which peer we ask for them (docs/internals/protocol.md,
- * section 7). We ask one peer at a time for a wanted tip. If the tip does not come, or the peer
- * goes, we ask another one. */
+/* Tracks the missing tips of a space ("wants") and requests them from peers, with credit-based flow
+ * control (docs/internals/protocol.md, section 7). Each want is assigned to one peer at a time. If
+ * that peer disconnects or does not deliver, the want is assigned to another. */
 #include "sync/fetch_want.h"
 
 #include <string.h>
@@ -15,7 +15,7 @@
 #include "sync/pace_link.h"
 #include "sync/pace_metered.h"
 
-/* --- the table ------------------------------------------------------------------------------- */
+/* --- table of wants --------------------------------------------------------------------------- */
 
 static int want_order(const void *item, const void *key)
 {
@@ -38,7 +38,7 @@ static bool want_is_of(const struct msy_mesh_space *space, uint32_t at,
            msy_actor_equal(&space->fetch->wants[at].tip.actor, actor);
 }
 
-/* The first want of an actor; NULL if there are only additional ones. */
+/* Returns the primary want for an actor, or NULL if it has none or only additional wants. */
 static struct msy_want *want_find(struct msy_mesh_space *space, const struct msy_actor *actor)
 {
     uint32_t at = want_lower(space, actor);
@@ -46,16 +46,16 @@ static struct msy_want *want_find(struct msy_mesh_space *space, const struct msy
                                                                          : NULL;
 }
 
-/* Is this the change that is wanted? */
+/* Returns true if `tip` is the wanted change. */
 static bool want_same(const struct msy_tip *wanted, const struct msy_tip *tip)
 {
     return wanted->seq == tip->seq &&
            (msy_tip_nameless(wanted) || memcmp(wanted->hash, tip->hash, MSY_TIP_PREFIX_BYTES) == 0);
 }
 
-/* Gives up waiting for the link that we asked. */
-static void want_recall(struct msy_mesh *mesh, const struct msy_mesh_space *space,
-                        struct msy_want *want)
+/* Unassigns the want from its link, and avoids that link next time. */
+static void want_unassign(struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                          struct msy_want *want)
 {
     struct msy_mesh_link *link = want->link != 0 ? msy_mesh_link_find(mesh, want->link) : NULL;
     struct msy_channel *channel = link != NULL ? msy_channel_find(link, space->number) : NULL;
@@ -70,13 +70,13 @@ static void want_recall(struct msy_mesh *mesh, const struct msy_mesh_space *spac
 
 static void want_remove(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t at)
 {
-    want_recall(mesh, space, &space->fetch->wants[at]);
+    want_unassign(mesh, space, &space->fetch->wants[at]);
     msy_array_close(space->fetch->wants, space->fetch->wants_count, at,
                     sizeof *space->fetch->wants);
     space->fetch->wants_count -= 1;
 }
 
-/* The peer that we asked did not deliver. */
+/* Records that the assigned peer failed to deliver, and unassigns the want. */
 static void want_fail(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                       struct msy_want *want)
 {
@@ -85,7 +85,7 @@ static void want_fail(struct msy_mesh *mesh, const struct msy_mesh_space *space,
     if (channel != NULL) {
         channel->fetch->failed_ms = mesh->now_ms;
     }
-    want_recall(mesh, space, want);
+    want_unassign(mesh, space, want);
 }
 
 static meshsync_status want_is_here(struct msy_store_txn *txn, const struct msy_mesh_space *space,
@@ -108,7 +108,7 @@ static meshsync_status want_insert(struct msy_mesh *mesh, struct msy_mesh_space 
 {
     struct msy_fetch_space *fetch = space->fetch;
     if (fetch->wants_count >= MSY_WANTS_MAX) {
-        return MESHSYNC_OK; /* A peer will name the tip again. */
+        return MESHSYNC_OK; /* A peer will advertise the tip again. */
     }
     if (!msy_array_grow(mesh->alloc, &fetch->wants, &fetch->wants_cap, fetch->wants_count + 1,
                         sizeof *fetch->wants)) {
@@ -164,7 +164,8 @@ meshsync_status msy_want_add(struct msy_mesh *mesh, struct msy_store_txn *txn,
         return want_insert(mesh, space, want_lower(space, &tip->actor), &first);
     }
     if (cause && tip->seq <= want->tip.seq && !want_same(&want->tip, tip)) {
-        /* It usually comes with the wanted tip; but that may be of another fork line, or a lie. */
+        /* The dependency normally arrives with the wanted tip. Request it separately later, in case
+         * that tip is on another fork line or does not exist. */
         return msy_want_also(mesh, txn, space, tip, mesh->now_ms + MSY_WANT_ALSO_MS, true);
     }
     if (tip->seq > want->tip.seq) {
@@ -189,7 +190,7 @@ meshsync_status msy_want_came(struct msy_mesh *mesh, struct msy_store_txn *txn,
     while (status == MESHSYNC_OK && want_is_of(space, at, &tip->actor)) {
         const struct msy_tip *wanted = &space->fetch->wants[at].tip;
         bool here = want_same(wanted, tip);
-        if (wanted->seq < tip->seq) { /* It usually came before, but not from another fork line. */
+        if (wanted->seq < tip->seq) { /* Present too, unless it is on another fork line. */
             status = want_is_here(txn, space, wanted, &here);
         }
         struct msy_want *want = &space->fetch->wants[at];
@@ -198,7 +199,7 @@ meshsync_status msy_want_came(struct msy_mesh *mesh, struct msy_store_txn *txn,
             continue;
         }
         if (want->waits > 0 && want->link == 0 && want->tries == 0) {
-            want->at_ms = mesh->now_ms; /* The want waited for this change. */
+            want->at_ms = mesh->now_ms; /* The want was deferred for this change. */
             msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
         }
         at += 1;
@@ -219,10 +220,11 @@ void msy_want_missing(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     }
     for (uint32_t at = want_lower(space, &event->tip.actor);
          want_is_of(space, at, &event->tip.actor); at++) {
-        space->fetch->wants[at].later_ms = 0; /* Now the replica takes the change. */
+        space->fetch->wants[at].later_ms = 0; /* The replica now accepts the change. */
     }
     if (status == MESHSYNC_OK) {
-        /* The change may be on its way: pushes of one moment come over several links. */
+        /* Wait briefly, because concurrent pushes arrive over different links and the change may be
+         * in flight. */
         status =
             msy_want_add(mesh, txn, space, &event->tip, mesh->now_ms + MSY_PUSH_WAIT_MS_MIN, true);
     }
@@ -239,13 +241,13 @@ void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event)
         return;
     }
     uint32_t at = want_lower(space, &event->tip.actor);
-    if (!want_is_of(space, at, &event->tip.actor)) { /* So that we ask no peer that notes it. */
+    if (!want_is_of(space, at, &event->tip.actor)) { /* Keeps a NOTE from triggering a request. */
         const struct msy_want want = {.tip = event->tip, .at_ms = later_ms};
         status = want_insert(mesh, space, at, &want);
     }
     for (; want_is_of(space, at, &event->tip.actor); at++) {
         struct msy_want *want = &space->fetch->wants[at];
-        want_recall(mesh, space, want);
+        want_unassign(mesh, space, want);
         want->later_ms = later_ms;
         want->at_ms = later_ms;
         want->tries = 0;
@@ -255,29 +257,30 @@ void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     msy_want_settle(mesh, space);
 }
 
-/* --- whom to ask ----------------------------------------------------------------------------- */
+/* --- choosing a peer -------------------------------------------------------------------------- */
 
-static bool want_told(const struct msy_channel *channel, const struct msy_tip *tip)
+static bool want_advertised(const struct msy_channel *channel, const struct msy_tip *tip)
 {
     const struct msy_tip *entry = msy_vector_get(&channel->durable, &tip->actor);
     return entry != NULL && entry->seq >= tip->seq;
 }
 
-/* Is link better to ask than best_link? It is if it has the change; else if it did not fail; else
- * if it does not stream to us yet; else if it is nearer. */
+/* Returns true if `link` is a better source than best_link. In order of importance, we prefer a
+ * peer that has advertised the change, has not failed recently, is not yet streaming to us, and has
+ * a shorter round trip. */
 static bool want_prefers(const struct msy_want *want, const struct msy_mesh_link *link,
                          const struct msy_channel *channel, const struct msy_mesh_link *best_link,
                          const struct msy_channel *best)
 {
-    bool tells = want_told(channel, &want->tip);
-    bool best_tells = want_told(best, &want->tip);
-    if (tells != best_tells) {
-        return tells;
+    bool has = want_advertised(channel, &want->tip);
+    bool best_has = want_advertised(best, &want->tip);
+    if (has != best_has) {
+        return has;
     }
     if ((link->number == want->avoid) != (best_link->number == want->avoid)) {
         return best_link->number == want->avoid;
     }
-    if (channel->fetch->failed_ms != best->fetch->failed_ms) { /* Each has its turn. */
+    if (channel->fetch->failed_ms != best->fetch->failed_ms) { /* Rotate among peers. */
         return channel->fetch->failed_ms < best->fetch->failed_ms;
     }
     if (channel->fetching != best->fetching) {
@@ -295,7 +298,7 @@ static struct msy_channel *want_choose(struct msy_mesh *mesh, const struct msy_m
     struct msy_channel *best = NULL;
     bool best_asks = false;
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
-        if (!channel->told || (!want->cause && !want_told(channel, &want->tip)) ||
+        if (!channel->told || (!want->cause && !want_advertised(channel, &want->tip)) ||
             (msy_tip_nameless(&want->tip) && (link->features & MSY_FEATURE_SINCE) == 0)) {
             continue;
         }
@@ -310,20 +313,21 @@ static struct msy_channel *want_choose(struct msy_mesh *mesh, const struct msy_m
     return best;
 }
 
-/* No peer says that it has the change: a cause that was lost, maybe for ever. Wants in its place
- * the last change before it in its chain that a peer has. */
-static meshsync_status want_less(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                 const struct msy_mesh_space *space, struct msy_want *want,
-                                 bool *here)
+/* No peer advertises the wanted change, which may be lost forever. Lowers the want to the latest
+ * earlier change of its chain that a peer has. Sets *here if there is nothing to fetch. */
+static meshsync_status want_fall_back(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                      const struct msy_mesh_space *space, struct msy_want *want,
+                                      bool *here)
 {
     uint32_t at = 0;
     struct msy_mesh_link *link = NULL;
     struct msy_channel *channel = NULL;
     struct msy_tip best = {.seq = 0};
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
-        const struct msy_tip *told = msy_vector_get(&channel->durable, &want->tip.actor);
-        if (channel->told && told != NULL && told->seq > best.seq && told->seq < want->tip.seq) {
-            best = *told;
+        const struct msy_tip *theirs = msy_vector_get(&channel->durable, &want->tip.actor);
+        if (channel->told && theirs != NULL && theirs->seq > best.seq &&
+            theirs->seq < want->tip.seq) {
+            best = *theirs;
         }
     }
     *here = true;
@@ -346,15 +350,15 @@ static uint64_t want_backoff(const struct msy_want *want)
     return msy_min_u64(wait_ms, MSY_WANT_BACKOFF_MS_MAX);
 }
 
-/* The time for a want is over. While its stream moves we wait longer, else we recall the want.
- * True: leave the want alone. */
+/* Handles a request that has timed out. If its stream is still making progress, extends the timeout
+ * and returns true. Otherwise unassigns the want. */
 static bool want_is_moving(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                            struct msy_want *want)
 {
     struct msy_mesh_link *link = msy_mesh_link_find(mesh, want->link);
     struct msy_channel *channel = link != NULL ? msy_channel_find(link, space->number) : NULL;
     if (channel != NULL && msy_channel_is(channel, MSY_WAY_IN) && channel->fetching) {
-        /* While the replica syncs what came, the peer may have to wait for credit. */
+        /* While the replica is writing earlier batches, the peer may be waiting for credit. */
         uint64_t moved_ms = channel->fetch->flying > 0 ? mesh->now_ms : channel->fetch->progress_ms;
         if (moved_ms + MSY_WANT_PROGRESS_MS > mesh->now_ms) {
             want->at_ms = moved_ms + MSY_WANT_PROGRESS_MS;
@@ -366,11 +370,10 @@ static bool want_is_moving(struct msy_mesh *mesh, const struct msy_mesh_space *s
     return false;
 }
 
-/* Does the replica have the change in hand, or pushed changes before it in its chain? If we asked
- * now, a peer that streams nothing to us yet would begin where we last told it, and send those
- * changes again. */
-static bool want_lands(const struct msy_mesh_space *space, const struct msy_want *want,
-                       const struct msy_channel *channel)
+/* Returns true if the replica is still applying the wanted change, or earlier pushed changes of its
+ * chain. A new stream would start at our last advertised tip and send those changes again. */
+static bool want_is_applying(const struct msy_mesh_space *space, const struct msy_want *want,
+                             const struct msy_channel *channel)
 {
     const struct msy_actor *actor = &want->tip.actor;
     const struct msy_tip *own = msy_vector_get(&space->vector, actor);
@@ -383,7 +386,7 @@ static bool want_lands(const struct msy_mesh_space *space, const struct msy_want
            (channel != NULL && !channel->fetching && (own == NULL || own->seq < flying->seq));
 }
 
-/* Decides on one want that is due. *remove: the change is no longer wanted. */
+/* Assigns a due want to a peer, or defers it. Sets *remove if the change is no longer wanted. */
 static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    const struct msy_mesh_space *space, struct msy_want *want,
                                    bool *remove)
@@ -400,17 +403,18 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
         return MESHSYNC_OK;
     }
     if (space->fetch->parts != NULL) {
-        want->at_ms = mesh->now_ms + MSY_WANT_PROGRESS_MS; /* It usually comes with a part. */
+        want->at_ms = mesh->now_ms + MSY_WANT_PROGRESS_MS; /* The parallel fetch should bring it. */
         return MESHSYNC_OK;
     }
     if (want->cause && want->tries > MSY_WANT_TRIES_MAX) {
-        return want_less(mesh, txn, space, want, remove);
+        return want_fall_back(mesh, txn, space, want, remove);
     }
     if (want->link != 0 && want_is_moving(mesh, space, want)) {
         return MESHSYNC_OK;
     }
     struct msy_channel *channel = want_choose(mesh, space, want, &link);
-    if (want->link == 0 && want->waits < MSY_WANT_WAITS_MAX && want_lands(space, want, channel)) {
+    if (want->link == 0 && want->waits < MSY_WANT_WAITS_MAX &&
+        want_is_applying(space, want, channel)) {
         want->waits += 1;
         want->at_ms = mesh->now_ms + (uint64_t)want->waits * MSY_WANT_BACKOFF_MS_MIN;
         return MESHSYNC_OK;
@@ -418,10 +422,10 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
     if (channel == NULL) {
         want->tries += 1;
         want->at_ms = mesh->now_ms + want_backoff(want);
-        return want->cause ? MESHSYNC_OK : want_less(mesh, txn, space, want, remove);
+        return want->cause ? MESHSYNC_OK : want_fall_back(mesh, txn, space, want, remove);
     }
     if (!msy_pace_metered_ask(mesh, link)) {
-        want->at_ms = mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX; /* Another peer may come. */
+        want->at_ms = mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX; /* Another peer may connect. */
         return MESHSYNC_OK;
     }
     want->link = link->number;
@@ -432,9 +436,9 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
     return MESHSYNC_OK;
 }
 
-/* --- asking ---------------------------------------------------------------------------------- */
+/* --- requests --------------------------------------------------------------------------------- */
 
-/* Gives the peer the credit that is due. */
+/* Sends the peer the credit that is due. */
 static meshsync_status want_put_credit(struct msy_mesh_link *link, struct msy_channel *channel)
 {
     const uint64_t numbers[2] = {channel->ours, channel->fetch->credit_due};
@@ -467,8 +471,8 @@ meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  : status;
 }
 
-/* Sends one WANT with what was decided for a peer. A message names each actor once, so a second
- * want of an actor waits for the next message. */
+/* Sends one WANT with the tips that were newly assigned to a peer. A message lists each actor only
+ * once, so a second want for the same actor is left for the next message. */
 static meshsync_status want_ask_some(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                                      struct msy_mesh_link *link, struct msy_channel *channel)
 {
@@ -497,7 +501,7 @@ uint64_t msy_want_alone_ms(const struct msy_mesh *mesh, uint64_t rtt_us)
     return mesh->offer.part_bytes > 0 ? 0 : MSY_FETCH_PARTS_AFTER_MS + 2 * rtt_us / 1000;
 }
 
-/* Asks each peer at once for all that was decided for it. */
+/* Sends each peer the requests that were newly assigned to it. */
 static void want_ask(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     uint32_t at = 0;
@@ -506,8 +510,8 @@ static void want_ask(struct msy_mesh *mesh, struct msy_mesh_space *space)
     while ((channel = msy_channel_next(mesh, space->number, MSY_WAY_IN, &at, &link)) != NULL) {
         meshsync_status status = MESHSYNC_OK;
         if (channel->fetch->wants_count > 0) {
-            msy_show_owed(mesh, link); /* The peer does not send again what it knows to be here. */
-            if (space->parts_at_ms == MSY_NEVER) { /* By then other peers may help. */
+            msy_show_owed(mesh, link); /* Keeps the peer from resending what we already have. */
+            if (space->parts_at_ms == MSY_NEVER) { /* Consider a parallel fetch later. */
                 msy_space_wake(mesh, &space->parts_at_ms,
                                mesh->now_ms + msy_want_alone_ms(mesh, 0));
             }
@@ -559,7 +563,7 @@ void msy_want_again(struct msy_mesh *mesh, struct msy_mesh_link *link)
         }
         for (uint32_t k = 0; k < space->fetch->wants_count; k++) {
             struct msy_want *want = &space->fetch->wants[k];
-            if (want->link == 0 && want_told(channel, &want->tip)) {
+            if (want->link == 0 && want_advertised(channel, &want->tip)) {
                 want->at_ms = mesh->now_ms;
                 want->tries = 0;
                 any = true;
@@ -579,13 +583,14 @@ void msy_want_now(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t 
             want->avoid = avoid != 0 ? avoid : want->avoid;
             want->tries = 0;
         }
-        want->at_ms = mesh->now_ms; /* The peer that we asked may be silent. */
+        want->at_ms = mesh->now_ms; /* The assigned peer may have stalled. */
     }
     msy_space_wake(mesh, &space->wants_at_ms, mesh->now_ms);
 }
 
-/* A peer sends no more of what we asked it for: its parts are asked of others. */
-static void want_left(struct msy_mesh *mesh, struct msy_mesh_space *space)
+/* A peer has stopped streaming. Wakes the parallel fetch, so that it reassigns that peer's
+ * parts. */
+static void want_wake_parts(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     if (space->fetch->parts != NULL) {
         msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
@@ -598,10 +603,10 @@ void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
     struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     channel->fetch->wants_count = 0;
     if (space != NULL) {
-        want_left(mesh, space);
+        want_wake_parts(mesh, space);
     }
     if (space != NULL && space->fetch->owes) {
-        msy_space_wake(mesh, &space->roll_at_ms, at_ms); /* Another peer may say what lives. */
+        msy_space_wake(mesh, &space->roll_at_ms, at_ms); /* Reconcile with another peer. */
     }
     for (uint32_t i = 0; space != NULL && i < space->fetch->wants_count; i++) {
         struct msy_want *want = &space->fetch->wants[i];
@@ -616,7 +621,7 @@ void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
 }
 
-/* --- answers --------------------------------------------------------------------------------- */
+/* --- replies ---------------------------------------------------------------------------------- */
 
 meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                 meshsync_bytes content)
@@ -634,7 +639,7 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
         return MESHSYNC_E_PROTOCOL;
     }
     if (numbers[1] < channel->fetch->asked) {
-        return MESHSYNC_OK; /* We have asked for more since; another END will come. */
+        return MESHSYNC_OK; /* We have sent a later request, which gets its own END. */
     }
     channel->fetching = false;
     link->flow_in.since_ms = 0;
@@ -644,7 +649,7 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
     for (uint32_t i = 0; space != NULL && i < space->fetch->wants_count; i++) {
         struct msy_want *want = &space->fetch->wants[i];
         if (want->link == link->number) {
-            /* The replica may still be busy with the change. If not, we ask again, ever later. */
+            /* The replica may still be applying the change. If not, retry with backoff. */
             want->tries += 1;
             want_fail(mesh, space, want);
             want->at_ms = mesh->now_ms + want_backoff(want);
@@ -653,16 +658,16 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
         }
     }
     if (space != NULL) {
-        want_left(mesh, space);
+        want_wake_parts(mesh, space);
         msy_want_settle(mesh, space);
     }
     return MESHSYNC_OK;
 }
 
-/* A node that has much to catch up with gets it in larger pieces. A commit writes each page that it
- * touches, and in a large store few changes touch almost as many pages as many changes do. A long
- * round trip costs less, too. */
-static void want_widen(struct msy_channel *channel, uint64_t bytes)
+/* Doubles the flow-control window each time a full window has been processed, so that a long
+ * catch-up uses larger batches. In a large store a small commit writes almost as many pages as a
+ * large one. A larger window also hides long round trips. */
+static void want_grow_window(struct msy_channel *channel, uint64_t bytes)
 {
     channel->fetch->dealt += bytes;
     if (channel->fetch->dealt >= channel->fetch->window &&
@@ -682,7 +687,7 @@ void msy_want_dealt(struct msy_mesh *mesh, struct msy_mesh_link *link, struct ms
     channel->fetch->flying -= 1;
     channel->fetch->credit_due += bytes;
     channel->fetch->progress_ms = mesh->now_ms;
-    want_widen(channel, bytes);
+    want_grow_window(channel, bytes);
     if (channel->fetch->credit_due >= channel->fetch->window / 4 || channel->fetch->flying == 0) {
         msy_session_wrote(mesh, link, want_put_credit(link, channel));
     }
@@ -697,13 +702,13 @@ void msy_want_settle(struct msy_mesh *mesh, struct msy_mesh_space *space)
         bool synced = channel->told;
         for (uint32_t i = 0; i < space->fetch->wants_count && synced; i++) {
             synced = space->fetch->wants[i].later_ms > mesh->now_ms ||
-                     !want_told(channel, &space->fetch->wants[i].tip);
+                     !want_advertised(channel, &space->fetch->wants[i].tip);
         }
         channel->fetch->through = synced;
         if (synced && !space->joining && space->fetch->wants_count == 0) {
             space->newcomer = false;
         }
-        if (synced && space->fetch->owes) { /* The peer may be the one that can say more. */
+        if (synced && space->fetch->owes) { /* Not synced yet: try to reconcile with this peer. */
             synced = false;
             if (space->fetch->roll == NULL) {
                 msy_space_wake(mesh, &space->roll_at_ms, mesh->now_ms);

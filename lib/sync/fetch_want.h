@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which changes are missing here, and which peer we ask for them (docs/internals/protocol.md,
- * section 7). */
+/* Requests missing changes from peers (docs/internals/protocol.md, section 7). A "want" is a tip
+ * that this node lacks and intends to fetch. */
 #ifndef MSY_SYNC_FETCH_WANT_H
 #define MSY_SYNC_FETCH_WANT_H
 
@@ -8,51 +8,54 @@
 
 struct msy_store_txn;
 
-/* Wants a tip from at_ms on, unless it is here. */
+/* Adds a want for a tip, to be requested at at_ms, unless we already have the change. Set `cause`
+ * if the tip is known only as a dependency of another change. */
 meshsync_status msy_want_add(struct msy_mesh *mesh, struct msy_store_txn *txn,
                              struct msy_mesh_space *space, const struct msy_tip *tip,
                              uint64_t at_ms, bool cause);
-/* Like msy_want_add(), for a tip that another wanted tip of its actor may not imply. */
+/* Like msy_want_add(), but adds a separate want, for a tip that the actor's highest wanted tip may
+ * not imply. */
 meshsync_status msy_want_also(struct msy_mesh *mesh, struct msy_store_txn *txn,
                               struct msy_mesh_space *space, const struct msy_tip *tip,
                               uint64_t at_ms, bool cause);
-/* Is the greatest wanted tip of this actor on its way, as far as we know? */
+/* Returns true if the actor's highest wanted tip has had no failed attempt. */
 bool msy_want_moves(struct msy_mesh_space *space, const struct msy_actor *actor);
-/* Ends the wants that a change which has come fulfils. */
+/* Removes the wants that a newly committed change satisfies. */
 meshsync_status msy_want_came(struct msy_mesh *mesh, struct msy_store_txn *txn,
                               struct msy_mesh_space *space, const struct msy_tip *tip);
-/* Asks for the wants that are due. */
+/* Sends requests for the wants that are due. */
 void msy_want_due(struct msy_mesh *mesh, struct msy_mesh_space *space);
-/* Asks at once for everything that the peer has and that we asked nobody for. */
+/* Immediately requests all unassigned wants that the peer has advertised. */
 void msy_want_again(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Asks again from at_ms on for what we asked the link for and did not get. */
+/* Unassigns the wants that are assigned to the channel, and schedules them again for at_ms. */
 void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       struct msy_channel *channel, uint64_t at_ms);
 meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                 meshsync_bytes content);
-/* Call this when a streamed batch was processed: gives credit back to the peer. */
+/* Call this when a streamed batch has been processed. Returns its credit to the peer. */
 void msy_want_dealt(struct msy_mesh *mesh, struct msy_mesh_link *link, struct msy_channel *channel,
                     uint64_t bytes);
-/* Notices which channels of a space have nothing left to fetch. */
+/* Updates the sync status of the space's channels, and emits SYNCED for each one that has just
+ * caught up. */
 void msy_want_settle(struct msy_mesh *mesh, struct msy_mesh_space *space);
 void msy_want_missing(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event);
-/* Writes a WANT or FETCH to a peer, with the first credit. */
+/* Sends a WANT or FETCH. The first request on a channel is preceded by the initial credit. */
 meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                              struct msy_channel *channel, enum msy_message_type type,
                              const struct msy_tip *tips, uint32_t count);
-/* How long a peer streams alone before others help: fetch_parts.c. */
+/* Returns how long a single peer streams before a parallel fetch may start. */
 uint64_t msy_want_alone_ms(const struct msy_mesh *mesh, uint64_t rtt_us);
-/* Looks at all wants of the space now. avoid: a link that did not deliver them; 0: none. */
+/* Makes all wants of the space due now. `avoid` is a link that failed to deliver them, or 0. */
 void msy_want_now(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t avoid);
-/* Have we noticed that nothing is left to fetch from the peer? */
+/* Returns true if the channel has caught up, as of the last msy_want_settle(). */
 bool msy_want_is_through(const struct msy_channel *channel);
-/* Do we not know yet what some forgotten changes of the space had killed? */
+/* Returns true if stubs in the space await live-set reconciliation. */
 bool msy_want_owes(const struct msy_mesh_space *space);
-/* Is nothing of the space wanted, or at the replica? */
+/* Returns true if the space has no wants and no batches that await the replica. */
 bool msy_want_is_idle(const struct msy_mesh_space *space);
-/* This device was just admitted. The next msy_want_settle() reports SYNCED again, because waits for
- * the first data ignore a SYNCED from before the admission. */
+/* Call this when this device has just been admitted. The next msy_want_settle() emits SYNCED again,
+ * because callers that wait for the initial sync ignore a SYNCED from before the admission. */
 void msy_want_admitted(struct msy_mesh *mesh, const struct msy_mesh_space *space);
 
 #endif

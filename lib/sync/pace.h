@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The state of pacing: when we send, and how fast. The files pace_*.c own it.
- */
+/* State for NOTE batching, metered links and sync rounds. It is private to the files pace_*.c. */
 #ifndef MSY_SYNC_PACE_H
 #define MSY_SYNC_PACE_H
 
@@ -13,9 +11,9 @@ struct msy_pace_link {
 };
 
 struct msy_pace_space {
-    uint64_t fresh_changes; /* Changes since the last notes. */
-    uint64_t changes_per_s; /* On average. */
-    uint64_t pace_ms;       /* Extra time for which notes are gathered. */
+    uint64_t fresh_changes; /* Number of changes since the last NOTEs. */
+    uint64_t changes_per_s; /* Moving average. */
+    uint64_t pace_ms;       /* Extra batching time for NOTEs. */
 };
 
 struct msy_pace {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Estimates link throughput and the rate of changes, and derives the NOTE intervals from them. */
 #include "sync/pace_link.h"
 
 #include "peer/peer.h"
@@ -46,7 +47,8 @@ uint64_t msy_pace_gather_ms(const struct msy_mesh_space *space)
 uint64_t msy_pace_note_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           uint32_t tips)
 {
-    /* Notes wait for an eighth of a round trip, or until they take a fiftieth of the link. */
+    /* Wait an eighth of a round trip, or longer if NOTEs would use more than 2% of the link's
+     * throughput. */
     uint64_t ms = link->rtt_us / PACE_US_PER_MS / 8;
     uint64_t bytes = MSY_NOTE_BYTES + (uint64_t)tips * MSY_NOTE_TIP_BYTES;
     if (msy_pace_metered_cost(mesh, link)) {

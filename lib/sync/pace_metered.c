@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends TERMS, and enforces the priority limits and byte budgets of a metered link. */
 #include "sync/pace_metered.h"
 
 #include "peer/peer.h"
 #include "sync/pace.h"
 
-/* The number of ranks whose changes go by themselves, in both directions. */
+/* Returns the number of priorities, from the highest down, that this node exchanges outside a sync
+ * round. */
 static uint32_t terms_ranks(const struct msy_mesh *mesh)
 {
     if (mesh->metered == MESHSYNC_METERED_NOT) {
@@ -13,7 +15,7 @@ static uint32_t terms_ranks(const struct msy_mesh *mesh)
     return mesh->metered == MESHSYNC_METERED_CRITICAL ? MSY_RANK_CRITICAL + 1 : 0;
 }
 
-static bool terms_known(const struct msy_mesh_link *link)
+static bool terms_supported(const struct msy_mesh_link *link)
 {
     return (link->features & MSY_FEATURE_TERMS) != 0;
 }
@@ -23,7 +25,7 @@ void msy_pace_metered_tell(struct msy_mesh *mesh, struct msy_mesh_link *link, ui
 {
     uint64_t beat_ms = mesh->metered == MESHSYNC_METERED_NOT ? 0 : MSY_METERED_BEAT_MS;
     const uint64_t numbers[4] = {terms_ranks(mesh), bytes, beat_ms, again ? 1 : 0};
-    if (terms_known(link) && link->state == MSY_LINK_LIVE) {
+    if (terms_supported(link) && link->state == MSY_LINK_LIVE) {
         link->pace->terms.asked_ms = again ? mesh->now_ms : link->pace->terms.asked_ms;
         link->beat_told = mesh->metered != MESHSYNC_METERED_NOT;
         msy_session_numbers(mesh, link, MSY_MESSAGE_TERMS, numbers, 4);
@@ -100,6 +102,6 @@ bool msy_pace_metered_ask(const struct msy_mesh *mesh, const struct msy_mesh_lin
     if (mesh->metered == MESHSYNC_METERED_NOT || msy_pace_metered_is_round(mesh, link)) {
         return true;
     }
-    /* A peer that does not know terms would send everything. */
-    return terms_known(link) && terms_ranks(mesh) > 0;
+    /* A peer without TERMS support would send everything. */
+    return terms_supported(link) && terms_ranks(mesh) > 0;
 }

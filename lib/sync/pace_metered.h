@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Metered links (docs/internals/protocol.md, section 14): which changes go, how often notes and
- * signs of life go, what a link carries, and rounds, in which a metered node spends a limited
- * number of bytes. */
+/* Metering limits of a link, which determine the changes that may be sent
+ * (docs/internals/protocol.md, section 14). Also defines the state of a sync round, in which a
+ * metered node spends a limited number of bytes. */
 #ifndef MSY_SYNC_PACE_METERED_H
 #define MSY_SYNC_PACE_METERED_H
 
@@ -14,62 +14,66 @@ struct msy_mesh_link;
 struct msy_mesh_space;
 struct msy_mesh_event;
 
-/* The terms of one link. */
+/* The metering limits and counters of one link. */
 struct msy_pace_metered {
-    uint32_t ranks;    /* The peer takes changes of so many ranks; MSY_RANK_COUNT: of all. */
-    int64_t in_bytes;  /* It also takes so many bytes of any rank. */
-    int64_t out_bytes; /* We send so many bytes of any rank, though we are metered. */
-    uint64_t dry_ms;   /* Since when we do not ask: the peer has sent all that it may. 0: we ask. */
-    uint64_t again_ms; /* When the peer last wanted us to ask again. */
-    uint64_t asked_ms; /* When we last wanted the peer to ask again. */
-    uint64_t got_bytes;  /* Received, in messages with changes. */
-    uint64_t sent_bytes; /* Sent, in changes, as on the wire. */
-    bool cut;            /* We ended a stream because no more may go. */
-    uint64_t round;      /* The last round in which the peer took part. */
-    bool answered;       /* The peer has said since then what it wants. */
+    uint32_t ranks;      /* Number of priorities that the peer accepts; MSY_RANK_COUNT for all. */
+    int64_t in_bytes;    /* Remaining bytes that the peer accepts regardless of priority. */
+    int64_t out_bytes;   /* Remaining bytes that our own metering allows regardless of priority. */
+    uint64_t dry_ms;     /* When the peer ended a stream at its limit, which pauses our requests; or
+                            0. */
+    uint64_t again_ms;   /* When the peer last asked us to repeat our requests. */
+    uint64_t asked_ms;   /* When we last asked the peer to repeat its requests. */
+    uint64_t got_bytes;  /* Bytes received in messages that carry changes. */
+    uint64_t sent_bytes; /* Bytes of changes sent, after compression. */
+    bool cut;            /* We ended a stream early because of a metering limit. */
+    uint64_t round;      /* Id of the last sync round that included the peer. */
+    bool answered;       /* The peer has answered that round's PING, so it has sent its requests. */
 };
 
-/* The limit of a round that has none. */
+/* The byte limit of an unlimited round. */
 #define MSY_PACE_ROUND_ALL ((uint64_t)1 << 40)
 
-/* In a round, a metered node syncs with one peer after another until it has spent so many bytes. */
+/* A sync round: a metered node syncs with one peer after another until it has spent its byte
+ * budget. */
 struct msy_pace_round {
-    uint64_t id; /* 0: there was no round. */
+    uint64_t id; /* 0 if there has been no round. */
     bool done;
-    uint64_t at_ms;      /* When to look at the round again; MSY_NEVER: there is none. */
-    uint64_t ends_ms;    /* The round ends by then. */
-    uint64_t through_ms; /* Since when nothing is on its way; 0: something is. */
-    uint64_t bytes_max;  /* In each direction. */
-    uint32_t link;       /* The link of the current peer; 0: none yet, or between two. */
+    uint64_t at_ms;      /* Timer of the round; MSY_NEVER if none is running. */
+    uint64_t ends_ms;    /* Deadline of the round. */
+    uint64_t through_ms; /* Since when nothing has been in flight, or 0 while data is in flight. */
+    uint64_t bytes_max;  /* Byte budget for each direction. */
+    uint32_t link;       /* Link of the current peer, or 0 if there is none. */
     uint64_t in_before, out_before;
-    uint64_t in_bytes, out_bytes; /* Spent with the peers before. */
+    uint64_t in_bytes, out_bytes; /* Bytes spent with the previous peers of this round. */
     uint32_t peers;
-    bool more; /* The round left something out. */
+    bool more; /* The round left some changes unsynced. */
 };
 
-/* Call this when a session begins. */
+/* Call this when a session starts. */
 void msy_pace_metered_start(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Tells the peer what it may send from now on: bytes, and what the meter lets pass. With again, the
- * peer also asks for what it was not sent. */
+/* Sends TERMS, which allows the peer to send the priorities of our metering mode, plus `bytes` of
+ * any priority. If `again` is set, the peer also repeats its unanswered requests. */
 void msy_pace_metered_tell(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t bytes,
                            bool again);
-/* May a change of this rank go to the peer, by the peer's terms and ours? */
+/* Returns true if the limits of both sides allow sending a change of this priority. */
 bool msy_pace_metered_may(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           enum msy_rank rank);
 void msy_pace_metered_spend(struct msy_mesh_link *link, uint64_t bytes);
 void msy_pace_metered_give_back(struct msy_mesh_link *link, uint64_t bytes);
-/* Record that the peer answered a ping, and how many bytes of messages with changes it sent. */
+/* These record that the peer has answered a PING, and the bytes of changes that it sent. */
 void msy_pace_metered_answered(struct msy_mesh_link *link);
 void msy_pace_metered_got(struct msy_mesh_link *link, uint64_t bytes);
-/* Call this when the peer told what it holds: it may be allowed to send some of that. */
+/* Call this when the peer advertises tips. It may be allowed to send some of them, so requests
+ * resume. */
 void msy_pace_metered_told(struct msy_mesh_link *link);
-/* Records that the peer has sent all that it may, but not all that we asked for. */
+/* Records that the peer ended a stream without all requested changes. On a metered link this pauses
+ * our requests. */
 void msy_pace_metered_dry(const struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Records that we ended a stream because no more may go. */
+/* Records that we ended a stream early because of a metering limit. */
 void msy_pace_metered_cut(struct msy_mesh_link *link);
-/* Does a round work with this peer now? */
+/* Returns true if it is this peer's turn in a sync round. */
 bool msy_pace_metered_is_round(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
-/* Is it of use to ask the peer for changes? */
+/* Returns true if the metering state allows requesting changes from the peer. */
 bool msy_pace_metered_ask(const struct msy_mesh *mesh, const struct msy_mesh_link *link);
 
 #endif

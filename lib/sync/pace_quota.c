@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Enforces the daily byte quota and the hours in which changes may be sent. */
 #include "sync/pace_quota.h"
 
 #include <stdbool.h>
@@ -56,6 +57,6 @@ uint64_t msy_quota_wait_ms(const struct msy_quota *quota, uint64_t unix_ms)
         return 0;
     }
     uint64_t left_ms =
-        QUOTA_HOUR_MS - unix_ms % QUOTA_HOUR_MS; /* Sending can only begin on the hour. */
+        QUOTA_HOUR_MS - unix_ms % QUOTA_HOUR_MS; /* A pause can end only on the hour. */
     return left_ms < MSY_QUOTA_LOOK_MS ? left_ms : MSY_QUOTA_LOOK_MS;
 }

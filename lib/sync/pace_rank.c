@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Caches the priorities of a space's collections, and computes the priority of a change. */
 #include "sync/pace_rank.h"
 
 #include "base/array.h"
 #include "peer/peer.h"
 #include "wire/msgpack_check.h"
 
-/* Schemas read per millisecond of the time until we read them again. So making many collections
- * does not read all schemas for each. */
+/* Schemas are reloaded at most once per (number of schemas / RANKS_PER_MS) ms, so that creating
+ * many collections does not reload all schemas for each one. */
 enum { RANKS_PER_MS = 16 };
 
 void msy_ranks_fini(struct msy_ranks *ranks, struct msy_alloc *alloc)
@@ -23,7 +24,7 @@ static enum msy_rank rank_from(int32_t priority)
     return priority == MESHSYNC_PRIORITY_BULK ? MSY_RANK_BULK : MSY_RANK_NORMAL;
 }
 
-/* Adds one schema. False: no memory. */
+/* Adds a collection to the cache. Returns false if out of memory. */
 static bool rank_add(struct msy_mesh *mesh, struct msy_ranks *ranks,
                      const struct msy_mesh_collection *collection)
 {
@@ -46,18 +47,18 @@ void msy_ranks_load(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t s
 {
     struct msy_mesh_collection collection = {.priority = MESHSYNC_PRIORITY_NORMAL};
     uint32_t seen = 0;
-    bool room = true;
+    bool ok = true;
     if (!ranks->stale || mesh->ports.collection == NULL || mesh->now_ms < ranks->again_ms) {
         return;
     }
     ranks->count = 0;
     meshsync_status status = mesh->ports.collection(mesh->ports.user, txn, space, &collection);
-    while (status == MESHSYNC_OK && room) {
+    while (status == MESHSYNC_OK && ok) {
         seen += 1;
-        room = rank_add(mesh, ranks, &collection);
+        ok = rank_add(mesh, ranks, &collection);
         status = mesh->ports.collection(mesh->ports.user, txn, space, &collection);
     }
-    ranks->stale = status != MESHSYNC_E_END && room;
+    ranks->stale = status != MESHSYNC_E_END && ok;
     ranks->again_ms = mesh->now_ms + seen / RANKS_PER_MS;
     ranks->mixed = ranks->count > 0 && ranks->count < seen;
     ranks->whole = MSY_RANK_NORMAL;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides what goes first. A change has the rank of the most urgent collection that it touches. It
- * is lifted to the rank of the most urgent change that follows from it, because nothing is visible
- * before its causes. Within a rank, those that share a link or a rate take turns: the one that got
- * least goes next.
+ * Priorities of changes (enum msy_rank), and fair sharing within a priority. A change has the
+ * highest priority among the collections that it touches. It also inherits the priority of any
+ * change that depends on it, because a change is visible only after its dependencies. Within one
+ * priority, the channel or link that has sent the fewest bytes goes next.
  */
 #ifndef MSY_SYNC_PACE_RANK_H
 #define MSY_SYNC_PACE_RANK_H
@@ -18,28 +18,32 @@ struct msy_ranked {
     enum msy_rank rank;
 };
 
-/* What the schemas of a space say about ranks. */
+/* The cached collection priorities of a space. */
 struct msy_ranks {
-    bool stale;               /* The schemas must be read again, */
-    uint64_t again_ms;        /* but not before then. */
-    bool mixed;               /* Collections differ; else every change has the rank `whole`. */
-    enum msy_rank whole;      /* Also the rank of changes of unlisted collections. */
-    struct msy_ranked *items; /* Owned, ascending by name. */
+    bool stale;               /* The schemas must be reloaded. */
+    uint64_t again_ms;        /* Earliest time for the next reload. */
+    bool mixed;               /* Priorities differ. If false, every change has the priority
+                                 `whole`. */
+    enum msy_rank whole;      /* Priority of the collections that are not in `items`. */
+    struct msy_ranked *items; /* Owned, sorted by name. */
     uint32_t count;
     uint32_t cap;
 };
 
 void msy_ranks_fini(struct msy_ranks *ranks, struct msy_alloc *alloc);
-/* Reads the schemas again if they changed. Without memory all is normal for now. */
+/* Reloads the priorities if the schemas have changed. If memory runs out, the remaining collections
+ * get the default priority. */
 void msy_ranks_load(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t space,
                     struct msy_ranks *ranks);
-/* The rank of a change by its body alone. *control: the change may alter schemas. */
+/* Returns the priority of a change, without inheritance. Sets *control if the change may alter
+ * schemas. */
 enum msy_rank msy_rank_of(const struct msy_ranks *ranks, meshsync_bytes body, bool *control);
 
-/* --- turns --- */
+/* --- fair queuing ----------------------------------------------------------------------------- */
 
-/* The bytes that a link or channel got, for each rank. Those that take turns also share one of
- * these, with the least that counts: after a rest, nobody has a claim to what went meanwhile. */
+/* Bytes sent per priority by one link or channel (`own`). The competing senders also share one
+ * instance (`all`), which is a lower bound for each of them. A sender that was idle therefore
+ * cannot claim the share that it did not use. */
 struct msy_turns {
     uint64_t bytes[MSY_RANK_COUNT];
 };

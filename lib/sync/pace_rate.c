@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The token bucket that limits the rate at which changes are sent. */
 #include "sync/pace_rate.h"
 
 #include "peer/peer.h"
@@ -21,7 +22,7 @@ void msy_rate_init(struct msy_rate *rate, uint64_t bytes_per_s, uint64_t burst_b
     rate->filled_at_ms = now_ms;
 }
 
-/* A byte per second is a thousandth of a byte per millisecond. */
+/* Refills the bucket. One byte per second equals one thousandth of a byte per millisecond. */
 static void rate_fill(struct msy_rate *rate, uint64_t now_ms)
 {
     uint64_t passed_ms = now_ms > rate->filled_at_ms ? now_ms - rate->filled_at_ms : 0;
@@ -68,6 +69,6 @@ uint64_t msy_rate_at_ms(const struct msy_rate *rate, uint64_t now_ms)
     if (rate->bytes_per_s == 0 || rate->level_mbytes > 0) {
         return now_ms;
     }
-    /* Wait for more than one byte, so that changes still share messages. */
+    /* Wait somewhat longer than necessary, so that several changes can share a message. */
     return now_ms + (uint64_t)-rate->level_mbytes / rate->bytes_per_s + MSY_RATE_REST_MS;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rounds: a metered node lets one peer after another send so many bytes, the most valuable first,
- * and sends as many itself. serve_order.c gives a stream its order. The next round begins where the
- * end of the bytes cut this one off, because both sides know what came.
+ * Sync rounds. A metered node exchanges a limited number of bytes with one peer after another,
+ * highest priority first (see serve_order.c). The next round continues where the budget ran out,
+ * because both sides know which changes arrived.
  *
- * We tell each peer the terms and that it may ask again, and ping it. The peer answers first with
- * its notes and what it wants, then with the PONG. After that the two are through as soon as
- * nothing is fetched or served.
+ * A peer's turn starts with TERMS, which sets its budget and asks it to repeat its requests,
+ * followed by a PING. The peer sends its NOTEs and WANTs before the PONG. After the PONG, the turn
+ * ends as soon as no stream is active in either direction.
  */
 #include "sync/pace_round.h"
 
@@ -30,7 +30,7 @@ static uint64_t round_left(uint64_t most, uint64_t spent)
     return spent < most ? most - spent : 0;
 }
 
-/* Ends the round with this peer: counts what was spent, and whether something is left. */
+/* Ends the peer's turn. Adds up the bytes spent, and records whether changes remain unsynced. */
 static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     struct msy_pace_round *round = &mesh->pace->round;
@@ -40,8 +40,9 @@ static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
     round->more = round->more || link->pace->terms.cut;
     for (uint32_t i = 0; i < link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i];
-        const bool one_way = channel->state == MSY_CHANNEL_LISTENS || /* Our changes are left, */
-                             channel->refused == MESHSYNC_REFUSAL_PENDING; /* or the peer's. */
+        const bool one_way = channel->state == MSY_CHANNEL_LISTENS ||      /* We cannot send. */
+                             channel->refused == MESHSYNC_REFUSAL_PENDING; /* The peer cannot
+                                                                              send. */
         round->more = round->more || one_way ||
                       (msy_channel_is(channel, MSY_WAY_IN) && !msy_want_is_through(channel));
     }
@@ -66,7 +67,7 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
     link->pace->terms.out_bytes = (int64_t)round_left(round->bytes_max, round->out_bytes);
     msy_show_owed(mesh, link);
     msy_pace_metered_tell(mesh, link, round_left(round->bytes_max, round->in_bytes), true);
-    link->ping_out = false; /* The answer to this ping counts. */
+    link->ping_out = false; /* Force a new PING, whose PONG follows the peer's requests. */
     if (link->state == MSY_LINK_LIVE) {
         msy_session_ping(mesh, link);
     }
@@ -74,20 +75,21 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
 }
 
-/* Do we know the peer's vector in every space that it tells us of, and is nothing on its way? */
-static bool round_through(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+/* Returns true if the peer's turn is complete: we know its vector on every inbound channel, and
+ * nothing is in flight. */
+static bool round_turn_complete(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    bool through = link->pace->terms.answered && !msy_roll_is_under_way(mesh, link);
-    for (uint32_t i = 0; i < link->channels_count && through; i++) {
+    bool complete = link->pace->terms.answered && !msy_roll_is_under_way(mesh, link);
+    for (uint32_t i = 0; i < link->channels_count && complete; i++) {
         const struct msy_channel *channel = link->channels[i];
-        through = !channel->serving && !channel->fetching && msy_submit_is_idle(channel) &&
-                  (!msy_channel_is(channel, MSY_WAY_IN) || channel->told);
+        complete = !channel->serving && !channel->fetching && msy_submit_is_idle(channel) &&
+                   (!msy_channel_is(channel, MSY_WAY_IN) || channel->told);
     }
-    return through;
+    return complete;
 }
 
-/* Finds a peer that had no turn in this round and shares a space that can be synced. *soon_ms: when
- * the turn may come of a peer that was asked a moment ago. */
+/* Returns a peer that has a space to sync and has not had its turn, or NULL. If a peer was skipped
+ * because it was asked too recently, *soon_ms receives the time at which it becomes eligible. */
 static struct msy_mesh_link *round_next(struct msy_mesh *mesh, uint64_t *soon_ms)
 {
     *soon_ms = MSY_NEVER;
@@ -116,23 +118,24 @@ void msy_pace_round_start(struct msy_mesh *mesh, const struct msy_mesh_event *ev
 {
     struct msy_pace_round *round = &mesh->pace->round;
     if (event->id == round->id || (round->id != 0 && !round->done)) {
-        return; /* The round is known. Or another one runs, and the caller will ask again. */
+        return; /* A duplicate, or another round is running and the caller will retry. */
     }
     *round = (struct msy_pace_round){
         .id = event->id, .bytes_max = event->out_bytes, .ends_ms = mesh->now_ms + event->lsn_last};
 }
 
-/* Ends the round with the current peer if they are through. False: they are not. */
-static bool round_free(struct msy_mesh *mesh, bool late)
+/* Ends the current peer's turn if it is complete or `late` is set. Returns false if the turn
+ * continues. */
+static bool round_try_end_turn(struct msy_mesh *mesh, bool late)
 {
     struct msy_pace_round *round = &mesh->pace->round;
     struct msy_mesh_link *link = round_link(mesh);
     if (link == NULL) {
-        round->more = round->more || round->link != 0; /* The peer is gone. */
+        round->more = round->more || round->link != 0; /* The peer disconnected. */
         round->link = 0;
         return true;
     }
-    if (!round_through(mesh, link)) {
+    if (!round_turn_complete(mesh, link)) {
         round->through_ms = 0;
     } else if (round->through_ms == 0) {
         round->through_ms = mesh->now_ms; /* The last changes may not be committed yet. */
@@ -152,7 +155,7 @@ void msy_pace_round_look(struct msy_mesh *mesh)
         return;
     }
     bool late = mesh->now_ms >= round->ends_ms;
-    if (round_free(mesh, late)) {
+    if (round_try_end_turn(mesh, late)) {
         bool spent = round->in_bytes >= round->bytes_max && round->out_bytes >= round->bytes_max;
         uint64_t soon_ms = MSY_NEVER;
         struct msy_mesh_link *next = late || spent ? NULL : round_next(mesh, &soon_ms);
@@ -164,7 +167,7 @@ void msy_pace_round_look(struct msy_mesh *mesh)
         } else if (late || round->peers > 0) {
             round->done = true;
             round->at_ms = MSY_NEVER;
-            mesh->held = true; /* Callers that wait look again. */
+            mesh->held = true; /* Wake waiting callers. */
             return;
         }
     }
@@ -180,7 +183,7 @@ meshsync_status msy_pace_round_get(const struct msy_mesh *mesh, uint64_t id,
     return mesh->pace->round.id == id ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }
 
-/* --- new terms ------------------------------------------------------------------------------- */
+/* --- changes of the metering limits ----------------------------------------------------------- */
 
 void msy_pace_round_on_meter(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 {
@@ -194,7 +197,7 @@ void msy_pace_round_on_meter(struct msy_mesh *mesh, const struct msy_mesh_event 
         if (link->state != MSY_LINK_LIVE) {
             continue;
         }
-        link->heard_ms = mesh->now_ms; /* The peer may rightly have been silent for long. */
+        link->heard_ms = mesh->now_ms; /* The old heartbeat interval may have been longer. */
         link->pace->terms.dry_ms = 0;
         msy_pace_metered_tell(mesh, link, 0, true);
         msy_want_again(mesh, link);
@@ -224,7 +227,7 @@ meshsync_status msy_pace_round_on_terms(struct msy_mesh *mesh, struct msy_mesh_l
     }
     link->pace->terms.again_ms = mesh->now_ms;
     link->pace->terms.dry_ms = 0;
-    msy_show_owed(mesh, link); /* Then the peer knows what to ask for. */
+    msy_show_owed(mesh, link); /* Lets the peer see what it can request. */
     msy_want_again(mesh, link);
     return MESHSYNC_OK;
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes the replication lag in both directions, and checks whether the mesh is idle. */
 #include "sync/progress.h"
 
 #include <string.h>
@@ -20,35 +21,36 @@ bool msy_sync_is_through(const struct msy_mesh_link *link)
 
 /* --- lag ------------------------------------------------------------------------------------- */
 
-/* What the store holds now. The machine may not know all of it yet. */
-struct lag_ask {
+/* Context for computing the lag from the store, which may be ahead of the cached vectors. */
+struct lag_query {
     struct msy_store_txn *txn;
-    bool told; /* The machine's vectors are as new as the store. */
+    bool told; /* The cached vectors are as recent as the store. */
     struct msy_vector own;
 };
 
-/* Counts the changes here that the peer does not hold durably, by its own word. */
-static meshsync_status lag_lacks(struct msy_mesh *mesh, struct lag_ask *ask,
+/* Adds to *lacks the number of local changes that the peer has not acknowledged. */
+static meshsync_status lag_lacks(struct msy_mesh *mesh, struct lag_query *query,
                                  struct msy_mesh_space *space, const struct msy_channel *channel,
                                  uint64_t *lacks)
 {
-    const struct msy_vector *own = ask->told ? &space->vector : &ask->own;
+    const struct msy_vector *own = query->told ? &space->vector : &query->own;
     struct msy_stream stream;
     bool all = true;
-    meshsync_status status = ask->told ? msy_space_vector(mesh, ask->txn, space)
-                                       : msy_history_vector(ask->txn, space->number, &ask->own);
+    meshsync_status status = query->told
+                                 ? msy_space_vector(mesh, query->txn, space)
+                                 : msy_history_vector(query->txn, space->number, &query->own);
     for (uint32_t i = 0; status == MESHSYNC_OK && i < own->count && all; i++) {
-        const struct msy_tip *its = msy_vector_get(&channel->durable, &own->tips[i].actor);
-        all = its != NULL && its->seq == own->tips[i].seq &&
-              memcmp(its->hash, own->tips[i].hash, sizeof its->hash) == 0;
+        const struct msy_tip *theirs = msy_vector_get(&channel->durable, &own->tips[i].actor);
+        all = theirs != NULL && theirs->seq == own->tips[i].seq &&
+              memcmp(theirs->hash, own->tips[i].hash, sizeof theirs->hash) == 0;
     }
     if (status != MESHSYNC_OK || all) {
         return status;
     }
-    /* Count what we would send if the peer asked for everything. */
+    /* Count the changes that we would stream if the peer requested everything. */
     msy_stream_init(&stream, mesh->alloc);
-    status =
-        msy_stream_plan(&stream, ask->txn, space->number, &channel->durable, own->tips, own->count);
+    status = msy_stream_plan(&stream, query->txn, space->number, &channel->durable, own->tips,
+                             own->count);
     *lacks += stream.changes_left;
     msy_stream_fini(&stream);
     return status;
@@ -56,27 +58,27 @@ static meshsync_status lag_lacks(struct msy_mesh *mesh, struct lag_ask *ask,
 
 uint64_t msy_sync_lag(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    struct lag_ask ask = {.txn = NULL};
+    struct lag_query query = {.txn = NULL};
     uint64_t lsn = 0;
     uint64_t lag = 0;
     uint32_t spaces = 0;
-    msy_vector_init(&ask.own, mesh->alloc);
-    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &ask.txn);
+    msy_vector_init(&query.own, mesh->alloc);
+    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &query.txn);
     if (status == MESHSYNC_OK) {
-        status = msy_history_last_lsn(ask.txn, &lsn);
-        ask.told = lsn == mesh->committed_lsn;
+        status = msy_history_last_lsn(query.txn, &lsn);
+        query.told = lsn == mesh->committed_lsn;
     }
     for (uint32_t i = 0; i < link->channels_count && status == MESHSYNC_OK; i++) {
         const struct msy_channel *channel = link->channels[i];
         struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
         if (space != NULL && channel->state != MSY_CHANNEL_REFUSED) {
-            bool tells = channel->told && channel->state == MSY_CHANNEL_OPEN;
+            bool known = channel->told && channel->state == MSY_CHANNEL_OPEN;
             spaces += 1;
-            status = tells ? lag_lacks(mesh, &ask, space, channel, &lag) : MESHSYNC_E_NOT_FOUND;
+            status = known ? lag_lacks(mesh, &query, space, channel, &lag) : MESHSYNC_E_NOT_FOUND;
         }
     }
-    msy_store_abort(ask.txn);
-    msy_vector_fini(&ask.own);
+    msy_store_abort(query.txn);
+    msy_vector_fini(&query.own);
     return status == MESHSYNC_OK && spaces > 0 ? lag : UINT64_MAX;
 }
 
@@ -86,17 +88,17 @@ uint64_t msy_sync_behind(struct msy_mesh *mesh, const struct msy_channel *channe
     uint64_t behind = 0;
     for (uint32_t i = 0; space != NULL && i < space->fetch->wants_count; i++) {
         const struct msy_tip *tip = &space->fetch->wants[i].tip;
-        const struct msy_tip *its = msy_vector_get(&channel->durable, &tip->actor);
+        const struct msy_tip *theirs = msy_vector_get(&channel->durable, &tip->actor);
         const struct msy_tip *own = msy_vector_get(&space->vector, &tip->actor);
         uint64_t seq = own == NULL ? 0 : own->seq;
-        if (its != NULL && its->seq >= tip->seq && tip->seq > seq) {
+        if (theirs != NULL && theirs->seq >= tip->seq && tip->seq > seq) {
             behind += tip->seq - seq;
         }
     }
     return behind;
 }
 
-/* --- at rest --------------------------------------------------------------------------------- */
+/* --- idle check ------------------------------------------------------------------------------- */
 
 static bool quiet_channel(const struct msy_mesh_space *space, const struct msy_channel *channel)
 {
@@ -109,8 +111,8 @@ static bool quiet_channel(const struct msy_mesh_space *space, const struct msy_c
     }
     for (uint32_t i = 0; i < space->vector.count; i++) {
         const struct msy_tip *own = &space->vector.tips[i];
-        const struct msy_tip *its = msy_vector_get(&channel->durable, &own->actor);
-        if (its == NULL || its->seq < own->seq) {
+        const struct msy_tip *theirs = msy_vector_get(&channel->durable, &own->actor);
+        if (theirs == NULL || theirs->seq < own->seq) {
             return false;
         }
     }

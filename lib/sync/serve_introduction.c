@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Introductions (docs/internals/protocol.md, section 5). Two members that each joined while the
- * other was away do not know each other. So a member that is not admitted shows the change by which
- * it joined. That change names no causes and proves itself, so that the other's replica can take it
- * in.
+ * Introductions and revocation notices (docs/internals/protocol.md, section 5). Two members that
+ * each joined while the other was offline do not know each other. A member that is refused
+ * therefore sends an introduction: the change by which it joined. That change has no dependencies
+ * and carries its own proof, so the receiver can apply it.
  *
- * In a space of version 2 a member shows a device that was removed the change that says so, if the
- * device has not got it: it is told nothing else, and not heard. A device that holds that change
- * and is in nevertheless knows more than the member. It objects, and the member hears it.
+ * In a space of version 2, a member sends a revoked device the change that revoked it. It sends
+ * that device nothing else and accepts nothing from it. If the device has that change and is
+ * nevertheless a member, it has newer records than the sender. It then disputes the refusal, and
+ * the member accepts its data.
  */
 #include "sync/serve_introduction.h"
 
@@ -18,10 +19,12 @@
 #include "sync/serve.h"
 #include "sync/serve_stream.h"
 
-/* Epochs to walk back to the change by which this device joined. */
+/* Maximum number of epochs to walk back to this device's first change, and maximum size of an
+ * introduction. */
 enum { INTRODUCE_EPOCHS_MAX = 1 << 16, INTRODUCE_BYTES_MAX = 64 << 10 };
 
-/* Finds the actor of the first epoch of this device that is here. E_NOT_FOUND: there is none. */
+/* Finds the actor of this device's earliest epoch in the log. Returns E_NOT_FOUND if there is
+ * none. */
 static meshsync_status introduce_root(const struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       const struct msy_mesh_space *space, struct msy_actor *root)
 {
@@ -32,7 +35,7 @@ static meshsync_status introduce_root(const struct msy_mesh *mesh, struct msy_st
             struct msy_epoch epoch;
             meshsync_status status = msy_history_epoch(txn, space->number, &at.actor, &epoch);
             if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT) {
-                break; /* The epoch tells nothing until it is mended. */
+                break; /* A damaged epoch is unusable until it is repaired. */
             }
             if (status != MESHSYNC_OK) {
                 return status;
@@ -40,7 +43,7 @@ static meshsync_status introduce_root(const struct msy_mesh *mesh, struct msy_st
             if (memcmp(epoch.device, mesh->device, sizeof epoch.device) != 0) {
                 break;
             }
-            if (!epoch.has_predecessor) { /* Later epochs may have no predecessor either. */
+            if (!epoch.has_predecessor) { /* Several epochs may lack a predecessor. */
                 *root = epoch.ordinal < ordinal ? at.actor : *root;
                 ordinal = epoch.ordinal < ordinal ? epoch.ordinal : ordinal;
                 break;
@@ -51,7 +54,7 @@ static meshsync_status introduce_root(const struct msy_mesh *mesh, struct msy_st
     return ordinal != UINT64_MAX ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }
 
-/* The first change of this device in the space, checked. */
+/* Reads and verifies this device's first change in the space. */
 static meshsync_status introduce_first(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                        struct msy_mesh_space *space, struct msy_record *record)
 {
@@ -92,8 +95,8 @@ meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *
         record.change.len <= INTRODUCE_BYTES_MAX) {
         status = msy_session_change(link, channel, MSY_CHANGES_INTRODUCTION, record.change);
     }
-    /* The session goes on without the change, or if it is damaged: the session may be what mends
-     * it. */
+    /* Keep the session if the change is missing or damaged, because the repair may need this
+     * session. */
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
                                                                                 : status;
 }
@@ -141,7 +144,7 @@ bool msy_introduce_objects(const struct msy_mesh *mesh, struct msy_store_txn *tx
     const struct msy_tip *tip = &serve->removal;
     meshsync_status status = MESHSYNC_E_NOT_FOUND;
     uint64_t lsn = 0;
-    bool in = false;
+    bool admitted = false;
     if (serve->objected || channel->grants) {
         return false;
     }
@@ -150,29 +153,29 @@ bool msy_introduce_objects(const struct msy_mesh *mesh, struct msy_store_txn *tx
         uint8_t proof[MSY_SIGN_BYTES];
         const struct msy_join_claim claim = {mesh->device, invite, proof, mesh->unix_ms};
         msy_claim_make(space->id, space->invite_seed, mesh->device, invite, proof);
-        status = ports->may_join(ports->user, txn, space->number, &claim, &in);
+        status = ports->may_join(ports->user, txn, space->number, &claim, &admitted);
     } else if (tip->seq != 0 && msy_history_find(txn, space->number, &tip->actor, tip->seq,
                                                  tip->hash, &lsn) == MESHSYNC_OK) {
-        status = ports->is_member(ports->user, txn, space->number, mesh->device, &in);
+        status = ports->is_member(ports->user, txn, space->number, mesh->device, &admitted);
     }
-    serve->objected = status == MESHSYNC_OK && in;
+    serve->objected = status == MESHSYNC_OK && admitted;
     return serve->objected;
 }
 
-void msy_introduce_let_in(struct msy_channel *channel, bool they, bool we)
+void msy_introduce_let_in(struct msy_channel *channel, bool peer_granted, bool self_granted)
 {
     struct msy_serve_channel *serve = channel->serve;
-    serve->told_removal = serve->told_removal && !they;
-    if (we) {
+    serve->told_removal = serve->told_removal && !peer_granted;
+    if (self_granted) {
         serve->removal.seq = 0;
         serve->objected = false;
     }
 }
 
-/* Is the change of an introduction not here yet? */
-static meshsync_status introduce_is_news(const struct msy_mesh *mesh,
-                                         const struct msy_mesh_space *space, const uint8_t *hash,
-                                         bool *news)
+/* Sets *is_new if we lack the change whose header is in mesh->header. */
+static meshsync_status introduce_is_new(const struct msy_mesh *mesh,
+                                        const struct msy_mesh_space *space, const uint8_t *hash,
+                                        bool *is_new)
 {
     const struct msy_change_header *header = &mesh->header;
     struct msy_store_txn *txn = NULL;
@@ -182,13 +185,13 @@ static meshsync_status introduce_is_news(const struct msy_mesh *mesh,
         status = msy_history_find(txn, space->number, &header->actor, header->seq, hash, &lsn);
     }
     msy_store_abort(txn);
-    *news = status == MESHSYNC_E_NOT_FOUND;
-    return *news ? MESHSYNC_OK : status;
+    *is_new = status == MESHSYNC_E_NOT_FOUND;
+    return *is_new ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                  struct msy_channel *channel, struct msy_mesh_space *space,
-                                 meshsync_bytes list, bool *news)
+                                 meshsync_bytes list, bool *is_new)
 {
     struct msy_change_header *header = &mesh->header;
     struct msy_cursor cursor;
@@ -196,7 +199,7 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
     meshsync_bytes header_bytes;
     meshsync_bytes body;
     const uint8_t *signature = NULL;
-    *news = false;
+    *is_new = false;
     msy_cursor_init(&cursor, list);
     if (!msy_changes_next(&cursor, &change) || msy_cursor_left(&cursor) != 0 ||
         change.len > INTRODUCE_BYTES_MAX ||
@@ -205,15 +208,15 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
         msy_change_form_of(body) != MSY_FORM_FULL) {
         return MESHSYNC_E_PROTOCOL;
     }
-    if (header->version == 2) { /* It says why we are let in no more. */
+    if (header->version == 2) { /* A revocation notice, not an introduction. */
         struct msy_tip *removal = &channel->serve->removal;
         if (removal->seq != 0 || channel->grants) {
             return MESHSYNC_OK;
         }
         *removal = (struct msy_tip){.actor = header->actor, .seq = header->seq};
         msy_change_hash(&msy_hasher_default, header_bytes, signature, removal->hash);
-        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms); /* We may have to object. */
-        return introduce_is_news(mesh, space, removal->hash, news);
+        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms); /* We may have to dispute it. */
+        return introduce_is_new(mesh, space, removal->hash, is_new);
     }
     if (header->seq != 1 || header->has_predecessor || header->heads_count != 0 ||
         memcmp(header->device, link->device, sizeof link->device) != 0) {
@@ -221,8 +224,8 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
     }
     if ((channel->serve->heard_introduction && channel->refuses != MESHSYNC_REFUSAL_PENDING) ||
         channel->unheard || (msy_channel_is(channel, MSY_WAY_OUT) && !channel->has_invite)) {
-        return MESHSYNC_OK; /* Once is enough, and a known member needs no introduction. */
+        return MESHSYNC_OK; /* Repeated, refused, or from a member that we already know. */
     }
     channel->serve->heard_introduction = true;
-    return introduce_is_news(mesh, space, NULL, news);
+    return introduce_is_new(mesh, space, NULL, is_new);
 }

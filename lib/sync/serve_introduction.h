@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Introductions (docs/internals/protocol.md, section 5). */
+/* Exchanges single changes with a peer despite a refusal: the change by which a device joined (its
+ * introduction), and the change that revoked a device (docs/internals/protocol.md, section 5). */
 #ifndef MSY_SYNC_SERVE_INTRODUCTION_H
 #define MSY_SYNC_SERVE_INTRODUCTION_H
 
@@ -7,26 +8,30 @@
 
 struct msy_store_txn;
 
-/* Shows a peer that does not admit us the change by which we joined. Does so once. */
+/* Sends the peer the change by which this device joined, unless it was already sent. */
 meshsync_status msy_introduce_send(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_link *link, struct msy_channel *channel,
                                    struct msy_mesh_space *space);
-/* Shows a peer that was removed from the space the change that says so, once for a removal. */
+/* Sends a revoked peer the change at `lsn` that revoked it, once per revocation. */
 meshsync_status msy_introduce_removal(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       struct msy_mesh_link *link, struct msy_channel *channel,
                                       uint64_t lsn);
-/* Do our records refute the peer's refusal? We may hold the removal that it has shown us and be a
- * member nevertheless, or hold the record of the ticket that it does not know. True once. */
+/* Returns true, once per refusal, if our records contradict the peer's refusal. Either we have the
+ * revocation that the peer sent and are nevertheless a member, or we have the record of a ticket
+ * that the peer does not know. */
 bool msy_introduce_objects(const struct msy_mesh *mesh, struct msy_store_txn *txn,
                            struct msy_channel *channel, const struct msy_mesh_space *space);
-/* For a side that is let in, a removal is over: the next one is shown and heard anew. */
-void msy_introduce_let_in(struct msy_channel *channel, bool they, bool we);
-/* Receives the introduction of a peer. *news: the replica must see it. */
+/* Resets the revocation state of each side that now has access, so that a later revocation is sent
+ * and processed again. */
+void msy_introduce_let_in(struct msy_channel *channel, bool peer_granted, bool self_granted);
+/* Handles an introduction or revocation notice. Sets *is_new if the change must be submitted to the
+ * replica. */
 meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                  struct msy_channel *channel, struct msy_mesh_space *space,
-                                 meshsync_bytes list, bool *news);
-/* The peer waits for our admission, and may have skipped our introduction before. Lets
- * it be sent again, and sets channel->rejoined if it does not name the current ticket. */
+                                 meshsync_bytes list, bool *is_new);
+/* Call this when the peer reports our admission as pending. The peer may have ignored our
+ * introduction, so this allows it to be sent again. Sets channel->rejoined if the introduction does
+ * not contain the current ticket. */
 meshsync_status msy_introduce_pending(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       struct msy_channel *channel, struct msy_mesh_space *space);
 

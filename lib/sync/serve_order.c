@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides what a stream begins with, in a space whose collections differ in rank. We read the log
- * from its end down to where the stream stands. Changes come after their causes there, so one pass
- * finds all that urgent changes follow from. It costs a look at each header, once for a stream and
- * again when something urgent was added. Spaces without priorities never come here.
+ * The priority scan, which decides what a stream sends first if a space's collections differ in
+ * priority. It reads the log backwards from its end to the stream's position. Dependencies precede
+ * their dependents in the log, so one pass finds everything that high-priority changes need. The
+ * scan reads each header once per stream, and again when a critical change is added. Spaces with a
+ * single priority are never scanned.
  */
 #include "sync/serve_order.h"
 
@@ -13,12 +14,12 @@
 
 struct msy_serve_order {
     bool running;
-    uint64_t lsn;      /* The next record to look at. */
-    uint64_t low;      /* The last record to look at. */
-    uint64_t looked;   /* Records that this pass looked at. */
-    uint64_t again_ms; /* No new pass begins before then. */
+    uint64_t lsn;      /* The next record to scan. */
+    uint64_t low;      /* The lowest record to scan. */
+    uint64_t looked;   /* Number of records scanned in this pass. */
+    uint64_t again_ms; /* Earliest time for the next pass. */
     struct msy_vector needs[MSY_RANK_BULK];
-    bool all[MSY_RANK_BULK]; /* The rank needs every change from here down. */
+    bool all[MSY_RANK_BULK]; /* This priority needs every earlier change. */
 };
 
 void msy_serve_order_free(struct msy_mesh *mesh, struct msy_channel *channel)
@@ -63,7 +64,7 @@ static meshsync_status order_start(struct msy_mesh *mesh, struct msy_store_txn *
     return msy_history_last_lsn(txn, &order->lsn);
 }
 
-/* Raises needs by a tip, named by its chain, as streams know it. */
+/* Adds a tip to `needs` under the id of its chain, which is how streams identify it. */
 static meshsync_status order_raise(struct msy_store_txn *txn, uint32_t space,
                                    struct msy_vector *needs, const struct msy_tip *tip)
 {
@@ -72,7 +73,8 @@ static meshsync_status order_raise(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_OK ? msy_vector_raise(needs, &named) : status;
 }
 
-/* The rank needs this change and its causes. They imply what comes before them in their chains. */
+/* Adds a change and its direct dependencies to `needs`. Each tip implies the earlier changes of its
+ * chain. */
 static meshsync_status order_need(struct msy_store_txn *txn, uint32_t space,
                                   struct msy_vector *needs, const struct msy_change_header *header,
                                   const struct msy_tip *own)
@@ -92,7 +94,7 @@ static meshsync_status order_need(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_OK && needs->count > MSY_PEER_TIPS_MAX ? MESHSYNC_E_LIMIT : status;
 }
 
-/* Does the rank need this change? */
+/* Returns true if the change must be sent with this priority. */
 static bool order_needs(const struct msy_serve_order *order, enum msy_rank rank,
                         const struct msy_tip *tip)
 {
@@ -100,9 +102,9 @@ static bool order_needs(const struct msy_serve_order *order, enum msy_rank rank,
     return order->all[rank] || (need != NULL && need->seq >= tip->seq);
 }
 
-/* A forgotten change no longer says what it followed from. So a rank that needs it needs all that
- * came before. */
-static meshsync_status order_name(struct msy_store_txn *txn, uint32_t space,
+/* Scans a stub. A stub does not list its dependencies, so a priority that needs it needs all
+ * earlier changes too. */
+static meshsync_status order_stub(struct msy_store_txn *txn, uint32_t space,
                                   struct msy_serve_order *order, const struct msy_record *record)
 {
     struct msy_tip named;
@@ -128,12 +130,12 @@ static meshsync_status order_record(struct msy_mesh *mesh, struct msy_store_txn 
     const uint8_t *signature = NULL;
     bool control = false;
     if (record->space == space->number && msy_record_forgotten(record)) {
-        return order_name(txn, space->number, order, record);
+        return order_stub(txn, space->number, order, record);
     }
     if (record->space != space->number ||
         msy_change_parse_header(record->change, header, &header_bytes, &signature, &body) !=
             MESHSYNC_OK) {
-        return MESHSYNC_OK; /* Serving finds damaged records. */
+        return MESHSYNC_OK; /* Damage is reported when the record is streamed. */
     }
     struct msy_tip named = {.actor = header->actor, .seq = header->seq};
     memcpy(named.hash, record->hash, sizeof named.hash);
@@ -148,7 +150,7 @@ static meshsync_status order_record(struct msy_mesh *mesh, struct msy_store_txn 
     return status;
 }
 
-/* Looks at some records of the pass. E_END: the pass is complete. */
+/* Scans the next batch of records. Returns E_END when the pass is complete. */
 static meshsync_status order_pass(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                   const struct msy_mesh_space *space, struct msy_serve_order *order)
 {
@@ -182,7 +184,7 @@ uint64_t msy_serve_order_look(struct msy_mesh *mesh, struct msy_store_txn *txn,
     }
     struct msy_serve_order *order = channel->serve->order;
     if (!space->serve->ranks.mixed || channel->serve->stream.count == 0 || order == NULL) {
-        msy_serve_order_free(mesh, channel); /* Without memory the log's order stays. */
+        msy_serve_order_free(mesh, channel); /* The stream stays in log order. */
         return MSY_NEVER;
     }
     if (!order->running) {

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compression (docs/internals/protocol.md, section 12). Before the output of a step is sealed, each
- * CHANGES that is worth it becomes a PACKED. A space gets a packed stream when there is much to
- * say, and loses it after a quiet while. So a quiet session holds none. */
+/*
+ * Compresses outgoing changes and decompresses incoming ones (docs/internals/protocol.md, section
+ * 12). Before the output of a step is encrypted, each sufficiently large CHANGES message is
+ * replaced by a PACKED message. A channel gets a compressor with its first large message and frees
+ * it when idle, so an idle session holds none.
+ */
 #include "sync/serve_packed.h"
 
 #include "peer/peer.h"
@@ -12,7 +15,7 @@
 
 enum { PACK_CHANNEL_BYTES = 4 };
 
-/* --- going out ------------------------------------------------------------------------------- */
+/* --- compression ------------------------------------------------------------------------------ */
 
 static struct msy_channel *pack_channel(const struct msy_mesh_link *link, uint32_t number)
 {
@@ -24,8 +27,8 @@ static struct msy_channel *pack_channel(const struct msy_mesh_link *link, uint32
     return NULL;
 }
 
-/* The channel of a message that is to be packed, with its press. NULL: the message goes as it
- * is. */
+/* Returns the channel whose compressor handles the message, and creates the compressor if
+ * necessary. Returns NULL if the message is to be sent uncompressed. */
 static struct msy_channel *pack_for(struct msy_mesh *mesh, struct msy_mesh_link *link, uint8_t type,
                                     meshsync_bytes content)
 {
@@ -42,13 +45,13 @@ static struct msy_channel *pack_for(struct msy_mesh *mesh, struct msy_mesh_link 
     int level =
         mesh->compression == MESHSYNC_COMPRESS_AUTO ? MSY_PACK_LEVEL : (int)mesh->compression;
     if (msy_press_new(mesh->alloc, level, &channel->serve->press) != MESHSYNC_OK) {
-        return NULL; /* Without memory the message goes as it is. */
+        return NULL; /* Out of memory: send the message uncompressed. */
     }
     link->serve->presses_count += 1;
     return channel;
 }
 
-/* Appends one message to mesh->packing, packed or as it is. */
+/* Appends one message to mesh->serve->packing, compressed if that is worthwhile. */
 static meshsync_status pack_message(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                     meshsync_bytes message)
 {
@@ -70,7 +73,7 @@ static meshsync_status pack_message(struct msy_mesh *mesh, struct msy_mesh_link 
         channel->serve->press_ms = mesh->now_ms;
         size_t packed = out->len - start;
         size_t saved = packed < message.len ? message.len - packed : 0;
-        msy_rate_give_back(&link->serve->rate, saved); /* Only bytes on the wire count. */
+        msy_rate_give_back(&link->serve->rate, saved); /* Limits apply to compressed bytes. */
         msy_rate_give_back(&mesh->serve->rate, saved);
         msy_quota_give_back(&mesh->serve->quota, saved);
         msy_pace_metered_give_back(link, saved);
@@ -128,7 +131,7 @@ void msy_pack_rest(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
 }
 
-/* --- coming in ------------------------------------------------------------------------------- */
+/* --- decompression ---------------------------------------------------------------------------- */
 
 static void pack_drop_in(struct msy_mesh_link *link, struct msy_channel *channel)
 {
@@ -139,7 +142,8 @@ static void pack_drop_in(struct msy_mesh_link *link, struct msy_channel *channel
     }
 }
 
-/* Unpacks the CHANGES of a unit. They must be of the same channel, and no introduction. */
+/* Decompresses one unit. The result must be a CHANGES message for the same channel, and must not be
+ * an introduction. */
 static meshsync_status pack_unit(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  struct msy_channel *channel, meshsync_bytes unit,
                                  meshsync_bytes *changes)
@@ -183,7 +187,7 @@ meshsync_status msy_pack_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
     struct msy_channel *channel = link->slots[number];
     if (channel == NULL) {
-        return MESHSYNC_OK; /* We gave the channel up, and its number is never used again. */
+        return MESHSYNC_OK; /* We closed the channel, and its number is never reused. */
     }
     if (unit.len == 0) {
         pack_drop_in(link, channel);

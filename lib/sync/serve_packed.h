@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compression (docs/internals/protocol.md, section 12). */
+/* zstd compression of the changes in a session: the PACKED message (docs/internals/protocol.md,
+ * section 12). */
 #ifndef MSY_SYNC_SERVE_PACKED_H
 #define MSY_SYNC_SERVE_PACKED_H
 
 #include "peer/peer.h"
 
-/* Packs what was written in this step. After a failure the session must end, because the packed
- * streams have moved on. */
+/* Compresses the messages written in this step. On failure the caller must close the session,
+ * because the compressors have already advanced. */
 meshsync_status msy_pack_link(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Frees the packed streams that were not used for a while. */
+/* Frees the link's idle compressors, and tells the peer that their streams have ended. */
 void msy_pack_rest(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* Unpacks the content of a PACKED. *changes: that of the CHANGES in it, lent until the next one;
- * empty if there is none. */
+/* Decompresses a PACKED message. *changes receives the content of the CHANGES message inside, or is
+ * empty if there is none. It points into a scratch buffer and is valid until that is reused. */
 meshsync_status msy_pack_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
                               meshsync_bytes content, meshsync_bytes *changes);
-/* Frees the packed streams of a channel that ends. */
+/* Frees the compressor and decompressor of a closing channel. */
 void msy_pack_forget(struct msy_mesh_link *link, struct msy_channel *channel);
 
 #endif

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Serves a peer that catches up from several peers at once (docs/internals/protocol.md, section
- * 17): tells in parts what this node would stream, and sends parts, whichever peer told them. */
+/* The serving side of a parallel fetch (docs/internals/protocol.md, section 17). As the planner,
+ * this node splits its stream into parts and announces them. It also sends the parts that a peer
+ * requests, whichever node planned them. */
 #include "sync/serve_parts.h"
 
 #include "peer/peer.h"
 #include "sync/serve.h"
 
-/* Chains and pieces of chains that may wait to be sent on a channel: what a vector may name, what a
- * peer may ask for in parts at once, and as much again that it asked for meanwhile. */
+/* Maximum number of stream segments queued on a channel. It allows for a full version vector plus
+ * twice the parts that a peer may request at a time. */
 enum { PARTS_SPANS_MAX = MSY_PEER_TIPS_MAX + 2 * MSY_PULL_MAX * MSY_PART_ACTORS_MAX };
 
 void msy_serve_parts_free(struct msy_mesh *mesh, struct msy_channel *channel)
@@ -19,9 +20,9 @@ void msy_serve_parts_free(struct msy_mesh *mesh, struct msy_channel *channel)
     }
 }
 
-/* --- telling --------------------------------------------------------------------------------- */
+/* --- planning --------------------------------------------------------------------------------- */
 
-/* Adds the change at which the stream stands to the part in mesh->tips, and steps on. */
+/* Adds the stream's next change to the part in mesh->tips, and advances the stream. */
 static meshsync_status parts_step(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                   struct msy_stream *stream, uint64_t *bytes)
 {
@@ -32,7 +33,7 @@ static meshsync_status parts_step(struct msy_mesh *mesh, struct msy_store_txn *t
     msy_put_be64(tip.hash, before != NULL ? msy_get_be64(before->hash) : tip.seq);
     meshsync_status status = msy_history_record_raw(txn, segment->next_lsn, &record);
     if (status == MESHSYNC_OK && !msy_record_full(&record)) {
-        return MESHSYNC_E_NOT_FOUND; /* It was whole when the telling began. */
+        return MESHSYNC_E_NOT_FOUND; /* The change was compacted after planning started. */
     }
     if (status == MESHSYNC_OK) {
         *bytes += record.change.len + 4;
@@ -41,7 +42,8 @@ static meshsync_status parts_step(struct msy_mesh *mesh, struct msy_store_txn *t
     return status == MESHSYNC_OK ? msy_stream_advance(stream, txn) : status;
 }
 
-/* Takes a part off the stream into mesh->tips. The part is empty if the stream has ended. */
+/* Moves the next part from the stream into mesh->tips. The part is empty if the stream has
+ * ended. */
 static meshsync_status parts_cut(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_stream *stream, uint64_t *bytes)
 {
@@ -64,7 +66,7 @@ static void parts_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                            mesh->tips.tips, mesh->tips.count));
 }
 
-/* Says that no more parts will be told. */
+/* Sends an empty PART, which means that no more parts follow. */
 static void parts_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       struct msy_channel *channel)
 {
@@ -73,8 +75,9 @@ static void parts_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
     parts_put(mesh, link, channel, 0);
 }
 
-/* May we tell parts? If something must go first, a side pays, names differ between nodes, or some
- * changes are only names here, one peer goes on alone. */
+/* Returns true if we can act as the planner. We keep streaming alone if priorities differ, the link
+ * is metered, an actor has forked (chain ids then differ between nodes), or we have compacted
+ * changes. */
 static bool parts_may(struct msy_mesh *mesh, struct msy_store_txn *txn,
                       const struct msy_mesh_link *link, const struct msy_channel *channel)
 {
@@ -85,10 +88,11 @@ static bool parts_may(struct msy_mesh *mesh, struct msy_store_txn *txn,
            channel->serve->stream.count > 0;
 }
 
-/* Tells one part of what the channel streams. From the first part on, the channel streams none of
- * it any more, unless that part was all: then it is not worth sharing. */
-static meshsync_status parts_tell(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                  struct msy_mesh_link *link, struct msy_channel *channel)
+/* Announces the next part of the channel's stream. The first part also stops the ordinary stream.
+ * If one part would hold everything, a parallel fetch is not worthwhile and the stream
+ * continues. */
+static meshsync_status parts_announce(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                      struct msy_mesh_link *link, struct msy_channel *channel)
 {
     struct msy_serve_parts *parts = channel->serve->parts;
     uint64_t bytes = 0;
@@ -108,7 +112,7 @@ static meshsync_status parts_tell(struct msy_mesh *mesh, struct msy_store_txn *t
     if (status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NOT_FOUND ||
         (status == MESHSYNC_OK &&
          (mesh->tips.count == 0 || (begins && parts->stream.count == 0)))) {
-        parts_end(mesh, link, channel); /* Streaming finds the damage, and reports it. */
+        parts_end(mesh, link, channel); /* The ordinary stream reports any damage. */
         return MESHSYNC_OK;
     }
     if (status != MESHSYNC_OK) {
@@ -139,11 +143,11 @@ void msy_serve_parts_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
         }
         if (!channel->serve->parts->begun && channel->serving &&
             (!channel->told || channel->serve->unordered)) {
-            more = true; /* We are not sure yet what the peer lacks. */
+            more = true; /* We do not know yet what the peer lacks. */
             continue;
         }
         if (status == MESHSYNC_OK) {
-            status = parts_tell(mesh, txn, link, channel);
+            status = parts_announce(mesh, txn, link, channel);
         }
         if (channel->serve->parts != NULL && channel->serve->parts->owed > 0) {
             more = true;
@@ -153,11 +157,11 @@ void msy_serve_parts_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_store_abort(txn);
     link->serve->tells_parts = more;
     if (status != MESHSYNC_OK) {
-        msy_mesh_link_close(mesh, link, status, "it could not be told in parts");
+        msy_mesh_link_close(mesh, link, status, "cannot plan parallel fetch");
     }
 }
 
-/* --- being asked ----------------------------------------------------------------------------- */
+/* --- requests from the peer ------------------------------------------------------------------- */
 
 meshsync_status msy_serve_parts_on_share(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                          meshsync_bytes content)
@@ -187,7 +191,8 @@ meshsync_status msy_serve_parts_on_share(struct msy_mesh *mesh, struct msy_mesh_
     return MESHSYNC_OK;
 }
 
-/* Is all of it here, and whole? Names are the same on all nodes only where nobody forked. */
+/* Sets *has if we can send all spans in full. It is false if an actor has forked, because chain ids
+ * may then differ between nodes, or if we have compacted changes. */
 static meshsync_status parts_has(struct msy_store_txn *txn, uint32_t space, struct msy_tips spans,
                                  bool *has)
 {

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends live changes (docs/internals/protocol.md, section 6); fetch_intake.c receives them. What
- * became durable here (commits.c) goes to each peer that lacks it and is known to hold the change
- * before it in its chain. A peer only gets notes of the changes that it does not want pushed. A
- * push may be lost: so we note each change, or its receiver wants it until it is durable there.
- * Changes of others go on as soon as they are verified, and are noted when they are durable here.
+ * Pushes new changes to peers (docs/internals/protocol.md, section 6). commits.c calls this file,
+ * and fetch_intake.c is the receiving side.
+ *
+ * A change is pushed to each peer that lacks it and is known to have the previous change of its
+ * chain. A peer that has pruned the change's device gets only a NOTE. A receiver may drop a push,
+ * so it fetches every pushed or announced change that does not become durable in time. Changes from
+ * other devices are forwarded as soon as they are verified, and are announced once they are durable
+ * here.
  */
 #include "sync/serve_push.h"
 
@@ -20,10 +23,10 @@
 #include "sync/serve_order.h"
 #include "sync/serve_stream.h"
 
-/* --- going out ------------------------------------------------------------------------------- */
+/* --- pushing ---------------------------------------------------------------------------------- */
 
-static bool push_is_lazy(struct msy_store_txn *txn, const struct msy_channel *channel,
-                         struct msy_push *item)
+static bool push_is_pruned(struct msy_store_txn *txn, const struct msy_channel *channel,
+                           struct msy_push *item)
 {
     if (channel->serve->lazy.count == 0) {
         return false;
@@ -39,8 +42,8 @@ static bool push_is_lazy(struct msy_store_txn *txn, const struct msy_channel *ch
     return msy_lazy_has(&channel->serve->lazy, item->device, NULL);
 }
 
-/* Does the peer lack the change, and have the one before it in its chain? Out of order, the change
- * would only wait there: the peer is catching up, and we will serve it. */
+/* Returns true if the peer lacks the change and has the previous change of its chain. A peer that
+ * is further behind could not apply the change yet, and will get it in a stream. */
 static bool push_follows(const struct msy_channel *channel, const struct msy_push *item)
 {
     uint64_t known = msy_early_knows(channel, &item->tip.actor);
@@ -54,22 +57,22 @@ static bool push_follows(const struct msy_channel *channel, const struct msy_pus
            (item->fork_line && msy_channel_knows(channel, &item->twin) >= item->tip.seq);
 }
 
-/* Is there room for the change now? Urgent changes may go where nothing else may, bulk only where
- * nothing waits. */
+/* Returns true if the metering limits, the send backlog and the rate limits allow the push.
+ * Critical changes have the most headroom, and bulk changes the least. */
 static bool push_fits(struct msy_mesh *mesh, struct msy_mesh_link *link,
                       const struct msy_push *item)
 {
     static const struct {
         uint64_t bytes_max;
         enum msy_rate_class rate_class;
-    } room[MSY_RANK_COUNT] = {
+    } limits[MSY_RANK_COUNT] = {
         [MSY_RANK_CRITICAL] = {2 * MSY_PUSH_OUT_BYTES_MAX, MSY_RATE_URGENT},
         [MSY_RANK_NORMAL] = {MSY_PUSH_OUT_BYTES_MAX, MSY_RATE_LIVE},
         [MSY_RANK_BULK] = {MSY_SERVE_OUT_BYTES_LOW, MSY_RATE_BULK},
     };
     return msy_pace_metered_may(mesh, link, item->rank) &&
-           msy_session_backlog(link) + item->change.len <= room[item->rank].bytes_max &&
-           msy_serve_may(mesh, link, room[item->rank].rate_class);
+           msy_session_backlog(link) + item->change.len <= limits[item->rank].bytes_max &&
+           msy_serve_may(mesh, link, limits[item->rank].rate_class);
 }
 
 void msy_push_to(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
@@ -78,7 +81,7 @@ void msy_push_to(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_me
     if (item->rank == MSY_RANK_CRITICAL && !item->early) {
         msy_serve_urgent(mesh, link, channel);
     }
-    if (!push_follows(channel, item) || push_is_lazy(txn, channel, item) ||
+    if (!push_follows(channel, item) || push_is_pruned(txn, channel, item) ||
         !push_fits(mesh, link, item)) {
         return;
     }
@@ -127,11 +130,11 @@ meshsync_status msy_push_read(struct msy_mesh *mesh, meshsync_bytes change, cons
     return MESHSYNC_OK;
 }
 
-/* --- to who was away ------------------------------------------------------------------------- */
+/* --- pushing to a peer that has reconnected --------------------------------------------------- */
 
-/* Are the records of this space after lsn few enough to go unasked? */
-static bool push_is_little(struct msy_store_txn *txn, const struct msy_mesh_space *space,
-                           uint64_t lsn)
+/* Returns true if the space's records after `lsn` are few and small enough to push unrequested. */
+static bool push_is_small(struct msy_store_txn *txn, const struct msy_mesh_space *space,
+                          uint64_t lsn)
 {
     struct msy_record record;
     uint64_t bytes = 0;
@@ -147,9 +150,12 @@ static bool push_is_little(struct msy_store_txn *txn, const struct msy_mesh_spac
     return status == MESHSYNC_E_END && bytes <= MSY_LACKS_BYTES_MAX;
 }
 
-/* This saves a round trip and the asking. But a peer with several peers would get the changes from
- * each; where the order matters or bytes are paid for, the peer asks; and a peer that accepted the
- * link has asked by now. */
+/*
+ * This push saves a request and a round trip. It is skipped in these cases:
+ * - The peer has other sessions, so it would get the changes from each of them.
+ * - Priorities differ or the link is metered, so the peer must request the changes.
+ * - We dialled the link, so the peer has already sent its request.
+ */
 void msy_push_lacks(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
                     struct msy_channel *channel, struct msy_mesh_space *space, uint64_t lsn)
 {
@@ -161,7 +167,7 @@ void msy_push_lacks(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy
         return;
     }
     msy_serve_ranks(mesh, txn, space);
-    if (space->serve->ranks.mixed || !push_is_little(txn, space, lsn)) {
+    if (space->serve->ranks.mixed || !push_is_small(txn, space, lsn)) {
         return;
     }
     for (lsn += 1; msy_history_record_from(txn, &lsn, &record) == MESHSYNC_OK; lsn += 1) {
@@ -189,9 +195,9 @@ meshsync_status msy_push_on_prune(struct msy_mesh *mesh, struct msy_mesh_link *l
     return status;
 }
 
-/* --- the replica's answers ------------------------------------------------------------------- */
+/* --- early push ------------------------------------------------------------------------------- */
 
-/* Forwards one change that is good, and about to be committed. */
+/* Forwards a change that is verified but not yet committed. */
 static meshsync_status push_early(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                   const struct msy_mesh_space *space, meshsync_bytes change)
 {
@@ -199,22 +205,22 @@ static meshsync_status push_early(struct msy_mesh *mesh, struct msy_store_txn *t
     meshsync_bytes body;
     struct msy_epoch epoch;
     bool control = false;
-    bool news = false;
+    bool is_new = false;
     meshsync_status status = msy_push_read(mesh, change, NULL, &item, &body);
     struct msy_tip named = item.tip;
     if (status == MESHSYNC_OK) {
         status = msy_history_expect(txn, space->number, &mesh->header, &named);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_holds_is_news(txn, space, &named, &news);
+        status = msy_holds_is_news(txn, space, &named, &is_new);
     }
-    if (status != MESHSYNC_OK || !news || !msy_actor_equal(&named.actor, &item.tip.actor)) {
-        return status; /* Fork lines get their names with the commit. */
+    if (status != MESHSYNC_OK || !is_new || !msy_actor_equal(&named.actor, &item.tip.actor)) {
+        return status; /* Fork lines get their ids only at commit. */
     }
     memcpy(item.device, mesh->header.device, sizeof item.device);
     if (!item.first) {
         if (msy_history_epoch(txn, space->number, &item.tip.actor, &epoch) != MESHSYNC_OK) {
-            return MESHSYNC_OK; /* The start of the epoch is about to be committed, too. */
+            return MESHSYNC_OK; /* The epoch's first change is not committed yet either. */
         }
         memcpy(item.device, epoch.device, sizeof item.device);
     }
@@ -226,7 +232,7 @@ static meshsync_status push_early(struct msy_mesh *mesh, struct msy_store_txn *t
         struct msy_channel *channel =
             link->state == MSY_LINK_LIVE ? msy_channel_find(link, space->number) : NULL;
         if (channel != NULL && msy_early_takes(mesh, link, channel) &&
-            memcmp(link->device, item.device, sizeof item.device) != 0 && /* Not its writer. */
+            memcmp(link->device, item.device, sizeof item.device) != 0 && /* Skip its author. */
             msy_early_room(channel, &item.tip.actor)) {
             msy_push_to(mesh, txn, link, channel, &item);
         }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends live changes (docs/internals/protocol.md, section 6). */
+/* Pushes new changes to peers without waiting for a request (docs/internals/protocol.md, section
+ * 6). */
 #ifndef MSY_SYNC_SERVE_PUSH_H
 #define MSY_SYNC_SERVE_PUSH_H
 
@@ -7,33 +8,33 @@
 
 struct msy_store_txn;
 
-/* A record that is durable, or will be in a moment, as the peers see it. */
+/* A change to push. It is durable here, or is about to be. */
 struct msy_push {
-    bool early;         /* The record is not durable here yet. */
-    struct msy_tip tip; /* Named by its chain. */
+    bool early;         /* The change is not yet durable here. */
+    struct msy_tip tip; /* tip.actor is the id of the change's chain. */
     bool first;         /* The change is the first of its chain. */
     bool fork_line;     /* The chain is a fork line. */
     bool has_before;
-    struct msy_tip before; /* The tip after which the chain begins. */
-    struct msy_actor twin; /* A fork line's sibling: a peer that holds twin holds before, too. */
+    struct msy_tip before; /* The tip after which the chain starts, if has_before is set. */
+    struct msy_actor twin; /* The sibling of a fork line. A peer that has it also has `before`. */
     meshsync_bytes change;
     enum msy_rank rank;
     bool has_device;
     uint8_t device[MSY_DEVICE_BYTES];
 };
 
-/* Fills in what the change says of itself, but not the forks that it is part of. hash: NULL if it
- * is not known. */
+/* Fills in `item` from the change's header, without resolving forks. If `hash` is NULL, it is
+ * computed. */
 meshsync_status msy_push_read(struct msy_mesh *mesh, meshsync_bytes change, const uint8_t *hash,
                               struct msy_push *item, meshsync_bytes *body);
-/* Pushes the change to a peer that lacks it, if there is room and the peer wants it pushed. */
+/* Pushes the change if the peer lacks it, has not pruned its device, and the limits allow it. */
 void msy_push_to(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
                  struct msy_channel *channel, struct msy_push *item);
 meshsync_status msy_push_on_prune(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                   meshsync_bytes content);
-/* Forwards verified changes, which are not durable here yet, to the peers that take them early. */
+/* Forwards verified changes that are not yet durable here to the peers that accept early pushes. */
 void msy_push_verified(struct msy_mesh *mesh, const struct msy_mesh_event *event);
-/* Pushes the records of the log after lsn, if they are few and the peer has nobody else to ask. */
+/* Pushes the log records after `lsn` to a peer that has no other session, if they are few. */
 void msy_push_lacks(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
                     struct msy_channel *channel, struct msy_mesh_space *space, uint64_t lsn);
 

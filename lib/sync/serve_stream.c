@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Streams the changes that peers want (docs/internals/protocol.md, section 7): one stream per
- * channel, in causal order. The peer's credit, the unsent output, and what one turn may read limit
- * it. No transaction of the store lives longer than a turn. */
+/* Streams requested changes to peers in causal order, with one stream per channel
+ * (docs/internals/protocol.md, section 7). Each link is served in turns. A turn is limited by the
+ * peer's credit, the send backlog and a read budget. No store transaction outlives a turn. */
 #include "sync/serve_stream.h"
 
 #include "clock/hlc.h"
@@ -38,7 +38,8 @@ meshsync_status msy_serve_on_credit(struct msy_mesh *mesh, struct msy_mesh_link 
     return MESHSYNC_OK;
 }
 
-/* Finds a wanted tip. A tip without a hash stands for the change of that number that we have. */
+/* Looks up a requested tip. If its hash was omitted, fills in the hash of our change with that
+ * actor and seq. */
 static meshsync_status serve_find(struct msy_store_txn *txn, uint32_t space, struct msy_tip *tip)
 {
     struct msy_record record;
@@ -56,12 +57,12 @@ static meshsync_status serve_find(struct msy_store_txn *txn, uint32_t space, str
     return status;
 }
 
-/* Did we send this tip in this session, and is it stamped so far ahead that the peer must hold it
- * back? A peer that does not know this asks again and again, and only gets the change once in a
- * while. */
-static meshsync_status serve_holds(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                   const struct msy_channel *channel, const struct msy_tip *tip,
-                                   bool *holds)
+/* Sets *holds if we already sent this tip in this session and its timestamp is too far in the
+ * future for the peer to apply it. A peer that does not recognize this case repeats its request, so
+ * we limit how often we resend the change. */
+static meshsync_status serve_is_held_back(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                          const struct msy_channel *channel,
+                                          const struct msy_tip *tip, bool *holds)
 {
     const struct msy_tip *sent = msy_vector_get(&channel->sent, &tip->actor);
     struct msy_record record;
@@ -83,11 +84,11 @@ static meshsync_status serve_holds(struct msy_mesh *mesh, struct msy_store_txn *
     }
     *holds = status == MESHSYNC_OK &&
              msy_hlc_ms(mesh->header.hlc) > mesh->unix_ms + mesh->clock_ahead_ms_max;
-    return MESHSYNC_OK; /* Its turn in the stream reports damage. */
+    return MESHSYNC_OK; /* Damage is reported when the record is streamed. */
 }
 
-/* Takes the wanted tips that are here into mesh->tips. We push the changes of their devices again,
- * because a peer that must ask does not get them otherwise. */
+/* Collects in mesh->tips the requested tips that we have. Also resumes pushing the changes of their
+ * devices, because the request shows that the peer does not get them elsewhere. */
 static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      struct msy_channel *channel, struct msy_tips *tips)
 {
@@ -100,7 +101,7 @@ static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn
         bool holds = false;
         status = serve_find(txn, channel->space, &tip);
         if (status == MESHSYNC_OK) {
-            status = serve_holds(mesh, txn, channel, &tip, &holds);
+            status = serve_is_held_back(mesh, txn, channel, &tip, &holds);
         }
         holds = holds || (status == MESHSYNC_OK && msy_serve_is_lost(channel, &tip));
         channel->serve->held_again_ms =
@@ -128,7 +129,7 @@ static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn
     return status;
 }
 
-/* Searches the channel's stream again for what goes first. */
+/* Schedules a new priority scan of the channel's stream. */
 static void serve_reorder(struct msy_mesh_link *link, struct msy_channel *channel)
 {
     channel->serve->order_due = true;
@@ -158,7 +159,7 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
         return status;
     }
     channel->serve->heard_want = tips.number;
-    msy_serve_parts_free(mesh, channel); /* The peer gave up fetching in parts. */
+    msy_serve_parts_free(mesh, channel); /* A WANT ends the peer's parallel fetch. */
     channel->serve->unordered = channel->serve->unordered || !channel->serving;
     channel->serving = true;
     link->serve->serves = true;
@@ -175,7 +176,7 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
     }
     msy_store_abort(txn);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        /* Its turn reports the damage, and ends the stream. The session may be what mends it. */
+        /* End the stream but keep the session, because the repair may need it. */
         channel->serve->stream.count = 0;
         channel->serve->stream.changes_left = 0;
         status = MESHSYNC_OK;
@@ -187,7 +188,8 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
 meshsync_status msy_serve_replan(struct msy_store_txn *txn, struct msy_channel *channel)
 {
     if (channel->serve->served.count == 0) {
-        return MESHSYNC_OK; /* The peer fetches parts that others told: it surely lacks them. */
+        return MESHSYNC_OK; /* The stream has only requested parts, which the peer certainly
+                               lacks. */
     }
     channel->serve->stream.count = 0;
     channel->serve->stream.changes_left = 0;
@@ -197,8 +199,8 @@ meshsync_status msy_serve_replan(struct msy_store_txn *txn, struct msy_channel *
                            channel->serve->served.tips, channel->serve->served.count);
 }
 
-/* Adds what was committed to the served chains while we streamed them. Then pushing can go on where
- * the stream ends, and a peer catches up with a busy writer. */
+/* Extends the stream with changes that were committed to its chains meanwhile. Pushing can then
+ * continue where the stream ends, so a peer can catch up with a busy writer. */
 static meshsync_status serve_extend(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                     struct msy_channel *channel)
 {
@@ -227,7 +229,8 @@ static meshsync_status serve_extend(struct msy_mesh *mesh, struct msy_store_txn 
                 msy_stream_plan(&channel->serve->stream, txn, channel->space, &mesh->tips, own, 1);
         }
         if (status == MESHSYNC_OK) {
-            status = msy_vector_raise(&channel->serve->served, own); /* The tip keeps its index. */
+            status = msy_vector_raise(&channel->serve->served, own); /* Updates the entry in
+                                                                        place. */
         }
     }
     return status;
@@ -249,8 +252,8 @@ static void serve_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
 }
 
-/* A record leaves only as the change that it claims to be, so that we pass no damage on. If reading
- * the record has compared a checksum, we need not compute its hashes. */
+/* Verifying records before sending them keeps damage from spreading. If the record's checksum was
+ * verified when it was read, its hashes need not be computed. */
 meshsync_status msy_serve_check(struct msy_mesh *mesh, const struct msy_record *record,
                                 const struct msy_tip *tip)
 {
@@ -288,7 +291,8 @@ void msy_serve_spend(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t
     mesh->serve->rate_turn = mesh->serve->rate.bytes_per_s > 0 ? link->number : 0;
 }
 
-/* Serving goes on when the rates and the hours allow it. We do not tell the peer. */
+/* Schedules the link's next turn for when the rate limits and the quota allow it. The peer is not
+ * notified. */
 static void serve_wait(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     uint64_t peer_ms = msy_rate_at_ms(&link->serve->rate, mesh->now_ms);
@@ -300,7 +304,7 @@ static void serve_wait(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_mesh_link_wake(mesh, &link->serve_at_ms, total_ms > open_ms ? total_ms : open_ms);
 }
 
-/* The rank of what the channel would send next. */
+/* Returns the priority of the channel's next change. */
 static enum msy_rank serve_rank(struct msy_mesh *mesh, const struct msy_channel *channel)
 {
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
@@ -315,7 +319,7 @@ static enum msy_rate_class serve_class(enum msy_rank rank)
     return rank == MSY_RANK_CRITICAL ? MSY_RATE_LIVE : MSY_RATE_BULK;
 }
 
-/* Sends the record at which the stream stands, and steps on. */
+/* Sends the stream's next record and advances the stream. */
 static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                     struct msy_mesh_link *link, struct msy_channel *channel,
                                     uint64_t *bytes)
@@ -365,7 +369,7 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
     return status;
 }
 
-/* Sends about one message of a channel. *left goes down by the bytes read. */
+/* Sends about one message's worth of a channel's stream. Subtracts the bytes read from *left. */
 static meshsync_status serve_channel(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      struct msy_mesh_link *link, struct msy_channel *channel,
                                      uint64_t *left)
@@ -401,8 +405,8 @@ static bool serve_ready(const struct msy_channel *channel)
            (channel->serve->credit > 0 || channel->serve->stream.count == 0);
 }
 
-/* The channel whose turn it is, or NULL. The highest rank goes first; within it, the channel that
- * got least. */
+/* Returns the channel to serve next, or NULL. The highest priority goes first. Within a priority,
+ * the channel that has sent the fewest bytes goes first. */
 static struct msy_channel *serve_next(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                       enum msy_rank *rank)
 {
@@ -415,23 +419,23 @@ static struct msy_channel *serve_next(struct msy_mesh *mesh, struct msy_mesh_lin
         if (!serve_ready(channel)) {
             continue;
         }
-        enum msy_rank its = serve_rank(mesh, channel);
-        uint64_t got = msy_turns_got(&link->serve->turns_all, &channel->serve->turns, its);
-        if (best == NULL || its < *rank || (its == *rank && got < best_got)) {
+        enum msy_rank channel_rank = serve_rank(mesh, channel);
+        uint64_t got = msy_turns_got(&link->serve->turns_all, &channel->serve->turns, channel_rank);
+        if (best == NULL || channel_rank < *rank || (channel_rank == *rank && got < best_got)) {
             best = channel;
             best_got = got;
             best_at = at;
-            *rank = its;
+            *rank = channel_rank;
         }
-        if (!mesh->serve->ranked && got == link->serve->turns_all.bytes[its]) {
-            break; /* No channel got less, and nothing ranks higher. */
+        if (!mesh->serve->ranked && got == link->serve->turns_all.bytes[channel_rank]) {
+            break; /* No other channel has sent less or has a higher priority. */
         }
     }
     link->serve->serve_next = best_at + 1;
     return best;
 }
 
-/* Does another link that waits for the node's rate come first? */
+/* Returns true if another link that is waiting for the node's rate limit should go first. */
 static bool serve_yields(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                          enum msy_rank rank)
 {
@@ -450,8 +454,8 @@ static bool serve_yields(const struct msy_mesh *mesh, const struct msy_mesh_link
     return false;
 }
 
-/* Searches the streams of the link for what goes first. Returns when to go on, or MSY_NEVER. */
-static uint64_t serve_look(struct msy_mesh *mesh, struct msy_mesh_link *link)
+/* Runs one step of the link's priority scans. Returns when to continue, or MSY_NEVER. */
+static uint64_t serve_scan(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     struct msy_store_txn *txn = NULL;
     uint64_t next_ms = MSY_NEVER;
@@ -476,15 +480,15 @@ static void serve_failed(struct msy_mesh *mesh, struct msy_mesh_link *link,
                          struct msy_channel *channel, meshsync_status status)
 {
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        msy_effect_alarm(mesh, channel->space, "a record of the log cannot be read to serve it");
+        msy_effect_alarm(mesh, channel->space, "cannot send a damaged log record to a peer");
         serve_end(mesh, link, channel);
         return;
     }
-    msy_mesh_link_close(mesh, link, status, "it could not be served");
+    msy_mesh_link_close(mesh, link, status, "cannot send changes");
 }
 
-/* Is there something to do? With many spaces, most turns have nothing: link->serve->serves saves
- * them a look at each channel. */
+/* Updates the link's summary flags. With many spaces most turns have no work, and
+ * link->serve->serves lets them skip the loop over all channels. */
 static void serve_channels(struct msy_mesh_link *link)
 {
     bool serves = false;
@@ -496,8 +500,9 @@ static void serve_channels(struct msy_mesh_link *link)
     link->serve->serves = serves;
 }
 
-/* May something of this rank go now? If not, the link's turn comes again when it may. */
-static bool serve_goes(struct msy_mesh *mesh, struct msy_mesh_link *link, enum msy_rank rank)
+/* Returns true if a change of this priority may be sent now. Otherwise schedules the link's next
+ * turn. */
+static bool serve_may_send(struct msy_mesh *mesh, struct msy_mesh_link *link, enum msy_rank rank)
 {
     if (!msy_serve_may(mesh, link, serve_class(rank))) {
         link->serve->rate_rank = rank;
@@ -511,7 +516,8 @@ static bool serve_goes(struct msy_mesh *mesh, struct msy_mesh_link *link, enum m
     return true;
 }
 
-/* Did this step write something that will be packed? Then fewer bytes may be spent than counted. */
+/* Returns true if this step's output may still be compressed, which would refund part of the
+ * budget. */
 static bool serve_packs(const struct msy_mesh_link *link)
 {
     return (link->features & MSY_FEATURE_PACKED) != 0 && link->changes_end > 0;
@@ -526,7 +532,7 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_show_vectors(mesh, link);
     serve_channels(link);
     if (link->serve->orders) {
-        uint64_t look_ms = serve_look(mesh, link);
+        uint64_t look_ms = serve_scan(mesh, link);
         link->serve->orders = look_ms != MSY_NEVER;
         msy_mesh_link_wake(mesh, &link->serve_at_ms, look_ms);
     }
@@ -541,11 +547,11 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
                 break;
             }
             msy_pace_metered_cut(link);
-            serve_end(mesh, link, channel); /* The peer asks again when it may have more. */
+            serve_end(mesh, link, channel); /* The peer asks again when it has a new budget. */
             continue;
         }
         if (channel == NULL ||
-            (channel->serve->stream.count > 0 && !serve_goes(mesh, link, rank))) {
+            (channel->serve->stream.count > 0 && !serve_may_send(mesh, link, rank))) {
             break;
         }
         meshsync_status status =

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The sync subsystem of the mesh state machine: allocates the state of its components, runs their
+ * timers, and maps events and messages to their handlers. */
 #include "sync/sync.h"
 
 #include <string.h>
@@ -31,7 +33,7 @@
 
 enum { SYNC_SCRATCH_BYTES_MAX = 8 << 20 };
 
-/* The four subjects keep their state of one thing in one piece of memory. */
+/* The components share one allocation for each mesh, space, link and channel. */
 struct sync_mesh {
     struct msy_compare compare;
     struct msy_fetch fetch;
@@ -56,7 +58,7 @@ struct sync_channel {
     struct msy_serve_channel serve;
 };
 
-/* --- the machine ----------------------------------------------------------------------------- */
+/* --- per-node state --------------------------------------------------------------------------- */
 
 static meshsync_status sync_open(struct msy_mesh *mesh, const struct msy_mesh_options *options)
 {
@@ -109,7 +111,7 @@ void msy_sync_flushed(struct msy_mesh *mesh)
     msy_buf_trim(&mesh->fetch->whole);
 }
 
-/* --- a space --------------------------------------------------------------------------------- */
+/* --- per-space state -------------------------------------------------------------------------- */
 
 meshsync_status msy_sync_open_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
@@ -146,7 +148,7 @@ void msy_sync_close_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
     space->compare = NULL;
 }
 
-/* --- a session ------------------------------------------------------------------------------- */
+/* --- per-session state ------------------------------------------------------------------------ */
 
 meshsync_status msy_sync_open_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
@@ -171,7 +173,7 @@ void msy_sync_close_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
     link->compare = NULL;
 }
 
-/* --- a space in a session --------------------------------------------------------------------- */
+/* --- per-channel state ------------------------------------------------------------------------ */
 
 meshsync_status msy_sync_open_channel(struct msy_mesh *mesh, struct msy_channel *channel)
 {
@@ -226,7 +228,7 @@ void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_buf_fini(&channel->fetch->tips);
     msy_sketching_free(mesh, &compare->learn.seeking);
     compare->learn = (struct msy_learning){.state = MSY_LEARN_NEW};
-    /* The numbers of WANTs never go back. */
+    /* WANT serial numbers never decrease. */
     *channel->fetch = (struct msy_fetch_channel){.asked = channel->fetch->asked};
     msy_buf_init(&channel->fetch->tips, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
 }
@@ -252,7 +254,7 @@ void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
     serve->told_tips = false;
 }
 
-/* --- time ------------------------------------------------------------------------------------ */
+/* --- timers ----------------------------------------------------------------------------------- */
 
 static void sync_due_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
@@ -315,7 +317,7 @@ static meshsync_status sync_on_packed(struct msy_mesh *mesh, struct msy_mesh_lin
                                                     : status;
 }
 
-/* --- the subject ----------------------------------------------------------------------------- */
+/* --- handler table ---------------------------------------------------------------------------- */
 
 const struct msy_subject msy_sync_subject = {
     .open = sync_open,

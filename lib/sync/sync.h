@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* All that the mesh machine may use of this folder, which compares what two nodes hold and brings
- * them what they lack. */
+/* Module header of the sync subsystem, which replicates changes between peers. Its components
+ * compare version vectors (compare_*), request changes (fetch_*), send changes (serve_*) and limit
+ * the traffic (pace_*). */
 #ifndef MSY_SYNC_SYNC_H
 #define MSY_SYNC_SYNC_H
 
@@ -22,7 +23,7 @@
 
 extern const struct msy_subject msy_sync_subject;
 
-/* Create and free what this folder keeps for a space, a session, and a space in a session. */
+/* These allocate and free the sync state of a space, a session and a channel. */
 meshsync_status msy_sync_open_space(struct msy_mesh *mesh, struct msy_mesh_space *space);
 void msy_sync_close_space(struct msy_mesh *mesh, struct msy_mesh_space *space);
 meshsync_status msy_sync_open_link(struct msy_mesh *mesh, struct msy_mesh_link *link);
@@ -31,11 +32,10 @@ meshsync_status msy_sync_open_channel(struct msy_mesh *mesh, struct msy_channel 
 void msy_sync_close_channel(struct msy_mesh *mesh, struct msy_mesh_link *link,
                             struct msy_channel *channel);
 
-/* Frees scratch memory after the output of a link was handed on. */
+/* Releases scratch memory after a link's output has been flushed. */
 void msy_sync_flushed(struct msy_mesh *mesh);
 
-/* Forget one direction of a channel: the peer no longer tells us of the space, or we no longer tell
- * the peer. */
+/* These reset the sync state of a channel's inbound or outbound direction when it closes. */
 void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
                        struct msy_channel *channel);
 void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel);
