@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and validates the headers of ARRAY values, and parses ROW values. */
 #include "wire/array.h"
 
 #include <string.h>
@@ -17,8 +18,8 @@ uint32_t msy_array_element_bytes(int32_t dtype)
     return dtype >= 0 && (size_t)dtype < sizeof bytes ? bytes[dtype] : 0;
 }
 
-/* True if the elements are exactly those of the shape. */
-static bool array_fills(const meshsync_array *array)
+/* True if the length of the data matches the element type and the shape. */
+static bool array_size_matches(const meshsync_array *array)
 {
     uint64_t bytes = msy_array_element_bytes(array->dtype);
     bool empty = false;
@@ -56,7 +57,7 @@ static uint64_t array_get_le64(const uint8_t *in)
 size_t msy_array_head(const meshsync_array *array, uint8_t head[MESHSYNC_ARRAY_HEAD_BYTES_MAX])
 {
     size_t len = 2;
-    if (!array_fills(array)) {
+    if (!array_size_matches(array)) {
         return 0;
     }
     head[0] = (uint8_t)array->dtype;
@@ -84,7 +85,7 @@ bool msy_array_parse(meshsync_bytes bytes, meshsync_array *array)
         array->shape[i] = array_get_le64(bytes.data + 2 + (size_t)i * ARRAY_DIM_BYTES);
     }
     array->data = msy_bytes(bytes.data + head_len, bytes.len - head_len);
-    return array_fills(array);
+    return array_size_matches(array);
 }
 
 bool msy_row_parse(meshsync_bytes bytes, uint64_t *version, uint32_t *count,

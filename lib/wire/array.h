@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The bytes of ARRAY and ROW values (docs/internals/format.md, section 6). */
+/* The encoding of ARRAY and ROW values (docs/internals/format.md, section 6). */
 #ifndef MSY_WIRE_ARRAY_H
 #define MSY_WIRE_ARRAY_H
 
@@ -7,15 +7,16 @@
 
 #include "wire/msgpack_check.h"
 
-/* Size of one element; 0: no such type. */
+/* Returns the size of one element, or 0 if dtype is unknown. */
 uint32_t msy_array_element_bytes(int32_t dtype);
-/* Writes what stands before the elements and returns its length. 0: the type is unknown, or the
- * elements do not fill the shape. */
+/* Writes the header that precedes the elements and returns its length. Returns 0 if the element
+ * type is unknown or the data does not match the shape. */
 size_t msy_array_head(const meshsync_array *array, uint8_t head[MESHSYNC_ARRAY_HEAD_BYTES_MAX]);
-/* Reads all but size. False: the bytes are no array. */
+/* Parses an ARRAY value into every member of *array except `size`. Returns false if the bytes are
+ * malformed. */
 bool msy_array_parse(meshsync_bytes bytes, meshsync_array *array);
-/* Gets a row's version and number of columns; columns then has their msgpack values. False: the
- * bytes are no row. */
+/* Gets a row's version and column count, and positions `columns` at the first msgpack value.
+ * Returns false if the bytes are malformed. */
 bool msy_row_parse(meshsync_bytes bytes, uint64_t *version, uint32_t *count,
                    struct msy_cursor *columns);
 

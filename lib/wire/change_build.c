@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Builds a change: packs each op when it is added; the tables, header and signature follow at the
- * end. */
+/* Builds a change. Each op is encoded as it is added, and the tables, header and signature are
+ * written at the end. */
 #include <string.h>
 
 #include "base/array.h"
@@ -56,9 +56,9 @@ static void builder_failed(struct msy_change_builder *builder, meshsync_status s
     }
 }
 
-/* Makes room for one more item of an array of the builder. */
-static bool builder_room(struct msy_change_builder *builder, void *array, uint32_t *cap,
-                         uint32_t count, size_t item_bytes)
+/* Grows one of the builder's arrays to hold another item. */
+static bool builder_reserve(struct msy_change_builder *builder, void *array, uint32_t *cap,
+                            uint32_t count, size_t item_bytes)
 {
     if (!msy_array_grow(builder->alloc, array, cap, count + 1, item_bytes)) {
         builder_failed(builder, MESHSYNC_E_NO_MEMORY);
@@ -67,7 +67,7 @@ static bool builder_room(struct msy_change_builder *builder, void *array, uint32
     return true;
 }
 
-/* ---- Table of changes whose dots are killed ---- */
+/* ---- Table of the changes that kill references point to ---- */
 
 static uint32_t ref_slot(const struct msy_change_builder *builder, const struct msy_ref *ref)
 {
@@ -113,7 +113,7 @@ static bool ref_grow_slots(struct msy_change_builder *builder)
     return true;
 }
 
-/* Finds or adds a ref in the table. Returns its number, from 1; 0 on failure. */
+/* Finds or adds a ref in the table. Returns its 1-based number, or 0 on failure. */
 static uint32_t ref_number(struct msy_change_builder *builder, const struct msy_ref *ref)
 {
     if (!ref_grow_slots(builder)) {
@@ -129,8 +129,8 @@ static uint32_t ref_number(struct msy_change_builder *builder, const struct msy_
         builder_failed(builder, MESHSYNC_E_LIMIT);
         return 0;
     }
-    if (!builder_room(builder, &builder->refs, &builder->refs_cap, builder->refs_count,
-                      sizeof *builder->refs)) {
+    if (!builder_reserve(builder, &builder->refs, &builder->refs_cap, builder->refs_count,
+                         sizeof *builder->refs)) {
         return 0;
     }
     builder->refs[builder->refs_count] = *ref;
@@ -183,8 +183,8 @@ static uint32_t builder_collection(struct msy_change_builder *builder, meshsync_
         builder_failed(builder, MESHSYNC_E_LIMIT);
         return 0;
     }
-    if (!builder_room(builder, &builder->collections, &builder->collections_cap,
-                      builder->collections_count, sizeof *builder->collections)) {
+    if (!builder_reserve(builder, &builder->collections, &builder->collections_cap,
+                         builder->collections_count, sizeof *builder->collections)) {
         return 0;
     }
     char *slot = builder->collections[builder->collections_count];
@@ -237,8 +237,8 @@ void msy_builder_bound(struct msy_change_builder *builder)
         builder->bounds[builder->bounds_count - 1] == builder->ops_count) {
         return;
     }
-    if (builder_room(builder, &builder->bounds, &builder->bounds_cap, builder->bounds_count,
-                     sizeof *builder->bounds)) {
+    if (builder_reserve(builder, &builder->bounds, &builder->bounds_cap, builder->bounds_count,
+                        sizeof *builder->bounds)) {
         builder->bounds[builder->bounds_count] = builder->ops_count;
         builder->bounds_count += 1;
     }
@@ -251,7 +251,7 @@ size_t msy_builder_bytes(const struct msy_change_builder *builder)
 
 /* ---- The finished change ---- */
 
-/* These append parts of records: msy_buf_end() says whether all went well. */
+/* These helpers ignore append errors, which msy_buf_end() reports afterwards. */
 
 static void put_hash(struct msy_buf *out, const uint8_t *hash, size_t len)
 {
@@ -349,8 +349,8 @@ static void put_body(const struct msy_change_builder *builder, const uint8_t *se
     (void)msy_buf_append(out, builder->ops.data, builder->ops.len);
 }
 
-/* Puts the header and the signature before the body. Only the root depends on the ops, and it has a
- * fixed length. So a first header with an empty root already makes a change that can be parsed. */
+/* Writes the header, a zero signature and the body. Only the root depends on the ops, and it has a
+ * fixed length. A provisional header with a zero root therefore already gives a parsable change. */
 static meshsync_status builder_assemble(struct msy_change_builder *builder,
                                         const struct msy_change_header *header,
                                         const uint8_t *secret, size_t *header_len)
@@ -412,11 +412,11 @@ meshsync_status msy_builder_finish(struct msy_change_builder *builder,
         status = builder_assemble(builder, header, seal->secret, &header_len);
     }
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the change is over a limit or there is no memory");
+        return msy_fail(error, status, "the change exceeds a limit or memory ran out");
     }
     status = msy_change_parse(change, msy_buf_bytes(&builder->out), error);
     if (status != MESHSYNC_OK) {
-        /* A change that this code builds must also pass its own parser; else there is a bug. */
+        /* A change built here must pass the parser, so any other failure is a bug. */
         return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_INTERNAL;
     }
     status = msy_buf_reserve(hashes, (size_t)change->ops_count * MSY_CHANGE_HASH_BYTES);
@@ -428,7 +428,7 @@ meshsync_status msy_builder_finish(struct msy_change_builder *builder,
         status = builder_seal(builder, header, header_len, seal, change);
     }
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "no memory for the change");
+        return msy_fail(error, status, "out of memory for the change");
     }
     msy_change_hash(hasher, change->header_bytes, change->signature, built->hash);
     return MESHSYNC_OK;

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Salts, hashes and roots of changes (docs/internals/format.md, section 3). */
+/* Computes the salts, op hashes and Merkle roots of changes (docs/internals/format.md, section
+ * 3). */
 #include <string.h>
 
 #include "wire/change.h"
 #include "wire/change_tree.h"
 
 enum { SALT_BYTES = MSY_SALT_BYTES, SKELETON_FIXED = 13, KILL_BYTES = 36 };
-/* Ops are hashed in chunks, which a helper thread may share. The size is a power of two, so that
- * each full chunk is a subtree. Ops with more kills than this are hashed later, because their
- * skeleton needs a larger buffer. */
+/* Ops are hashed in chunks, which can be shared with a helper thread. The chunk size is a power of
+ * two, so that each full chunk is a subtree. Ops with more than CHUNK_KILLS_MAX kill references are
+ * hashed later, because their skeleton needs a larger buffer. */
 enum { CHUNK_OPS = 64, CHUNK_KILLS_MAX = 4, CHUNK_ROW_BYTES = MSY_CHANGE_HASH_BYTES + 1 };
 
 static meshsync_bytes hash_text(const char *text)
@@ -91,7 +92,7 @@ static void batch_flush(struct hash_batch *batch)
     batch->count = 0;
 }
 
-/* Computes the hash of parts into out, at the next flush at the latest. */
+/* Queues the hash of parts. The result is in out after the next flush at the latest. */
 static void batch_add(struct hash_batch *batch, const meshsync_bytes *parts, size_t parts_count,
                       uint8_t *out)
 {
@@ -125,7 +126,7 @@ static void merkle_chunk(const struct msy_hasher *hasher, const uint8_t *hashes,
     struct hash_batch batch = {.hasher = hasher};
     const uint8_t *from = hashes;
     for (size_t count = CHUNK_OPS / 2; count > 0; count /= 2) {
-        /* Only hashes that were read before are overwritten. */
+        /* In place: each node overwrites a hash that has already been read. */
         for (size_t i = 0; i < count; i++) {
             const meshsync_bytes parts[] = {
                 hash_text("node"),
@@ -156,8 +157,8 @@ static void hash_put_kill(uint8_t *out, const struct msy_change *change,
     msy_put_be32(out + 32, kill->index);
 }
 
-/* Writes the skeleton of op i into out, which has enough room, and returns its length. index is the
- * op's index in the whole change. */
+/* Writes the skeleton of ops[i] (its index, kind, collection and kill references) and returns its
+ * length. out must be large enough. `index` is the op's index in the whole change. */
 static size_t hash_skeleton(const struct msy_change *change, uint32_t i, uint32_t index,
                             uint8_t *out)
 {
@@ -184,13 +185,14 @@ static size_t hash_skeleton(const struct msy_change *change, uint32_t i, uint32_
 struct hash_job {
     const struct msy_hasher *hasher;
     const struct msy_change *change;
-    const struct msy_op_place *places; /* Places of the parsed ops; NULL: all ops were parsed. */
+    const struct msy_op_place *places; /* Positions of the parsed ops, or NULL if all were
+                                          parsed. */
     const uint8_t *salts;              /* Two for each op. */
     uint8_t *hashes;                   /* One for each op. */
-    uint8_t *rows; /* For each chunk: 1 if all its ops are hashed, and their root. */
+    uint8_t *rows; /* Per chunk: a byte that is 1 if all its ops are hashed, then its root. */
 };
 
-/* The parts of an op's hash. */
+/* The salted hashes of an op's path and payload. */
 struct hash_parts {
     uint8_t path[MSY_CHANGE_HASH_BYTES];
     uint8_t payload[MSY_CHANGE_HASH_BYTES];
@@ -224,8 +226,8 @@ static void hash_op(const struct hash_job *job, struct hash_batch *batch, uint32
     batch_add(batch, whole, 4, job->hashes + (size_t)i * MSY_CHANGE_HASH_BYTES);
 }
 
-/* Hashes the ops from first to end, which fit into one batch. False: one op has too many kills for
- * this, or is gone. */
+/* Hashes the ops in [first, end), which must fit in one batch. Returns false if it skipped an op
+ * that was dropped or has too many kill references. */
 static bool hash_some(const struct hash_job *job, uint32_t first, uint32_t end)
 {
     uint8_t skeleton[SKELETON_FIXED + MESHSYNC_NAME_BYTES_MAX + CHUNK_KILLS_MAX * KILL_BYTES];
@@ -316,7 +318,8 @@ static void hash_collection(const struct hash_job *job, uint32_t collection,
     }
 }
 
-/* Hashes "root", then the name, count and Merkle root of each collection, then the bounds. */
+/* Computes the change's root over "root", the name, op count and Merkle root of each collection,
+ * and the commit boundaries. */
 static meshsync_status hash_root(const struct hash_job *job, struct msy_buf *input, uint8_t *root)
 {
     const struct msy_change *change = job->change;
@@ -400,7 +403,7 @@ meshsync_status msy_change_op_hashes(const struct msy_hasher *hasher,
     return status;
 }
 
-/* Computes the salts of single ops. Each part of the stream has the salts of two ops. */
+/* Computes the salts of selected ops. Each block of the stream holds the salts of two ops. */
 static void hash_some_salts(const struct hash_job *job, uint8_t *salts)
 {
     static const uint8_t nonce[12];

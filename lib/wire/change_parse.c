@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses a change. Every field is checked before it is used. */
+/* Parses and validates a change from untrusted bytes. Every field is checked before it is used. */
 #include <string.h>
 
 #include "base/array.h"
@@ -119,7 +119,7 @@ static bool parse_header(struct msy_cursor *cursor, struct msy_change_header *he
 
 static void parse_header_clear(struct msy_change_header *header)
 {
-    /* The heads are not cleared: there are many, and only those up to their count are read. */
+    /* Skip the large heads array: only the first heads_count entries are ever read. */
     memset(header, 0, offsetof(struct msy_change_header, heads));
     memset((uint8_t *)header + offsetof(struct msy_change_header, root), 0,
            sizeof *header - offsetof(struct msy_change_header, root));
@@ -229,7 +229,8 @@ static meshsync_status parse_refs(struct msy_change *change, struct msy_cursor *
     return MESHSYNC_OK;
 }
 
-/* Checks the table of a RESET or CLEAR: ascending rows of an actor and `numbers` numbers. */
+/* Checks the table of a RESET or CLEAR op. Each row holds an actor and `numbers` integers, and the
+ * rows ascend by actor. */
 static bool parse_actor_rows(meshsync_bytes payload, uint32_t numbers)
 {
     struct msy_cursor cursor;
@@ -322,14 +323,15 @@ static bool parse_collection(const struct msy_change *change, struct msy_cursor 
     return true;
 }
 
-/* Control records are never trimmed: all nodes must judge by the same. */
+/* Control records are never trimmed, because all nodes must evaluate permissions from the same
+ * records. */
 static bool parse_may_trim(const struct msy_change *change, const struct msy_op *op)
 {
     return change->collections[op->collection].len > 0;
 }
 
-static bool parse_gone(const struct msy_change *change, struct msy_cursor *cursor,
-                       struct msy_op *op, uint32_t *collections_seen)
+static bool parse_dropped(const struct msy_change *change, struct msy_cursor *cursor,
+                          struct msy_op *op, uint32_t *collections_seen)
 {
     static const uint8_t nil[1] = {0xc0};
     op->form = MSY_OP_GONE;
@@ -341,7 +343,7 @@ static bool parse_gone(const struct msy_change *change, struct msy_cursor *curso
     return parse_collection(change, cursor, op, collections_seen) && parse_may_trim(change, op);
 }
 
-/* Two salts; or of a blank op that of its path, and the hash of its payload. */
+/* Parses an op's two salts. A redacted op has the path salt and the payload hash instead. */
 static bool parse_salts(const struct msy_change *change, struct msy_cursor *cursor,
                         struct msy_op *op)
 {
@@ -368,7 +370,8 @@ static meshsync_status parse_op(struct msy_change *change, struct msy_cursor *cu
     op->salts_at = 0;
     op->form = MSY_OP_WHOLE;
     if (change->form == MSY_FORM_PARTIAL && msy_change_at_gone(cursor)) {
-        return parse_gone(change, cursor, op, collections_seen) ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
+        return parse_dropped(change, cursor, op, collections_seen) ? MESHSYNC_OK
+                                                                   : MESHSYNC_E_PROTOCOL;
     }
     if (!msy_mp_array(cursor, &parts) ||
         parts != (salted ? MSY_OP_ELEMENTS + 1 : MSY_OP_ELEMENTS) ||
@@ -446,13 +449,13 @@ meshsync_status msy_change_parse(struct msy_change *change, meshsync_bytes bytes
     change->ops_count = 0;
     change->kills_count = 0;
     if (bytes.len > MSY_CHANGE_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_PROTOCOL, "a change of %zu bytes is over the limit",
+        return msy_fail(error, MESHSYNC_E_PROTOCOL, "a change of %zu bytes exceeds the limit",
                         bytes.len);
     }
     meshsync_status status = msy_change_parse_header(bytes, &change->header, &change->header_bytes,
                                                      &change->signature, &change->body_bytes);
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the change's header is malformed or of a later version");
+        return msy_fail(error, status, "the change's header is malformed or too new");
     }
     status = parse_body(change);
     return status == MESHSYNC_OK ? status
@@ -491,9 +494,9 @@ meshsync_status msy_change_parse_some(struct msy_change *change, meshsync_bytes 
     return status;
 }
 
-/* Passes over an op of the usual form: a bin or nothing is put, and nothing named. *cursor stays
- * where it is when the op has another form. */
-static bool pick_usual(struct msy_cursor *cursor, meshsync_bytes *path)
+/* Fast path that skips an op with a short payload and no kill references. Returns false, without
+ * moving the cursor, for any other op. */
+static bool pick_fast(struct msy_cursor *cursor, meshsync_bytes *path)
 {
     enum { HEAD_BYTES = 5, TAIL_BYTES = 3 };
     const uint8_t *at = cursor->at;
@@ -547,7 +550,7 @@ meshsync_status msy_change_pick(struct msy_change *change, meshsync_bytes bytes,
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         const struct msy_op_place place = {.index = i, .at = (uint32_t)(cursor.at - bytes.data)};
         meshsync_bytes path;
-        if (!pick_usual(&cursor, &path) && !pick_any(&cursor, &path)) {
+        if (!pick_fast(&cursor, &path) && !pick_any(&cursor, &path)) {
             return MESHSYNC_E_PROTOCOL;
         }
         if (path.len > 0 && wants(user, path)) {

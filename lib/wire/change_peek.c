@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds a change's space, form and collections without parsing the whole change. Declared in
- * wire/change.h. */
+/* Reads a change's form and collections without parsing the whole change. The functions are
+ * declared in wire/change.h. */
 #include "wire/change.h"
 #include "wire/msgpack_check.h"
 
@@ -8,7 +8,7 @@ void msy_change_start(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                       uint8_t start[MSY_CHANGE_START_BYTES])
 {
     static const uint8_t heads[] = {0x9c, MSY_CHANGE_VERSION, 0xc4, MESHSYNC_SPACE_ID_BYTES};
-    memcpy(start, heads, sizeof heads); /* An array of 12, the version, a bin of 16. */
+    memcpy(start, heads, sizeof heads); /* Array of 12, version, header of a 16-byte bin. */
     memcpy(start + sizeof heads, space, MESHSYNC_SPACE_ID_BYTES);
 }
 

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds Merkle trees incrementally, and iterates over the leaves and subtrees of a trimmed
+ * change. */
 #include "wire/change_tree.h"
 
 #include <string.h>
@@ -29,7 +31,7 @@ void msy_tree_add(const struct msy_hasher *hasher, struct msy_tree *tree, const 
     }
 }
 
-/* Joining from the right splits the list at the largest power of two. */
+/* Merging from the right is equivalent to splitting the leaves at the largest power of two. */
 const uint8_t *msy_tree_root(const struct msy_hasher *hasher, struct msy_tree *tree)
 {
     while (tree->depth > 1) {
@@ -38,8 +40,9 @@ const uint8_t *msy_tree_root(const struct msy_hasher *hasher, struct msy_tree *t
     return tree->nodes[0];
 }
 
-/* Passes ops up to the next one of the collection that is there. */
-static void tree_pass(struct msy_tree_walk *walk)
+/* Advances to the collection's next op that is still present, and counts the dropped ops on the
+ * way. */
+static void tree_skip_dropped(struct msy_tree_walk *walk)
 {
     for (; walk->next < walk->change->ops_count; walk->next++) {
         const struct msy_op *op = &walk->change->ops[walk->next];
@@ -55,7 +58,7 @@ static void tree_pass(struct msy_tree_walk *walk)
 bool msy_tree_next(struct msy_tree_walk *walk)
 {
     meshsync_bytes subtree = {NULL, 0};
-    tree_pass(walk);
+    tree_skip_dropped(walk);
     walk->size = 1;
     if (walk->gone == 0) {
         if (walk->next == walk->change->ops_count) {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Re-encodes a change with some ops dropped or redacted, preserving its Merkle root. */
 #include "wire/change_trim.h"
 
 #include <string.h>
@@ -8,19 +9,19 @@
 
 enum { TRIM_SALTS_BYTES = 2 * MSY_SALT_BYTES };
 
-/* A failed append fails the buffer, which is asked once at the end. */
+/* State of one trim. Append errors are recorded in the buffer and checked once at the end. */
 struct trim {
     const struct msy_hasher *hasher;
     const struct msy_change *change;
     const uint8_t *forms;
-    bool salted;     /* Each op gets its salts, and the secret goes. */
-    uint8_t *hashes; /* Of the ops. */
-    uint8_t *salts;  /* Of the ops, if the change had a secret. */
-    uint32_t *refs;  /* For each ref its new number, from 1; 0: no op that stays names it. */
+    bool salted;     /* Write explicit salts for each op and omit the secret. */
+    uint8_t *hashes; /* Op hashes. */
+    uint8_t *salts;  /* Op salts, if the change had a secret. */
+    uint32_t *refs;  /* New 1-based number of each ref, or 0 if no remaining op uses it. */
     struct msy_buf *out;
 };
 
-/* Appends the subtrees of a run of ops that are gone, and begins the next run. */
+/* Appends the subtrees of a run of dropped ops, and starts the next run. */
 static void trim_run(struct msy_tree *run, uint32_t end, struct msy_buf *subtrees)
 {
     (void)msy_buf_append(subtrees, run->nodes, (size_t)run->depth * MSY_CHANGE_HASH_BYTES);
@@ -49,7 +50,7 @@ static meshsync_status trim_subtrees(const struct trim *trim, struct msy_buf *su
     return msy_buf_end(subtrees, start);
 }
 
-/* Only those that are still needed, in the order that they had. */
+/* Writes the refs that are still needed, in their original order. */
 static void trim_refs(const struct trim *trim)
 {
     const struct msy_change *change = trim->change;
@@ -60,7 +61,7 @@ static void trim_refs(const struct trim *trim)
             trim->refs[change->kills[op->kills_first + k].ref] = 1;
         }
     }
-    trim->refs[0] = 0; /* The change itself. */
+    trim->refs[0] = 0; /* Ref 0 is the change itself. */
     for (uint32_t i = 1; i <= change->refs_count; i++) {
         count += trim->refs[i];
         trim->refs[i] *= count;
@@ -171,8 +172,8 @@ meshsync_status msy_change_trim(const struct msy_hasher *hasher, const struct ms
     const size_t hashes_bytes = (size_t)change->ops_count * MSY_CHANGE_HASH_BYTES;
     const size_t size = refs_bytes + hashes_bytes + (size_t)change->ops_count * TRIM_SALTS_BYTES;
     struct msy_buf subtrees;
-    uint32_t *room = (uint32_t *)msy_new(change->alloc, size);
-    if (room == NULL) {
+    uint32_t *scratch = (uint32_t *)msy_new(change->alloc, size);
+    if (scratch == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     const struct trim trim = {.hasher = hasher,
@@ -180,13 +181,13 @@ meshsync_status msy_change_trim(const struct msy_hasher *hasher, const struct ms
                               .forms = forms,
                               .salted = change->secret == NULL ||
                                         memchr(forms, MSY_OP_BLANK, change->ops_count) != NULL,
-                              .refs = room,
-                              .hashes = (uint8_t *)room + refs_bytes,
-                              .salts = (uint8_t *)room + refs_bytes + hashes_bytes,
+                              .refs = scratch,
+                              .hashes = (uint8_t *)scratch + refs_bytes,
+                              .salts = (uint8_t *)scratch + refs_bytes + hashes_bytes,
                               .out = out};
     msy_buf_init(&subtrees, change->alloc, hashes_bytes);
     meshsync_status status = trim_all(&trim, &subtrees);
     msy_buf_fini(&subtrees);
-    msy_free(change->alloc, room, size);
+    msy_free(change->alloc, scratch, size);
     return status;
 }

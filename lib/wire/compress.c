@@ -1,28 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Compresses and decompresses session messages with zstd streams that live in preallocated
+ * memory. */
 #include "wire/compress.h"
 
-/* zstd's functions for streams in given memory are not part of its stable interface, but have not
- * changed since 1.3. Without them a stream's memory would not count against the node's limit. */
+/* zstd's static-allocation API is not part of its stable interface, but has not changed since 1.3.
+ * Without it, a stream's memory would not count against the node's limit. */
 #define ZSTD_STATIC_LINKING_ONLY
 #include <zstd.h>
 
 enum { UNIT_PLAIN = 0, UNIT_PACKED = 1, HASH_LOG_MAX = 14, SLACK_BYTES = 32 };
 
-/* The head of each side's memory block. zstd's memory follows, and must begin at a multiple of
- * 8. */
+/* Each struct is the header of one memory block. zstd's workspace follows it and must be 8-byte
+ * aligned. */
 struct msy_press {
     struct msy_alloc *alloc;
-    ZSTD_CStream *stream; /* In the same memory block. */
+    ZSTD_CStream *stream; /* Points into the same memory block. */
     size_t bytes;         /* Size of the block. */
-    size_t plain_bytes;   /* Uncompressed bytes of the current trial. */
+    size_t plain_bytes;   /* Input bytes in the current sample. */
     size_t packed_bytes;
-    size_t rest_bytes; /* Bytes to send uncompressed. */
+    size_t rest_bytes; /* Bytes to send uncompressed before the next sample. */
     bool broken;
 };
 
 struct msy_unpress {
     struct msy_alloc *alloc;
-    ZSTD_DStream *stream; /* In the same memory block. */
+    ZSTD_DStream *stream; /* Points into the same memory block. */
     size_t bytes;
     bool broken;
 };
@@ -30,7 +32,7 @@ struct msy_unpress {
 _Static_assert(sizeof(struct msy_press) % 8 == 0, "zstd's memory begins aligned");
 _Static_assert(sizeof(struct msy_unpress) % 8 == 0, "zstd's memory begins aligned");
 
-static ZSTD_compressionParameters press_parameters(int level)
+static ZSTD_compressionParameters compress_parameters(int level)
 {
     ZSTD_compressionParameters params = ZSTD_getCParams(level, 0, 0);
     params.windowLog = MSY_PRESS_WINDOW_LOG;
@@ -39,18 +41,18 @@ static ZSTD_compressionParameters press_parameters(int level)
     return params;
 }
 
-static bool press_level_good(int level)
+static bool compress_level_valid(int level)
 {
     return level >= MSY_PRESS_LEVEL_MIN && level <= MSY_PRESS_LEVEL_MAX;
 }
 
 size_t msy_press_bytes(int level)
 {
-    if (!press_level_good(level)) {
+    if (!compress_level_valid(level)) {
         return 0;
     }
     return sizeof(struct msy_press) +
-           ZSTD_estimateCStreamSize_usingCParams(press_parameters(level));
+           ZSTD_estimateCStreamSize_usingCParams(compress_parameters(level));
 }
 
 size_t msy_unpress_bytes(void)
@@ -58,7 +60,7 @@ size_t msy_unpress_bytes(void)
     return sizeof(struct msy_unpress) + ZSTD_estimateDStreamSize((size_t)1 << MSY_PRESS_WINDOW_LOG);
 }
 
-static bool press_set(ZSTD_CStream *stream, ZSTD_cParameter name, unsigned value)
+static bool compress_set(ZSTD_CStream *stream, ZSTD_cParameter name, unsigned value)
 {
     return !ZSTD_isError(ZSTD_CCtx_setParameter(stream, name, (int)value));
 }
@@ -66,95 +68,98 @@ static bool press_set(ZSTD_CStream *stream, ZSTD_cParameter name, unsigned value
 meshsync_status msy_press_new(struct msy_alloc *alloc, int level, struct msy_press **out)
 {
     *out = NULL;
-    if (!press_level_good(level)) {
+    if (!compress_level_valid(level)) {
         return MESHSYNC_E_INVALID;
     }
-    ZSTD_compressionParameters params = press_parameters(level);
+    ZSTD_compressionParameters params = compress_parameters(level);
     size_t bytes = msy_press_bytes(level);
-    struct msy_press *press = msy_new(alloc, bytes);
-    if (press == NULL) {
+    struct msy_press *compressor = msy_new(alloc, bytes);
+    if (compressor == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    press->alloc = alloc;
-    press->bytes = bytes;
-    press->stream = ZSTD_initStaticCStream(press + 1, bytes - sizeof *press);
-    if (press->stream == NULL ||
-        !press_set(press->stream, ZSTD_c_compressionLevel, (unsigned)level) ||
-        !press_set(press->stream, ZSTD_c_windowLog, params.windowLog) ||
-        !press_set(press->stream, ZSTD_c_hashLog, params.hashLog) ||
-        !press_set(press->stream, ZSTD_c_chainLog, params.chainLog) ||
-        !press_set(press->stream, ZSTD_c_searchLog, params.searchLog) ||
-        !press_set(press->stream, ZSTD_c_minMatch, params.minMatch) ||
-        !press_set(press->stream, ZSTD_c_targetLength, params.targetLength) ||
-        !press_set(press->stream, ZSTD_c_strategy, (unsigned)params.strategy)) {
-        msy_press_free(press);
+    compressor->alloc = alloc;
+    compressor->bytes = bytes;
+    compressor->stream = ZSTD_initStaticCStream(compressor + 1, bytes - sizeof *compressor);
+    if (compressor->stream == NULL ||
+        !compress_set(compressor->stream, ZSTD_c_compressionLevel, (unsigned)level) ||
+        !compress_set(compressor->stream, ZSTD_c_windowLog, params.windowLog) ||
+        !compress_set(compressor->stream, ZSTD_c_hashLog, params.hashLog) ||
+        !compress_set(compressor->stream, ZSTD_c_chainLog, params.chainLog) ||
+        !compress_set(compressor->stream, ZSTD_c_searchLog, params.searchLog) ||
+        !compress_set(compressor->stream, ZSTD_c_minMatch, params.minMatch) ||
+        !compress_set(compressor->stream, ZSTD_c_targetLength, params.targetLength) ||
+        !compress_set(compressor->stream, ZSTD_c_strategy, (unsigned)params.strategy)) {
+        msy_press_free(compressor);
         return MESHSYNC_E_INTERNAL;
     }
-    *out = press;
+    *out = compressor;
     return MESHSYNC_OK;
 }
 
-void msy_press_free(struct msy_press *press)
+void msy_press_free(struct msy_press *compressor)
 {
-    if (press != NULL) {
-        msy_free(press->alloc, press, press->bytes);
+    if (compressor != NULL) {
+        msy_free(compressor->alloc, compressor, compressor->bytes);
     }
 }
 
-/* Ends a trial. Data that did not shrink by a sixteenth is not worth the time. */
-static void press_judge(struct msy_press *press)
+/* Ends the sample once it is large enough, and pauses compression if the data shrank by less than a
+ * sixteenth. */
+static void compress_check_ratio(struct msy_press *compressor)
 {
-    if (press->plain_bytes < MSY_PRESS_TRIAL_BYTES) {
+    if (compressor->plain_bytes < MSY_PRESS_TRIAL_BYTES) {
         return;
     }
-    if (press->packed_bytes > press->plain_bytes - press->plain_bytes / 16) {
-        press->rest_bytes = MSY_PRESS_REST_BYTES;
+    if (compressor->packed_bytes > compressor->plain_bytes - compressor->plain_bytes / 16) {
+        compressor->rest_bytes = MSY_PRESS_REST_BYTES;
     }
-    press->plain_bytes = 0;
-    press->packed_bytes = 0;
+    compressor->plain_bytes = 0;
+    compressor->packed_bytes = 0;
 }
 
-static meshsync_status press_plain(struct msy_press *press, meshsync_bytes message,
-                                   struct msy_buf *unit)
+static meshsync_status compress_bypass(struct msy_press *compressor, meshsync_bytes message,
+                                       struct msy_buf *unit)
 {
     meshsync_status status = msy_buf_reserve(unit, message.len + 1);
     if (status == MESHSYNC_OK) {
-        (void)msy_buf_append_u8(unit, UNIT_PLAIN); /* Reserved. */
+        (void)msy_buf_append_u8(unit, UNIT_PLAIN); /* Cannot fail: space is reserved. */
         (void)msy_buf_append(unit, message.data, message.len);
-        press->rest_bytes -= press->rest_bytes < message.len ? press->rest_bytes : message.len;
+        compressor->rest_bytes -=
+            compressor->rest_bytes < message.len ? compressor->rest_bytes : message.len;
     }
     return status;
 }
 
-meshsync_status msy_press_put(struct msy_press *press, meshsync_bytes message, struct msy_buf *unit)
+meshsync_status msy_press_put(struct msy_press *compressor, meshsync_bytes message,
+                              struct msy_buf *unit)
 {
-    if (press->broken) {
+    if (compressor->broken) {
         return MESHSYNC_E_INTERNAL;
     }
-    if (press->rest_bytes > 0 || message.len < MSY_PRESS_PLAIN_BYTES_MIN ||
+    if (compressor->rest_bytes > 0 || message.len < MSY_PRESS_PLAIN_BYTES_MIN ||
         message.len > MSY_PRESS_PLAIN_BYTES_MAX) {
-        return press_plain(press, message, unit);
+        return compress_bypass(compressor, message, unit);
     }
-    size_t room = ZSTD_compressBound(message.len) + SLACK_BYTES;
-    meshsync_status status = msy_buf_reserve(unit, 1 + MSY_VARINT_BYTES_MAX + room);
+    size_t capacity = ZSTD_compressBound(message.len) + SLACK_BYTES;
+    meshsync_status status = msy_buf_reserve(unit, 1 + MSY_VARINT_BYTES_MAX + capacity);
     if (status != MESHSYNC_OK) {
         return status;
     }
     size_t len_before = unit->len;
-    (void)msy_buf_append_u8(unit, UNIT_PACKED); /* Reserved, both. */
+    (void)msy_buf_append_u8(unit, UNIT_PACKED); /* Cannot fail: space is reserved. */
     (void)msy_buf_append_varint(unit, message.len);
     ZSTD_inBuffer in = {message.data, message.len, 0};
-    ZSTD_outBuffer out = {unit->data + unit->len, room, 0};
-    size_t left = ZSTD_compressStream2(press->stream, &out, &in, ZSTD_e_flush);
+    ZSTD_outBuffer out = {unit->data + unit->len, capacity, 0};
+    size_t left = ZSTD_compressStream2(compressor->stream, &out, &in, ZSTD_e_flush);
     if (left != 0 || in.pos != in.size) {
-        press->broken = true;
+        compressor->broken = true;
         unit->len = len_before;
         return MESHSYNC_E_INTERNAL;
     }
     unit->len += out.pos;
-    press->plain_bytes += message.len;
-    press->packed_bytes += unit->len - len_before;
-    press_judge(press);
+    compressor->plain_bytes += message.len;
+    compressor->packed_bytes += unit->len - len_before;
+    compress_check_ratio(compressor);
     return MESHSYNC_OK;
 }
 
@@ -167,41 +172,41 @@ meshsync_status msy_unpress_new(struct msy_alloc *alloc, struct msy_unpress **ou
 {
     *out = NULL;
     size_t bytes = msy_unpress_bytes();
-    struct msy_unpress *unpress = msy_new(alloc, bytes);
-    if (unpress == NULL) {
+    struct msy_unpress *decompressor = msy_new(alloc, bytes);
+    if (decompressor == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    unpress->alloc = alloc;
-    unpress->bytes = bytes;
-    unpress->stream = ZSTD_initStaticDStream(unpress + 1, bytes - sizeof *unpress);
-    if (unpress->stream == NULL ||
-        ZSTD_isError(
-            ZSTD_DCtx_setParameter(unpress->stream, ZSTD_d_windowLogMax, MSY_PRESS_WINDOW_LOG))) {
-        msy_unpress_free(unpress);
+    decompressor->alloc = alloc;
+    decompressor->bytes = bytes;
+    decompressor->stream = ZSTD_initStaticDStream(decompressor + 1, bytes - sizeof *decompressor);
+    if (decompressor->stream == NULL ||
+        ZSTD_isError(ZSTD_DCtx_setParameter(decompressor->stream, ZSTD_d_windowLogMax,
+                                            MSY_PRESS_WINDOW_LOG))) {
+        msy_unpress_free(decompressor);
         return MESHSYNC_E_INTERNAL;
     }
-    *out = unpress;
+    *out = decompressor;
     return MESHSYNC_OK;
 }
 
-void msy_unpress_free(struct msy_unpress *unpress)
+void msy_unpress_free(struct msy_unpress *decompressor)
 {
-    if (unpress != NULL) {
-        msy_free(unpress->alloc, unpress, unpress->bytes);
+    if (decompressor != NULL) {
+        msy_free(decompressor->alloc, decompressor, decompressor->bytes);
     }
 }
 
-/* zstd gets room for one byte more than announced. A stream that fills it has announced a wrong
- * length. */
-static bool unpress_stream(struct msy_unpress *unpress, struct msy_cursor *cursor, size_t announced,
-                           struct msy_buf *message)
+/* zstd gets one byte more output space than the announced length, so that a stream that produces
+ * too much is detected. */
+static bool decompress_stream(struct msy_unpress *decompressor, struct msy_cursor *cursor,
+                              size_t announced, struct msy_buf *message)
 {
     ZSTD_inBuffer in = {cursor->at, msy_cursor_left(cursor), 0};
     ZSTD_outBuffer out = {message->data + message->len, announced + 1, 0};
     size_t before = SIZE_MAX;
     while (before != in.pos + out.pos) {
         before = in.pos + out.pos;
-        size_t hint = ZSTD_decompressStream(unpress->stream, &out, &in);
+        size_t hint = ZSTD_decompressStream(decompressor->stream, &out, &in);
         if (ZSTD_isError(hint) || hint == 0) { /* 0: the frame ended, which is not allowed. */
             return false;
         }
@@ -209,27 +214,27 @@ static bool unpress_stream(struct msy_unpress *unpress, struct msy_cursor *curso
     return in.pos == in.size && out.pos == announced;
 }
 
-meshsync_status msy_unpress_take(struct msy_unpress *unpress, meshsync_bytes unit,
+meshsync_status msy_unpress_take(struct msy_unpress *decompressor, meshsync_bytes unit,
                                  struct msy_buf *message)
 {
     struct msy_cursor cursor;
     uint8_t kind = 0;
     uint64_t announced = 0;
     msy_cursor_init(&cursor, unit);
-    if (!unpress->broken && msy_cursor_u8(&cursor, &kind) && kind == UNIT_PLAIN) {
+    if (!decompressor->broken && msy_cursor_u8(&cursor, &kind) && kind == UNIT_PLAIN) {
         return msy_buf_append(message, cursor.at, msy_cursor_left(&cursor));
     }
-    if (unpress->broken || kind != UNIT_PACKED || !msy_cursor_varint(&cursor, &announced) ||
+    if (decompressor->broken || kind != UNIT_PACKED || !msy_cursor_varint(&cursor, &announced) ||
         announced < MSY_PRESS_PLAIN_BYTES_MIN || announced > MSY_PRESS_PLAIN_BYTES_MAX) {
-        unpress->broken = true;
+        decompressor->broken = true;
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_buf_reserve(message, (size_t)announced + 1);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (!unpress_stream(unpress, &cursor, (size_t)announced, message)) {
-        unpress->broken = true;
+    if (!decompress_stream(decompressor, &cursor, (size_t)announced, message)) {
+        decompressor->broken = true;
         return MESHSYNC_E_PROTOCOL;
     }
     message->len += (size_t)announced;

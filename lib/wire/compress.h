@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Compresses messages with zstd. Each space of a session has its own stream in each direction, so
- * that the sizes of a space's messages reveal nothing about another space's content. A unit is one
- * message:
+ * Compresses messages with zstd. Each space in a session has its own stream in each direction, so
+ * that the sizes of one space's messages reveal nothing about another space's content. Each message
+ * is encoded as one unit, in one of two forms:
  *
- *     0 u8, the message                                      plain, the stream does not see it
- *     1 u8, length of the message varint, zstd bytes         up to and with a flush of the stream
+ *     u8 0, message                                 uncompressed; bypasses the stream
+ *     u8 1, varint message length, zstd bytes       compressed; ends with a flush
  *
- * The stream is one zstd frame that never ends. Each side is one block of memory of a size that is
- * known before it is allocated. No sockets, clocks or threads.
+ * The stream is a single zstd frame that never ends. A compressor or decompressor is one block of
+ * memory whose size is known in advance. This module uses no sockets, clocks or threads.
  */
 #ifndef MSY_WIRE_COMPRESS_H
 #define MSY_WIRE_COMPRESS_H
@@ -16,16 +16,17 @@
 #include "base/buf.h"
 
 enum {
-    /* Allowed levels. Higher ones use matchers with a known bug in zstd 1.5.4. */
+    /* Allowed levels. Higher levels use match finders that have a known bug in zstd 1.5.4. */
     MSY_PRESS_LEVEL_MIN = 1,
     MSY_PRESS_LEVEL_MAX = 3,
-    /* Window of a stream: 2 to the power of this, in bytes. A peer may not require more. */
+    /* Base-2 logarithm of the window size in bytes. A peer may not require a larger window. */
     MSY_PRESS_WINDOW_LOG = 16,
-    /* Smaller messages gain nothing. With larger ones a few bytes could demand much memory. */
+    /* Size range of compressed messages. Smaller messages gain nothing. Without the maximum, a few
+     * bytes from a peer could force a large allocation. */
     MSY_PRESS_PLAIN_BYTES_MIN = 32,
     MSY_PRESS_PLAIN_BYTES_MAX = 1 << 20,
-    /* A trial lasts this many bytes. If they did not shrink by a sixteenth, the next
-     * MSY_PRESS_REST_BYTES are sent uncompressed before the next trial. */
+    /* Size of a sample. If a sample shrinks by less than a sixteenth, the next MSY_PRESS_REST_BYTES
+     * are sent uncompressed. */
     MSY_PRESS_TRIAL_BYTES = 64 << 10,
     MSY_PRESS_REST_BYTES = 1 << 20,
 };
@@ -33,26 +34,28 @@ enum {
 struct msy_press;   /* The sending side. */
 struct msy_unpress; /* The receiving side. */
 
-/* Memory that one side allocates; 0 when the level is out of range. */
+/* These functions return the memory that one side allocates. The first returns 0 for an invalid
+ * level. */
 size_t msy_press_bytes(int level);
 size_t msy_unpress_bytes(void);
 
-/* *out is NULL on failure. E_INVALID: wrong level; E_NO_MEMORY. alloc must outlive *out. */
+/* Creates a compressor. alloc must outlive *out. Fails with E_INVALID for a bad level or with
+ * E_NO_MEMORY, and then sets *out to NULL. */
 meshsync_status msy_press_new(struct msy_alloc *alloc, int level, struct msy_press **out);
-void msy_press_free(struct msy_press *press);
-/* Compresses one message and appends it to unit. E_NO_MEMORY and E_LIMIT change nothing.
- * E_INTERNAL: the stream is broken for good; close the session. */
-meshsync_status msy_press_put(struct msy_press *press, meshsync_bytes message,
+void msy_press_free(struct msy_press *compressor);
+/* Encodes one message and appends it to unit. E_NO_MEMORY and E_LIMIT change nothing. After
+ * E_INTERNAL the stream is unusable and the caller must close the session. */
+meshsync_status msy_press_put(struct msy_press *compressor, meshsync_bytes message,
                               struct msy_buf *unit);
-/* True if a unit is compressed, which its first byte says. */
+/* True if the first byte of a unit marks it as compressed. */
 bool msy_press_is_packed(const uint8_t *unit);
 
 meshsync_status msy_unpress_new(struct msy_alloc *alloc, struct msy_unpress **out);
-void msy_unpress_free(struct msy_unpress *unpress);
-/* Decompresses one unit and appends the result to message. Never allocates more than message's max
- * or MSY_PRESS_PLAIN_BYTES_MAX. E_NO_MEMORY and E_LIMIT change nothing. E_PROTOCOL: the peer broke
- * the format; the stream stays broken, and message is unchanged. */
-meshsync_status msy_unpress_take(struct msy_unpress *unpress, meshsync_bytes unit,
+void msy_unpress_free(struct msy_unpress *decompressor);
+/* Decompresses one unit and appends the result to message. Never allocates more than the limit of
+ * `message` or MSY_PRESS_PLAIN_BYTES_MAX. E_NO_MEMORY and E_LIMIT change nothing. E_PROTOCOL means
+ * that the unit is malformed: message is unchanged and the stream is unusable. */
+meshsync_status msy_unpress_take(struct msy_unpress *decompressor, meshsync_bytes unit,
                                  struct msy_buf *message);
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Converts between meshsync_lineage and the canonical msgpack map in a change header. */
 #include "wire/lineage.h"
 
 #include <string.h>
@@ -16,7 +17,7 @@ static meshsync_bytes lineage_bytes(const char *text)
 
 /* ---- Writing ---- */
 
-/* A text is bounded before it is measured: it may be of any length. */
+/* Validates one string. Uses strnlen() because the caller's string may be arbitrarily long. */
 static meshsync_status lineage_check(const char *text, const char *what, meshsync_error *error)
 {
     if (text == NULL) {
@@ -24,7 +25,7 @@ static meshsync_status lineage_check(const char *text, const char *what, meshsyn
     }
     size_t len = strnlen(text, MESHSYNC_LINEAGE_BYTES_MAX + 1u);
     if (len > MESHSYNC_LINEAGE_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_LIMIT, "lineage: %s is over %d bytes: shorten it", what,
+        return msy_fail(error, MESHSYNC_E_LIMIT, "lineage: %s exceeds %d bytes; shorten it", what,
                         MESHSYNC_LINEAGE_BYTES_MAX);
     }
     return msy_utf8_valid(msy_bytes((const uint8_t *)text, len))
@@ -35,7 +36,7 @@ static meshsync_status lineage_check(const char *text, const char *what, meshsyn
 static meshsync_status lineage_check_note(const meshsync_lineage *lineage, size_t at,
                                           meshsync_error *error)
 {
-    static const char *const ours[] = {"in", "job", "run", "why"};
+    static const char *const reserved[] = {"in", "job", "run", "why"};
     const meshsync_note *note = &lineage->notes[at];
     meshsync_status status = lineage_check(note->name, "the name of a note", error);
     if (status == MESHSYNC_OK) {
@@ -44,10 +45,10 @@ static meshsync_status lineage_check_note(const meshsync_lineage *lineage, size_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    for (size_t i = 0; i < sizeof ours / sizeof ours[0]; i++) {
-        if (strcmp(note->name, ours[i]) == 0) {
+    for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++) {
+        if (strcmp(note->name, reserved[i]) == 0) {
             return msy_fail(error, MESHSYNC_E_INVALID,
-                            "lineage: a note cannot be named \"%s\": set that member", ours[i]);
+                            "lineage: a note cannot be named \"%s\": set that member", reserved[i]);
         }
     }
     for (size_t i = 0; i < at; i++) {
@@ -64,11 +65,11 @@ static meshsync_status lineage_check_all(const meshsync_lineage *lineage, meshsy
     const char *const texts[] = {lineage->why, lineage->job, lineage->run};
     static const char *const names[] = {"why", "job", "run"};
     meshsync_status status = MESHSYNC_OK;
-    /* More would not fit: each takes a byte at least. So the loops below are short. */
+    /* Each entry takes at least one byte, so more cannot fit. This also bounds the loops below. */
     if (lineage->inputs_count > MESHSYNC_LINEAGE_BYTES_MAX ||
         lineage->notes_count > MESHSYNC_LINEAGE_BYTES_MAX) {
         return msy_fail(error, MESHSYNC_E_LIMIT,
-                        "lineage: %zu inputs and %zu notes are more than its %d bytes hold",
+                        "lineage: %zu inputs and %zu notes do not fit in %d bytes",
                         lineage->inputs_count, lineage->notes_count, MESHSYNC_LINEAGE_BYTES_MAX);
     }
     if ((lineage->inputs_count > 0 && lineage->inputs == NULL) ||
@@ -91,7 +92,7 @@ static meshsync_status lineage_check_all(const meshsync_lineage *lineage, meshsy
     return status;
 }
 
-/* A pair of the map. text NULL: the inputs. */
+/* One entry of the map. text is NULL for the list of inputs. */
 struct lineage_pair {
     const char *name;
     const char *text;
@@ -106,7 +107,8 @@ static void lineage_smaller(struct lineage_pair *best, const char *after, const 
     }
 }
 
-/* The pair whose name comes next after `after`: the keys of a canonical map ascend. */
+/* Returns the entry with the smallest name greater than `after`, because the keys of a canonical
+ * map must ascend. */
 static struct lineage_pair lineage_next(const meshsync_lineage *lineage, const char *after)
 {
     const struct lineage_pair texts[] = {
@@ -164,65 +166,66 @@ meshsync_status msy_lineage_write(const meshsync_lineage *lineage, struct msy_bu
     if (status == MESHSYNC_E_LIMIT ||
         (status == MESHSYNC_OK && out->len > MSY_CHANGE_META_BYTES_MAX)) {
         msy_buf_reset(out);
-        return msy_fail(error, MESHSYNC_E_LIMIT,
-                        "lineage: it is over %d bytes in all: shorten the texts, or name fewer "
-                        "inputs",
-                        MESHSYNC_LINEAGE_BYTES_MAX);
+        return msy_fail(
+            error, MESHSYNC_E_LIMIT,
+            "lineage exceeds %d bytes in total; shorten the strings or list fewer inputs",
+            MESHSYNC_LINEAGE_BYTES_MAX);
     }
-    return status == MESHSYNC_OK ? status : msy_fail(error, status, "lineage: no memory");
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "lineage: out of memory");
 }
 
 /* ---- Reading ---- */
 
-void msy_lineage_init(struct msy_lineage_room *room, struct msy_alloc *alloc)
+void msy_lineage_init(struct msy_lineage_room *storage, struct msy_alloc *alloc)
 {
-    memset(room, 0, sizeof *room);
-    room->alloc = alloc;
-    msy_buf_init(&room->text, alloc, 2 * MSY_CHANGE_META_BYTES_MAX);
+    memset(storage, 0, sizeof *storage);
+    storage->alloc = alloc;
+    msy_buf_init(&storage->text, alloc, 2 * MSY_CHANGE_META_BYTES_MAX);
 }
 
-void msy_lineage_fini(struct msy_lineage_room *room)
+void msy_lineage_fini(struct msy_lineage_room *storage)
 {
-    msy_buf_fini(&room->text);
-    msy_free(room->alloc, room->inputs, room->inputs_cap * sizeof *room->inputs);
-    msy_free(room->alloc, room->notes, room->notes_cap * sizeof *room->notes);
-    room->inputs = NULL;
-    room->notes = NULL;
-    room->inputs_cap = 0;
-    room->notes_cap = 0;
+    msy_buf_fini(&storage->text);
+    msy_free(storage->alloc, storage->inputs, storage->inputs_cap * sizeof *storage->inputs);
+    msy_free(storage->alloc, storage->notes, storage->notes_cap * sizeof *storage->notes);
+    storage->inputs = NULL;
+    storage->notes = NULL;
+    storage->inputs_cap = 0;
+    storage->notes_cap = 0;
 }
 
-/* The text with a zero behind it. There is room, for its head in the map took a byte or more. */
-static const char *lineage_keep(struct msy_lineage_room *room, meshsync_bytes text)
+/* Stores a NUL-terminated copy of text. The reserved space suffices, because each string had a
+ * header of at least one byte in the map. */
+static const char *lineage_copy(struct msy_lineage_room *storage, meshsync_bytes text)
 {
-    uint8_t *at = room->text.data + room->text.len;
+    uint8_t *at = storage->text.data + storage->text.len;
     memcpy(at, text.data, text.len);
     at[text.len] = 0;
-    room->text.len += text.len + 1;
+    storage->text.len += text.len + 1;
     return (const char *)at;
 }
 
-static meshsync_status lineage_read_inputs(struct msy_lineage_room *room, struct msy_cursor *value,
-                                           meshsync_lineage *lineage)
+static meshsync_status lineage_read_inputs(struct msy_lineage_room *storage,
+                                           struct msy_cursor *value, meshsync_lineage *lineage)
 {
     uint32_t count = 0;
     meshsync_bytes text;
     if (!msy_mp_array(value, &count)) {
         return MESHSYNC_OK;
     }
-    if (!msy_array_grow(room->alloc, &room->inputs, &room->inputs_cap, count + 1,
-                        sizeof *room->inputs)) {
+    if (!msy_array_grow(storage->alloc, &storage->inputs, &storage->inputs_cap, count + 1,
+                        sizeof *storage->inputs)) {
         return MESHSYNC_E_NO_MEMORY;
     }
     while (lineage->inputs_count < count && msy_mp_str(value, &text)) {
-        room->inputs[lineage->inputs_count] = lineage_keep(room, text);
+        storage->inputs[lineage->inputs_count] = lineage_copy(storage, text);
         lineage->inputs_count += 1;
     }
-    lineage->inputs = room->inputs;
+    lineage->inputs = storage->inputs;
     return MESHSYNC_OK;
 }
 
-static meshsync_status lineage_read_pair(struct msy_lineage_room *room, meshsync_bytes name,
+static meshsync_status lineage_read_pair(struct msy_lineage_room *storage, meshsync_bytes name,
                                          meshsync_bytes raw, meshsync_lineage *lineage)
 {
     const char **const texts[] = {&lineage->why, &lineage->job, &lineage->run};
@@ -231,25 +234,25 @@ static meshsync_status lineage_read_pair(struct msy_lineage_room *room, meshsync
     meshsync_bytes text;
     msy_cursor_init(&value, raw);
     if (msy_bytes_equal(name, lineage_bytes(lineage_inputs))) {
-        return lineage_read_inputs(room, &value, lineage);
+        return lineage_read_inputs(storage, &value, lineage);
     }
     if (!msy_mp_str(&value, &text)) {
         return MESHSYNC_OK;
     }
     for (size_t i = 0; i < 3; i++) {
         if (msy_bytes_equal(name, lineage_bytes(names[i]))) {
-            *texts[i] = lineage_keep(room, text);
+            *texts[i] = lineage_copy(storage, text);
             return MESHSYNC_OK;
         }
     }
-    room->notes[lineage->notes_count].name = lineage_keep(room, name);
-    room->notes[lineage->notes_count].text = lineage_keep(room, text);
+    storage->notes[lineage->notes_count].name = lineage_copy(storage, name);
+    storage->notes[lineage->notes_count].text = lineage_copy(storage, text);
     lineage->notes_count += 1;
-    lineage->notes = room->notes;
+    lineage->notes = storage->notes;
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_lineage_read(struct msy_lineage_room *room, meshsync_bytes meta,
+meshsync_status msy_lineage_read(struct msy_lineage_room *storage, meshsync_bytes meta,
                                  meshsync_lineage *lineage)
 {
     struct msy_cursor cursor;
@@ -261,17 +264,18 @@ meshsync_status msy_lineage_read(struct msy_lineage_room *room, meshsync_bytes m
     if (meta.len == 0 || !msy_mp_read(&cursor, &head) || head.type != MSY_MP_MAP) {
         return MESHSYNC_OK;
     }
-    msy_buf_reset(&room->text);
-    meshsync_status status = msy_buf_reserve(&room->text, meta.len);
-    if (status == MESHSYNC_OK && !msy_array_grow(room->alloc, &room->notes, &room->notes_cap,
-                                                 (uint32_t)head.number + 1, sizeof *room->notes)) {
+    msy_buf_reset(&storage->text);
+    meshsync_status status = msy_buf_reserve(&storage->text, meta.len);
+    if (status == MESHSYNC_OK &&
+        !msy_array_grow(storage->alloc, &storage->notes, &storage->notes_cap,
+                        (uint32_t)head.number + 1, sizeof *storage->notes)) {
         status = MESHSYNC_E_NO_MEMORY;
     }
     for (uint64_t i = 0; i < head.number && status == MESHSYNC_OK; i++) {
         if (!msy_mp_str(&cursor, &name) || !msy_mp_raw(&cursor, &raw)) {
             break;
         }
-        status = lineage_read_pair(room, name, raw, lineage);
+        status = lineage_read_pair(storage, name, raw, lineage);
     }
     return status;
 }

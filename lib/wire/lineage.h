@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The lineage of a change (docs/internals/format.md, section 3): the map `meta` of its header. */
+/* Encodes and decodes the lineage of a change, which is the `meta` map of its header
+ * (docs/internals/format.md, section 3). */
 #ifndef MSY_WIRE_LINEAGE_H
 #define MSY_WIRE_LINEAGE_H
 
@@ -8,12 +9,12 @@
 #include "base/buf.h"
 #include "base/limits.h"
 
-/* Replaces out by the map that says what lineage says; empty: it says nothing. E_INVALID, E_LIMIT,
- * with words. */
+/* Replaces the content of out with the encoded lineage, or empties out if the lineage is empty.
+ * Fails with E_INVALID, E_LIMIT or E_NO_MEMORY, and sets the error message. */
 meshsync_status msy_lineage_write(const meshsync_lineage *lineage, struct msy_buf *out,
                                   meshsync_error *error);
 
-/* What a lineage that was read points to. */
+/* Storage for the strings and arrays that a decoded lineage points to. */
 struct msy_lineage_room {
     struct msy_buf text;
     const char **inputs;
@@ -21,11 +22,12 @@ struct msy_lineage_room {
     uint32_t inputs_cap, notes_cap;
     struct msy_alloc *alloc;
 };
-void msy_lineage_init(struct msy_lineage_room *room, struct msy_alloc *alloc);
-void msy_lineage_fini(struct msy_lineage_room *room);
-/* Reads the checked map of a header; empty: nothing was said. Values of other types than ours are
- * left out. Sets all but the size of lineage, which lends from room until the next call. */
-meshsync_status msy_lineage_read(struct msy_lineage_room *room, meshsync_bytes meta,
+void msy_lineage_init(struct msy_lineage_room *storage, struct msy_alloc *alloc);
+void msy_lineage_fini(struct msy_lineage_room *storage);
+/* Decodes the validated `meta` map of a header, which may be empty. Entries with unexpected types
+ * are skipped. Sets every member of *lineage except `size`. The result borrows from `storage` until
+ * the next call. */
+meshsync_status msy_lineage_read(struct msy_lineage_room *storage, meshsync_bytes meta,
                                  meshsync_lineage *lineage);
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and decodes the core session messages and the handshake greeting. */
 #include "wire/message.h"
 
 #include <string.h>
@@ -140,15 +141,14 @@ meshsync_status msy_message_begin_addresses(struct msy_buf *out, uint32_t count)
     return msy_message_finish(out, start);
 }
 
-meshsync_status msy_message_begin_near(struct msy_buf *out,
-                                       const struct msy_neighbours_words *words)
+meshsync_status msy_message_begin_near(struct msy_buf *out, const struct msy_neighbours_words *near)
 {
-    const uint64_t numbers[3] = {words->kind, words->word, words->hops};
+    const uint64_t numbers[3] = {near->kind, near->word, near->hops};
     size_t start = msy_message_begin(out, MSY_MESSAGE_NEAR, 4);
     for (uint32_t i = 0; i < 3; i++) {
         (void)msy_mp_put_uint(out, numbers[i]);
     }
-    (void)msy_mp_put_array(out, words->addresses.count);
+    (void)msy_mp_put_array(out, near->addresses.count);
     return msy_message_finish(out, start);
 }
 
@@ -162,15 +162,15 @@ meshsync_status msy_message_put_address(struct msy_buf *out, const uint8_t devic
     return msy_buf_end(out, start);
 }
 
-meshsync_status msy_message_put_bye(struct msy_buf *out, meshsync_status reason, const char *words)
+meshsync_status msy_message_put_bye(struct msy_buf *out, meshsync_status reason, const char *text)
 {
-    size_t len = strlen(words);
+    size_t len = strlen(text);
     if (len > MSY_MESSAGE_WORDS_MAX) {
         len = 0;
     }
     size_t start = msy_message_begin(out, MSY_MESSAGE_BYE, 2);
     (void)msy_mp_put_uint(out, (uint64_t)(-(int64_t)reason));
-    (void)msy_mp_put_str(out, (meshsync_bytes){(const uint8_t *)words, len});
+    (void)msy_mp_put_str(out, (meshsync_bytes){(const uint8_t *)text, len});
     return msy_message_finish(out, start);
 }
 
@@ -212,9 +212,9 @@ meshsync_status msy_message_put_change(struct msy_buf *out, size_t start, meshsy
     return status;
 }
 
-/* Writes the sender's device and instance. A short greeting has only the parts that the receiver
- * cannot derive. */
-static void greeting_put_who(struct msy_buf *out, const struct msy_greeting *greeting)
+/* Writes the sender's device key and instance id. A short greeting carries only the parts that the
+ * receiver cannot derive. */
+static void greeting_put_sender(struct msy_buf *out, const struct msy_greeting *greeting)
 {
     if (greeting->brief) {
         (void)msy_mp_put_uint(out, greeting->device[MSY_DEVICE_BYTES - 1] >> 7);
@@ -232,14 +232,14 @@ meshsync_status msy_greeting_put(struct msy_buf *out, const struct msy_greeting 
     (void)msy_mp_put_uint(out, greeting->version_min);
     (void)msy_mp_put_uint(out, greeting->version_max);
     (void)msy_mp_put_uint(out, greeting->features);
-    greeting_put_who(out, greeting);
+    greeting_put_sender(out, greeting);
     return msy_buf_end(out, start);
 }
 
 /* --- decoding -------------------------------------------------------------------------------- */
 
-/* Reads the head of the array that every msgpack content is. A later version may add elements at
- * its end; message_close skips these. */
+/* Reads the header of the array that holds a message's fields. A later protocol version may append
+ * elements, which message_close() skips. */
 static bool message_open(struct msy_cursor *cursor, meshsync_bytes content, uint32_t least,
                          uint32_t *count)
 {
@@ -323,7 +323,8 @@ bool msy_message_get_open(meshsync_bytes content, struct msy_open *open)
                !message_fixed(&cursor, 64, &open->proof)) {
         return false;
     }
-    /* A sixth element of another kind is skipped, like any that a later release adds. */
+    /* A sixth element that is not a reason is skipped, like any element added by a later
+     * release. */
     struct msy_cursor extra = cursor;
     uint64_t reason = 0;
     if (have > 5 && !open->grant && msy_mp_uint(&extra, &reason) && reason <= UINT8_MAX) {
@@ -398,8 +399,8 @@ bool msy_message_get_clock(meshsync_bytes content, uint64_t *channel,
            msy_mp_bin_copy(&cursor, digest, MSY_CLOCK_BYTES) && message_close(&cursor, have - 2);
 }
 
-/* Reads an address. It must have visible characters only, because it is shown, and passed to the
- * resolver. */
+/* Reads an address. Only printable ASCII is allowed, because the address is displayed and passed to
+ * the resolver. */
 static bool message_address(struct msy_cursor *cursor, const uint8_t **device, meshsync_bytes *text)
 {
     uint32_t parts = 0;
@@ -442,14 +443,14 @@ bool msy_message_get_addresses(meshsync_bytes content, struct msy_addresses *add
            message_close(&cursor, have - 1);
 }
 
-bool msy_message_get_near(meshsync_bytes content, struct msy_neighbours_words *words)
+bool msy_message_get_near(meshsync_bytes content, struct msy_neighbours_words *near)
 {
     struct msy_cursor cursor;
     uint32_t have = 0;
-    memset(words, 0, sizeof *words);
-    return message_open(&cursor, content, 4, &have) && msy_mp_uint(&cursor, &words->kind) &&
-           msy_mp_uint(&cursor, &words->word) && msy_mp_uint(&cursor, &words->hops) &&
-           message_addresses(&cursor, &words->addresses) && message_close(&cursor, have - 4);
+    memset(near, 0, sizeof *near);
+    return message_open(&cursor, content, 4, &have) && msy_mp_uint(&cursor, &near->kind) &&
+           msy_mp_uint(&cursor, &near->word) && msy_mp_uint(&cursor, &near->hops) &&
+           message_addresses(&cursor, &near->addresses) && message_close(&cursor, have - 4);
 }
 
 bool msy_addresses_next(struct msy_addresses *addresses, const uint8_t **device,
@@ -462,14 +463,14 @@ bool msy_addresses_next(struct msy_addresses *addresses, const uint8_t **device,
     return message_address(&addresses->at, device, text);
 }
 
-bool msy_message_get_bye(meshsync_bytes content, meshsync_status *reason, meshsync_bytes *words)
+bool msy_message_get_bye(meshsync_bytes content, meshsync_status *reason, meshsync_bytes *text)
 {
     struct msy_cursor cursor;
     uint64_t number = 0;
     uint32_t have = 0;
     if (!message_open(&cursor, content, 2, &have) || !msy_mp_uint(&cursor, &number) ||
-        number > MESSAGE_REASON_MAX || !msy_mp_str(&cursor, words) ||
-        words->len > MSY_MESSAGE_WORDS_MAX) {
+        number > MESSAGE_REASON_MAX || !msy_mp_str(&cursor, text) ||
+        text->len > MSY_MESSAGE_WORDS_MAX) {
         return false;
     }
     *reason = -(meshsync_status)number;
@@ -517,10 +518,10 @@ bool msy_message_get_mended(meshsync_bytes content, uint32_t *channel, meshsync_
            (msy_changes_next(&cursor, change) && msy_cursor_left(&cursor) == 0);
 }
 
-static bool greeting_get_who(struct msy_cursor *cursor, struct msy_greeting *greeting)
+static bool greeting_get_sender(struct msy_cursor *cursor, struct msy_greeting *greeting)
 {
     uint64_t sign = 0;
-    /* Otherwise a bin follows. */
+    /* A short greeting has the sign bit here, and a full greeting has a bin. */
     greeting->brief = msy_cursor_left(cursor) > 0 && cursor->at[0] <= 1;
     if (!greeting->brief) {
         return msy_mp_bin_copy(cursor, greeting->device, sizeof greeting->device) &&
@@ -541,6 +542,6 @@ bool msy_greeting_get(meshsync_bytes payload, struct msy_greeting *greeting)
            msy_mp_uint(&cursor, &greeting->version_min) &&
            msy_mp_uint(&cursor, &greeting->version_max) &&
            greeting->version_min <= greeting->version_max &&
-           msy_mp_uint(&cursor, &greeting->features) && greeting_get_who(&cursor, greeting) &&
+           msy_mp_uint(&cursor, &greeting->features) && greeting_get_sender(&cursor, greeting) &&
            message_close(&cursor, have - 5);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The messages of a session (docs/internals/protocol.md): framing, encoding, and decoding of
- * foreign bytes. A decoder checks the whole message before it returns. It allocates nothing; its
- * results point into the bytes. */
+/* Framing, encoding and decoding of session messages (docs/internals/protocol.md). Decoders treat
+ * their input as untrusted and validate the whole message before returning. They allocate nothing,
+ * and their results point into the input. */
 #ifndef MSY_WIRE_MESSAGE_H
 #define MSY_WIRE_MESSAGE_H
 
@@ -56,49 +56,48 @@ enum msy_feature {
     MSY_FEATURE_NEAR = 4,       /* NEAR and LEAN. */
     MSY_FEATURE_MEMBERS = 8,    /* MEMBERS, SIGHT and TALLY. */
     MSY_FEATURE_SKETCH = 16,    /* SEEK, SKETCH and SWAP. */
-    MSY_FEATURE_SINCE = 32,     /* SINCE, ASK for it, and wanted tips without a hash. */
+    MSY_FEATURE_SINCE = 32,     /* SINCE, the ASK for SINCE, and WANT tips without a hash. */
     MSY_FEATURE_MEND = 128,     /* MEND and MENDED. */
     MSY_FEATURE_TERMS = 256,    /* TERMS. */
-    MSY_FEATURE_EARLY = 512,    /* CHANGES that their sender does not hold durably yet. */
-    MSY_FEATURE_BRIEF = 1024,   /* No HELLO. */
+    MSY_FEATURE_EARLY = 512,    /* CHANGES that are not yet durable at the sender. */
+    MSY_FEATURE_BRIEF = 1024,   /* The session omits HELLO. */
     MSY_FEATURE_ALONE = 2048,   /* The sender has no other session. Valid for this greeting only. */
     MSY_FEATURE_SHARE = 4096,   /* SHARE, PART and FETCH. */
-    MSY_FEATURE_SHORT = 8192,   /* Short greetings, and pushes that do not name their space. */
+    MSY_FEATURE_SHORT = 8192,   /* Short greetings, and pushes that omit the space id. */
     MSY_FEATURE_SECOND = 16384, /* Spaces of version 2. */
-    MSY_FEATURE_TOTALS = 65536, /* Also those whose digests have the totals of counters. */
-    MSY_FEATURE_NAMES = 131072, /* NAMES, ROLL and LIVING: changes may be forgotten. */
+    MSY_FEATURE_TOTALS = 65536, /* Spaces whose digests use counter totals. */
+    MSY_FEATURE_NAMES = 131072, /* NAMES, ROLL and LIVING, for compacted changes. */
     MSY_FEATURE_TRIMMED = 262144, /* Trimmed changes. */
-    MSY_FEATURE_REASONS = 4194304 /* OPEN gives the reason for a refusal, and is kept current. */
+    MSY_FEATURE_REASONS = 4194304 /* OPEN carries an up-to-date reason for a refusal. */
 };
 
-/* What an ASK can request. */
+/* The reply that an ASK requests: a full VECTOR or a SINCE. */
 enum msy_clock_rung { MSY_CLOCK_RUNG_VECTOR = 0, MSY_CLOCK_RUNG_SINCE = 1 };
 
-/* A receiver skips unknown types from here on. Unknown lower types are an error. */
+/* A receiver skips unknown message types from this number up. Unknown lower types are an error. */
 enum { MSY_MESSAGE_TYPE_OPTIONAL = 128 };
 
 enum {
-    MSY_MESSAGE_HEAD_BYTES = 5, /* u8 type, be32 length of what follows. */
+    MSY_MESSAGE_HEAD_BYTES = 5, /* u8 type, be32 content length. */
     MSY_BLIND_BYTES = 16,       /* A space's blinded id. */
-    MSY_TIP_PREFIX_BYTES = 8,   /* Bytes of a change hash in messages. */
-    MSY_CLOCK_BYTES = 16,       /* Digest of a vector in a session. */
+    MSY_TIP_PREFIX_BYTES = 8,   /* Length of a change hash prefix in messages. */
+    MSY_CLOCK_BYTES = 16,       /* Length of a version vector digest. */
     MSY_DEVICE_BYTES = 32,
     MSY_INSTANCE_BYTES = 16,
-    MSY_INSTANCE_SHORT_BYTES = 8,  /* Bytes of the instance in a short greeting; the rest is
-                                      zeros. */
+    MSY_INSTANCE_SHORT_BYTES = 8,  /* Instance id in a short greeting; the rest is zero. */
     MSY_CHANGES_HEAD_BYTES = 5,    /* u8 flags, be32 channel. */
-    MSY_MESSAGE_TIPS_MAX = 8192,   /* In one message. */
-    MSY_MESSAGE_ENTRIES_MAX = 256, /* In one ADDRESSES. */
-    MSY_MESSAGE_WORDS_MAX = 128    /* In one BYE, bytes. */
+    MSY_MESSAGE_TIPS_MAX = 8192,   /* Tips per message. */
+    MSY_MESSAGE_ENTRIES_MAX = 256, /* Entries per ADDRESSES message. */
+    MSY_MESSAGE_WORDS_MAX = 128    /* Bytes of text in a BYE. */
 };
 
 enum msy_changes_flag {
     MSY_CHANGES_STREAM = 1,       /* Answers a WANT, and counts against its credit. */
-    MSY_CHANGES_DURABLE = 2,      /* The sender holds the changes durably. */
-    MSY_CHANGES_INTRODUCTION = 4, /* The one change by which the sender joined. */
-    MSY_CHANGES_SHORT = 8, /* Changes without their first MSY_CHANGE_START_BYTES, which follow from
-                             the channel. */
-    MSY_CHANGES_TRIMMED = 16 /* The changes may be trimmed. Only in a stream. */
+    MSY_CHANGES_DURABLE = 2,      /* The changes are durable at the sender. */
+    MSY_CHANGES_INTRODUCTION = 4, /* The single change with which the sender joined. */
+    MSY_CHANGES_SHORT = 8, /* Each change omits its first MSY_CHANGE_START_BYTES, which the channel
+                              implies. */
+    MSY_CHANGES_TRIMMED = 16 /* The changes may be trimmed. Valid only in a stream. */
 };
 
 /* The content of the encrypted handshake payloads. */
@@ -106,38 +105,46 @@ struct msy_greeting {
     uint64_t version_min;
     uint64_t version_max;
     uint64_t features;
-    uint8_t device[MSY_DEVICE_BYTES];     /* A short greeting has only the highest bit, the sign. */
-    uint8_t instance[MSY_INSTANCE_BYTES]; /* Random for each run, to tell a clone from this node. */
-    bool brief; /* Short greeting: the rest of the device key follows from the key that Noise
-                   proves. */
+    uint8_t device[MSY_DEVICE_BYTES];     /* A short greeting carries only the sign bit. */
+    uint8_t instance[MSY_INSTANCE_BYTES]; /* Random per run, to detect clones. */
+    bool brief; /* Short greeting: the device key is derived from the Noise static key. */
 };
 
 struct msy_open {
     uint64_t channel;
     bool grant;            /* The sender accepts the receiver as a member. */
-    bool objects;          /* With that: it holds the removal that it was shown, and is in. */
-    uint8_t reason;        /* Without a grant: enum meshsync_refusal_reason; 0: none is given. */
+    bool objects;          /* With grant: the sender knows of its revocation, but disputes it. */
+    uint8_t reason;        /* Without grant: an enum meshsync_refusal_reason, or 0 for none. */
     const uint8_t *id;     /* MSY_BLIND_BYTES */
-    const uint8_t *invite; /* Public key 32, or NULL. */
-    const uint8_t *proof;  /* 64, with invite. */
+    const uint8_t *invite; /* Public invite key (32 bytes), or NULL. */
+    const uint8_t *proof;  /* Join proof (64 bytes); set if invite is. */
 };
 
-/* number means: VECTOR: 1 when another part follows, else 0. WANT: its serial number. NOTE, MEND:
- * 0. PART, FETCH: bytes and serial number. In PART and FETCH each tip names a range of an actor's
- * changes: up to seq, from the number that stands, as be64, in the place of the hash prefix. */
+/*
+ * A message that carries a list of tips. The meaning of `number` depends on the type:
+ *
+ * - VECTOR: 1 if another part follows, otherwise 0.
+ * - WANT: the request's serial number.
+ * - NOTE, MEND: 0.
+ * - PART: a size in bytes. FETCH: a serial number.
+ *
+ * In PART and FETCH each tip describes a range of one actor's changes. The range ends at seq, and
+ * its start is stored as be64 in place of the hash prefix.
+ */
 struct msy_tips {
     uint64_t channel;
     uint64_t number;
     uint32_t count;
-    struct msy_cursor at; /* Already checked. */
+    struct msy_cursor at; /* The entries, already validated. */
 };
 
 struct msy_addresses {
     uint32_t count;
-    struct msy_cursor at; /* Already checked. */
+    struct msy_cursor at; /* The entries, already validated. */
 };
 
-/* NEAR: a message about neighbours, with the addresses of the devices that it names. */
+/* A NEAR message, which maintains the neighbour views. It carries the addresses of the devices that
+ * it mentions. */
 struct msy_neighbours_words {
     uint64_t kind; /* enum msy_neighbours_message_type. */
     uint64_t word; /* enum msy_neighbours_word. */
@@ -148,29 +155,25 @@ struct msy_neighbours_words {
 /* Reads the type and the content's length from the first MSY_MESSAGE_HEAD_BYTES of a message. */
 void msy_message_head(const uint8_t *head, uint8_t *type, uint32_t *len);
 
-/*
- * Encoding: each function appends one whole message. If it fails, out is unchanged.
- */
+/* Each encoder appends one complete message. On failure, out is unchanged. */
 meshsync_status msy_message_put_numbers(struct msy_buf *out, enum msy_message_type type,
                                         const uint64_t *numbers, uint32_t count);
-/* ids: count times MSY_BLIND_BYTES, strictly ascending. */
+/* ids holds count blinded ids of MSY_BLIND_BYTES each, in strictly ascending order. */
 meshsync_status msy_message_put_spaces(struct msy_buf *out, const uint8_t *ids, uint32_t count);
 meshsync_status msy_message_put_open(struct msy_buf *out, const struct msy_open *open);
-/* tips ascend by actor, at most MSY_MESSAGE_TIPS_MAX. */
+/* Encodes at most MSY_MESSAGE_TIPS_MAX tips, which must ascend by actor. */
 meshsync_status msy_message_put_tips(struct msy_buf *out, enum msy_message_type type,
                                      uint64_t channel, uint64_t number, const struct msy_tip *tips,
                                      uint32_t count);
-/* PRUNE and DIGEST: channel and count times 32 bytes. */
+/* Encodes PRUNE or DIGEST: a channel followed by count values of 32 bytes. */
 meshsync_status msy_message_put_hashes(struct msy_buf *out, enum msy_message_type type,
                                        uint64_t channel, const uint8_t (*hashes)[32],
                                        uint32_t count);
 meshsync_status msy_message_put_clock(struct msy_buf *out, uint64_t channel,
                                       const uint8_t digest[MSY_CLOCK_BYTES]);
-/*
- * Begins a message whose content is an array of parts, and returns where it starts. The parts are
- * appended without checks; msy_message_finish() completes the message, or takes it back after a
- * failure.
- */
+/* Begins a message whose content is an array of `parts` elements, and returns its offset in out.
+ * The caller appends the elements without checking for errors. msy_message_finish() then completes
+ * the message, or removes it if an append failed. */
 size_t msy_message_begin(struct msy_buf *out, enum msy_message_type type, uint32_t parts);
 meshsync_status msy_message_finish(struct msy_buf *out, size_t start);
 /* Begins an ADDRESSES message of count entries at the end of out. Then msy_message_put_address adds
@@ -178,32 +181,30 @@ meshsync_status msy_message_finish(struct msy_buf *out, size_t start);
 meshsync_status msy_message_begin_addresses(struct msy_buf *out, uint32_t count);
 meshsync_status msy_message_put_address(struct msy_buf *out, const uint8_t device[MSY_DEVICE_BYTES],
                                         const char *text);
-/* The same for a NEAR message of words->addresses.count entries. */
+/* Like msy_message_begin_addresses(), for a NEAR message with near->addresses.count entries. */
 meshsync_status msy_message_begin_near(struct msy_buf *out,
-                                       const struct msy_neighbours_words *words);
+                                       const struct msy_neighbours_words *near);
 /* Sets the length of the message that begins at start and ends at the end of out. */
 void msy_message_end(struct msy_buf *out, size_t start);
-meshsync_status msy_message_put_bye(struct msy_buf *out, meshsync_status reason, const char *words);
+meshsync_status msy_message_put_bye(struct msy_buf *out, meshsync_status reason, const char *text);
 /* Begins a PACKED message. Without content it ends the compressed stream. */
 meshsync_status msy_message_begin_packed(struct msy_buf *out, uint32_t channel);
-/* Begins a CHANGES message without changes. msy_message_put_change adds a change and corrects the
+/* Begins an empty CHANGES message. msy_message_put_change() adds a change and updates the
  * length. */
 meshsync_status msy_message_begin_changes(struct msy_buf *out, uint32_t channel, uint32_t flags);
-/* The same for a MENDED message, which has one change or none. */
+/* Begins a MENDED message, to which msy_message_put_change() may add one change. */
 meshsync_status msy_message_begin_mended(struct msy_buf *out, uint32_t channel);
 meshsync_status msy_message_put_change(struct msy_buf *out, size_t start, meshsync_bytes change);
 /* Appends a greeting without a message head, as the payload of a handshake message. */
 meshsync_status msy_greeting_put(struct msy_buf *out, const struct msy_greeting *greeting);
 
-/*
- * Decoding: each function reads the content of a message. False when it is malformed.
- */
+/* Each decoder reads the content of one message, and returns false if it is malformed. */
 bool msy_message_get_numbers(meshsync_bytes content, uint64_t *numbers, uint32_t count);
-/* *ids points to count times MSY_BLIND_BYTES, strictly ascending. */
+/* Sets *ids to *count blinded ids of MSY_BLIND_BYTES each, in strictly ascending order. */
 bool msy_message_get_spaces(meshsync_bytes content, const uint8_t **ids, uint32_t *count);
 bool msy_message_get_open(meshsync_bytes content, struct msy_open *open);
 bool msy_message_get_tips(meshsync_bytes content, struct msy_tips *tips);
-/* Reads the next of count tips. The hash after its prefix is zero. */
+/* Reads the next tip, or returns false at the end. The hash is zero after its prefix. */
 bool msy_tips_next(struct msy_tips *tips, struct msy_tip *tip);
 bool msy_message_get_hashes(meshsync_bytes content, uint64_t *channel, uint8_t (*hashes)[32],
                             uint32_t count);
@@ -212,13 +213,13 @@ bool msy_message_get_clock(meshsync_bytes content, uint64_t *channel,
 bool msy_message_get_addresses(meshsync_bytes content, struct msy_addresses *addresses);
 bool msy_addresses_next(struct msy_addresses *addresses, const uint8_t **device,
                         meshsync_bytes *text);
-bool msy_message_get_near(meshsync_bytes content, struct msy_neighbours_words *words);
-bool msy_message_get_bye(meshsync_bytes content, meshsync_status *reason, meshsync_bytes *words);
-/* *list points to the changes, each after its be32 length. There is at least one, and all are
- * framed correctly. */
+bool msy_message_get_near(meshsync_bytes content, struct msy_neighbours_words *near);
+bool msy_message_get_bye(meshsync_bytes content, meshsync_status *reason, meshsync_bytes *text);
+/* Sets *list to the changes, each preceded by its be32 length. On success there is at least one
+ * change, and all are framed correctly. */
 bool msy_message_get_changes(meshsync_bytes content, uint32_t *channel, uint32_t *flags,
                              meshsync_bytes *list);
-/* MENDED: *change is empty when the sender does not have the change. */
+/* Decodes MENDED. *change is empty if the sender does not have the requested change. */
 bool msy_message_get_mended(meshsync_bytes content, uint32_t *channel, meshsync_bytes *change);
 bool msy_changes_next(struct msy_cursor *list, meshsync_bytes *change);
 bool msy_greeting_get(meshsync_bytes payload, struct msy_greeting *greeting);

@@ -1,36 +1,38 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and decodes the SWIM messages MEMBERS, SIGHT and TALLY. */
 #include "wire/message_member.h"
 
 #include <string.h>
 
 #include "wire/msgpack_check.h"
 
-/* The first byte after a word's device holds the number of accusers and the state. */
-enum { WORD_ACCUSERS_SHIFT = 4, WORD_STATE_MASK = 15, WORD_BYTES_MAX = 80 };
+/* In a membership update, the byte after the device key holds the accuser count and the state. */
+enum { UPDATE_ACCUSERS_SHIFT = 4, UPDATE_STATE_MASK = 15, UPDATE_BYTES_MAX = 80 };
 
 /* --- encoding -------------------------------------------------------------------------------- */
 
-static size_t word_pack(uint8_t out[WORD_BYTES_MAX], const struct msy_word *word)
+static size_t update_pack(uint8_t out[UPDATE_BYTES_MAX], const struct msy_word *update)
 {
-    size_t accusers = (size_t)word->accusers_count * MSY_WORD_ACCUSER_BYTES;
+    size_t accusers = (size_t)update->accusers_count * MSY_WORD_ACCUSER_BYTES;
     size_t at = MSY_DEVICE_BYTES;
-    memcpy(out, word->device, MSY_DEVICE_BYTES);
-    out[at++] = (uint8_t)((unsigned)word->accusers_count << WORD_ACCUSERS_SHIFT | word->state);
-    at += msy_put_varint(out + at, word->incarnation);
-    at += msy_put_varint(out + at, word->age_s);
-    memcpy(out + at, word->accusers, accusers);
+    memcpy(out, update->device, MSY_DEVICE_BYTES);
+    out[at++] =
+        (uint8_t)((unsigned)update->accusers_count << UPDATE_ACCUSERS_SHIFT | update->state);
+    at += msy_put_varint(out + at, update->incarnation);
+    at += msy_put_varint(out + at, update->age_s);
+    memcpy(out + at, update->accusers, accusers);
     return at + accusers;
 }
 
 meshsync_status msy_message_put_words(struct msy_buf *out, uint32_t patience_s,
-                                      const struct msy_word *words, uint32_t count)
+                                      const struct msy_word *updates, uint32_t count)
 {
-    uint8_t packed[WORD_BYTES_MAX];
+    uint8_t packed[UPDATE_BYTES_MAX];
     size_t start = msy_message_begin(out, MSY_MESSAGE_MEMBERS, 2);
     (void)msy_mp_put_uint(out, patience_s);
     (void)msy_mp_put_array(out, count);
     for (uint32_t i = 0; i < count; i++) {
-        size_t len = word_pack(packed, &words[i]);
+        size_t len = update_pack(packed, &updates[i]);
         (void)msy_mp_put_bin(out, (meshsync_bytes){packed, len});
     }
     return msy_message_finish(out, start);
@@ -59,7 +61,8 @@ meshsync_status msy_message_put_tally(struct msy_buf *out, const struct msy_tall
 
 /* --- decoding -------------------------------------------------------------------------------- */
 
-/* Reads the head of the content. Unknown elements after the known parts are skipped. */
+/* Reads the array header of the content. *more is the number of unknown trailing elements to
+ * skip. */
 static bool member_open(struct msy_cursor *cursor, meshsync_bytes content, uint32_t parts,
                         uint32_t *more)
 {
@@ -79,61 +82,62 @@ static bool member_close(struct msy_cursor *cursor, uint32_t more)
     return !cursor->failed && msy_cursor_left(cursor) == 0;
 }
 
-static bool word_read(struct msy_cursor *cursor, struct msy_word *word)
+static bool update_read(struct msy_cursor *cursor, struct msy_word *update)
 {
     struct msy_cursor at;
     meshsync_bytes packed;
     uint8_t head = 0;
     uint64_t age_s = 0;
-    memset(word, 0, sizeof *word);
+    memset(update, 0, sizeof *update);
     if (!msy_mp_bin(cursor, &packed)) {
         return false;
     }
     msy_cursor_init(&at, packed);
-    if (!msy_cursor_copy(&at, word->device, sizeof word->device) || !msy_cursor_u8(&at, &head) ||
-        !msy_cursor_varint(&at, &word->incarnation) || !msy_cursor_varint(&at, &age_s)) {
+    if (!msy_cursor_copy(&at, update->device, sizeof update->device) ||
+        !msy_cursor_u8(&at, &head) || !msy_cursor_varint(&at, &update->incarnation) ||
+        !msy_cursor_varint(&at, &age_s)) {
         return false;
     }
-    word->state = head & WORD_STATE_MASK;
-    word->accusers_count = (uint8_t)(head >> WORD_ACCUSERS_SHIFT);
-    word->age_s = (uint32_t)age_s;
-    return word->state >= MSY_WORD_ALIVE && word->state <= MSY_WORD_LEFT &&
-           word->accusers_count <= MSY_WORD_ACCUSERS_MAX && age_s <= UINT32_MAX &&
-           word->incarnation >= 1 && word->incarnation <= MSY_SEQ_MAX &&
-           msy_cursor_copy(&at, word->accusers,
-                           (size_t)word->accusers_count * MSY_WORD_ACCUSER_BYTES) &&
+    update->state = head & UPDATE_STATE_MASK;
+    update->accusers_count = (uint8_t)(head >> UPDATE_ACCUSERS_SHIFT);
+    update->age_s = (uint32_t)age_s;
+    return update->state >= MSY_WORD_ALIVE && update->state <= MSY_WORD_LEFT &&
+           update->accusers_count <= MSY_WORD_ACCUSERS_MAX && age_s <= UINT32_MAX &&
+           update->incarnation >= 1 && update->incarnation <= MSY_SEQ_MAX &&
+           msy_cursor_copy(&at, update->accusers,
+                           (size_t)update->accusers_count * MSY_WORD_ACCUSER_BYTES) &&
            msy_cursor_left(&at) == 0;
 }
 
-bool msy_message_get_words(meshsync_bytes content, struct msy_words *words)
+bool msy_message_get_words(meshsync_bytes content, struct msy_words *updates)
 {
     struct msy_cursor cursor;
-    struct msy_word word;
+    struct msy_word update;
     uint64_t patience_s = 0;
     uint32_t more = 0;
-    memset(words, 0, sizeof *words);
+    memset(updates, 0, sizeof *updates);
     if (!member_open(&cursor, content, 2, &more) || !msy_mp_uint(&cursor, &patience_s) ||
-        patience_s > UINT32_MAX || !msy_mp_array(&cursor, &words->count) ||
-        words->count > MSY_WORDS_MAX) {
+        patience_s > UINT32_MAX || !msy_mp_array(&cursor, &updates->count) ||
+        updates->count > MSY_WORDS_MAX) {
         return false;
     }
-    words->patience_s = (uint32_t)patience_s;
-    words->at = cursor;
-    for (uint32_t i = 0; i < words->count; i++) {
-        if (!word_read(&cursor, &word)) {
+    updates->patience_s = (uint32_t)patience_s;
+    updates->at = cursor;
+    for (uint32_t i = 0; i < updates->count; i++) {
+        if (!update_read(&cursor, &update)) {
             return false;
         }
     }
     return member_close(&cursor, more);
 }
 
-bool msy_words_next(struct msy_words *words, struct msy_word *word)
+bool msy_words_next(struct msy_words *updates, struct msy_word *update)
 {
-    if (words->count == 0) {
+    if (updates->count == 0) {
         return false;
     }
-    words->count -= 1;
-    return word_read(&words->at, word);
+    updates->count -= 1;
+    return update_read(&updates->at, update);
 }
 
 bool msy_message_get_sight(meshsync_bytes content, struct msy_sight *sight)

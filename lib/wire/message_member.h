@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The messages about which nodes are alive (docs/internals/protocol.md, section 15). As in
- * wire/message.h, decoders check the whole message, allocate nothing, and return pointers into
- * it. */
+/*
+ * The SWIM membership messages (docs/internals/protocol.md, section 15). MEMBERS carries membership
+ * updates, SIGHT is an indirect probe, and TALLY is a digest of the member table. As in
+ * wire/message.h, decoders validate the whole message, allocate nothing, and return pointers into
+ * the input.
+ */
 #ifndef MSY_WIRE_MESSAGE_MEMBER_H
 #define MSY_WIRE_MESSAGE_MEMBER_H
 
 #include "wire/message.h"
 
 enum {
-    MSY_WORDS_MAX = 64,        /* In one MEMBERS. */
-    MSY_WORD_ACCUSERS_MAX = 3, /* More accusers have no effect: section 15. */
+    MSY_WORDS_MAX = 64,        /* Updates per MEMBERS message. */
+    MSY_WORD_ACCUSERS_MAX = 3, /* Further accusers do not shorten the suspicion timeout. */
     MSY_WORD_ACCUSER_BYTES = 8,
     MSY_SIGHT_DEVICE_BYTES = 8,
     MSY_TALLY_BINS = 32,
     MSY_TALLY_BYTES = 4 * MSY_TALLY_BINS
 };
 
-/* Of two states of one incarnation the one further down this list wins. */
+/* Within one incarnation, the state with the higher number takes precedence. */
 enum msy_word_state {
     MSY_WORD_ALIVE = 1,
     MSY_WORD_SUSPECT = 2,
@@ -24,7 +27,7 @@ enum msy_word_state {
     MSY_WORD_LEFT = 4
 };
 
-/* A statement about one device. */
+/* A membership update: the state of one device in one incarnation. */
 struct msy_word {
     uint8_t device[MSY_DEVICE_BYTES];
     uint64_t incarnation; /* 1 to MSY_SEQ_MAX. */
@@ -35,19 +38,19 @@ struct msy_word {
 };
 
 struct msy_words {
-    uint32_t patience_s; /* Extra time that the sender may be silent. */
+    uint32_t patience_s; /* The sender's grace period: extra silence to tolerate. */
     uint32_t count;
-    struct msy_cursor at; /* Already checked. */
+    struct msy_cursor at; /* The updates, already validated. */
 };
 
 enum msy_sight_kind {
-    MSY_SIGHT_ASK = 0,  /* Asks: do you hear the device? I have not for ms. */
-    MSY_SIGHT_HEARD = 1 /* Answers: I heard the device ms ago. */
+    MSY_SIGHT_ASK = 0,  /* Request: the sender has not heard from the device for `ms`. */
+    MSY_SIGHT_HEARD = 1 /* Reply: the sender heard from the device `ms` ago. */
 };
 
 struct msy_sight {
     uint64_t kind;
-    uint8_t device[MSY_SIGHT_DEVICE_BYTES]; /* The first bytes of its key. */
+    uint8_t device[MSY_SIGHT_DEVICE_BYTES]; /* Prefix of the device key. */
     uint64_t ms;
 };
 
@@ -57,15 +60,15 @@ struct msy_tally {
     uint32_t bins[MSY_TALLY_BINS];
 };
 
-/* Encoding: each function appends one whole message. If it fails, out is unchanged. */
+/* Each encoder appends one complete message. On failure, out is unchanged. */
 meshsync_status msy_message_put_words(struct msy_buf *out, uint32_t patience_s,
-                                      const struct msy_word *words, uint32_t count);
+                                      const struct msy_word *updates, uint32_t count);
 meshsync_status msy_message_put_sight(struct msy_buf *out, const struct msy_sight *sight);
 meshsync_status msy_message_put_tally(struct msy_buf *out, const struct msy_tally *tally);
 
-/* Decoding: each function reads the content of a message. False when it is malformed. */
-bool msy_message_get_words(meshsync_bytes content, struct msy_words *words);
-bool msy_words_next(struct msy_words *words, struct msy_word *word);
+/* Each decoder reads the content of one message, and returns false if it is malformed. */
+bool msy_message_get_words(meshsync_bytes content, struct msy_words *updates);
+bool msy_words_next(struct msy_words *updates, struct msy_word *update);
 bool msy_message_get_sight(meshsync_bytes content, struct msy_sight *sight);
 bool msy_message_get_tally(meshsync_bytes content, struct msy_tally *tally);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and decodes SKETCH, SWAP and SINCE, the messages that compare version vectors. */
 #include "wire/message_sketch.h"
 
 #include <string.h>
@@ -154,7 +155,8 @@ meshsync_status msy_message_put_since(struct msy_buf *out, const struct msy_sinc
 
 /* --- decoding -------------------------------------------------------------------------------- */
 
-/* Reads the head of the content. Unknown elements after the known parts are skipped. */
+/* Reads the array header of the content. *more is the number of unknown trailing elements to
+ * skip. */
 static bool sketch_open(struct msy_cursor *cursor, meshsync_bytes content, uint32_t parts,
                         uint32_t *more)
 {
@@ -260,8 +262,8 @@ bool msy_message_get_swap(meshsync_bytes content, struct msy_swap *swap)
            !(swap->reply && swap->asks_count > 0);
 }
 
-/* Splits the content: changed entries up to the end or a zero; after the zero at least one new
- * entry, ascending. */
+/* Splits since->all into its parts. The changed entries run to the end or to a zero byte. A zero
+ * byte must be followed by at least one new entry, in ascending order of actor. */
 static bool since_split(struct msy_since *since)
 {
     struct msy_cursor at;

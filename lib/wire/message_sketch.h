@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The messages that compare two version vectors: by sketches, or by the changes since a vector that
- * both had (docs/internals/protocol.md, section 6). As in wire/message.h, decoders check the whole
- * message, allocate nothing, and return pointers into it. */
+/* The messages that compare two version vectors, either through sketches or as a delta from a
+ * common base vector (docs/internals/protocol.md, section 6). As in wire/message.h, decoders
+ * validate the whole message, allocate nothing, and return pointers into the input. */
 #ifndef MSY_WIRE_MESSAGE_SKETCH_H
 #define MSY_WIRE_MESSAGE_SKETCH_H
 
@@ -9,13 +9,13 @@
 #include "wire/message.h"
 
 enum {
-    MSY_SKETCH_SYMBOL_BYTES = 12,  /* be64 sum, 24 bits of check, 8 of count. */
-    MSY_SKETCH_SYMBOLS_MAX = 4096, /* Most symbols of one sketch. */
-    MSY_BASE_NAME_BYTES = 8        /* Name of a vector that both sides know, in a session. */
+    MSY_SKETCH_SYMBOL_BYTES = 12,  /* be64 sum, 24-bit checksum, 8-bit count. */
+    MSY_SKETCH_SYMBOLS_MAX = 4096, /* Maximum number of symbols in a sketch. */
+    MSY_BASE_NAME_BYTES = 8        /* Length of the per-session id of a common base vector. */
 };
 
-/* SKETCH: some symbols of a vector's sketch, from number `first` on, and the vector's number of
- * tips. */
+/* SKETCH: consecutive symbols of a vector's sketch, starting at index `first`, and the number of
+ * tips in the vector. */
 struct msy_sketch_part {
     uint64_t channel;
     uint64_t first;
@@ -29,23 +29,22 @@ struct msy_swap {
     uint64_t channel;
     bool reply;
     const uint8_t *digest; /* MSY_CLOCK_BYTES */
-    meshsync_bytes pairs;  /* Entries of actors that both know, by id; */
-    meshsync_bytes asks;   /* ids of actors whose entries the sender lacks; */
-    meshsync_bytes tips;   /* whole entries. */
+    meshsync_bytes pairs;  /* Entries of actors that both sides know, keyed by short id. */
+    meshsync_bytes asks;   /* Short ids of actors whose entries the sender lacks. */
+    meshsync_bytes tips;   /* Complete entries, with the full actor id. */
     uint32_t pairs_count;
     uint32_t asks_count;
     uint32_t tips_count;
 };
 
-/* SINCE: a vector, given by its differences from an earlier one that both sides know. */
+/* SINCE: a version vector, encoded as a delta from a base vector that both sides know. */
 struct msy_since {
     uint64_t channel;
     const uint8_t *digest; /* MSY_CLOCK_BYTES, as in CLOCK. */
-    meshsync_bytes all;    /* The next three parts in their order, with a zero between the last
-                              two. */
-    const uint8_t *base;   /* Name of the earlier vector: MSY_BASE_NAME_BYTES; */
-    meshsync_bytes grown;  /* entries of it that have changed; */
-    meshsync_bytes tips;   /* new entries, if any. */
+    meshsync_bytes all;    /* base, grown and tips, with a zero byte before tips. */
+    const uint8_t *base;   /* Id of the base vector (MSY_BASE_NAME_BYTES). */
+    meshsync_bytes grown;  /* Entries of the base vector that have changed. */
+    meshsync_bytes tips;   /* New entries, if any. */
 };
 
 meshsync_status msy_sketch_pack(struct msy_buf *out, const struct msy_sketch_symbol *symbols,
@@ -53,29 +52,31 @@ meshsync_status msy_sketch_pack(struct msy_buf *out, const struct msy_sketch_sym
 /* Reads the symbol at index from packed symbols. */
 struct msy_sketch_symbol msy_sketch_unpack(meshsync_bytes packed, uint32_t index);
 
-/* Encoding: each function appends one whole message. If it fails, out is unchanged. */
+/* Each encoder appends one complete message. On failure, out is unchanged. */
 meshsync_status msy_message_put_sketch(struct msy_buf *out, const struct msy_sketch_part *part);
 meshsync_status msy_message_put_swap(struct msy_buf *out, const struct msy_swap *swap);
 bool msy_message_get_sketch(meshsync_bytes content, struct msy_sketch_part *part);
 bool msy_message_get_swap(meshsync_bytes content, struct msy_swap *swap);
 
-/* Uses only channel, digest and all of since. */
+/* Reads only the members `channel`, `digest` and `all`. */
 meshsync_status msy_message_put_since(struct msy_buf *out, const struct msy_since *since);
 bool msy_message_get_since(meshsync_bytes content, struct msy_since *since);
-/* Appends a changed entry to the content of a SINCE. step: distance from the last changed entry, 1
- * for the first entry of the vector; grown: how much its seq has grown, 0: the entry was
- * removed. */
+/* Appends a changed entry to the content of a SINCE. `step` is the distance from the previous
+ * changed entry, where 1 initially denotes the vector's first entry. `grown` is the increase in
+ * seq, or 0 if the entry was removed. */
 meshsync_status msy_since_put_grown(struct msy_buf *out, uint64_t step, uint64_t grown);
 meshsync_status msy_since_put_tip(struct msy_buf *out, const struct msy_tip *tip);
-/* Read the next entry; false at the end. Tips have no hash here. */
+/* These functions read the next entry of a SINCE, and return false at the end. Its tips carry no
+ * hash. */
 bool msy_since_grown(struct msy_cursor *at, uint64_t *step, uint64_t *grown);
 bool msy_since_tip(struct msy_cursor *at, struct msy_tip *tip);
 
-/* Append entries to the content of a SWAP. with_id: true except in replies. */
+/* These functions append an entry to the content of a SWAP. with_id is false only in replies. */
 meshsync_status msy_swap_put_pair(struct msy_buf *out, bool with_id, uint32_t id,
                                   const struct msy_tip *tip);
 meshsync_status msy_swap_put_tip(struct msy_buf *out, const struct msy_tip *tip);
-/* Read the next entry; false at the end. Pairs have only seq and hash prefix. */
+/* These functions read the next entry of a SWAP, and return false at the end. A pair sets only the
+ * tip's seq and hash prefix. */
 bool msy_swap_pair(struct msy_cursor *at, bool with_id, uint32_t *id, struct msy_tip *tip);
 bool msy_swap_ask(struct msy_cursor *at, uint32_t *id);
 bool msy_swap_tip(struct msy_cursor *at, struct msy_tip *tip);

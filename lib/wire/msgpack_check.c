@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A strict msgpack reader that accepts only the canonical encoding and never allocates. */
 #include "wire/msgpack_check.h"
 
 #include "base/limits.h"
@@ -44,8 +45,8 @@ static bool mp_fail(struct msy_cursor *cursor)
     return false;
 }
 
-/* Reads a big-endian number of width bytes. It must be at least `least`, because a shorter form
- * holds smaller numbers. */
+/* Reads a big-endian number of `width` bytes. Fails if it is below `least`, because the canonical
+ * encoding would then be shorter. */
 static bool mp_number(struct msy_cursor *cursor, size_t width, uint64_t least, uint64_t *out)
 {
     meshsync_bytes bytes;
@@ -60,8 +61,8 @@ static bool mp_number(struct msy_cursor *cursor, size_t width, uint64_t least, u
     return number >= least ? true : mp_fail(cursor);
 }
 
-/* Reads a negative number of width bytes, sign-extended. It must be at most `most`, because a
- * shorter form holds the others. */
+/* Reads and sign-extends a negative number of `width` bytes. Fails if it is above `most`, because
+ * the canonical encoding would then be shorter. */
 static bool mp_negative(struct msy_cursor *cursor, size_t width, int64_t most, uint64_t *out)
 {
     uint64_t number = 0;
@@ -168,7 +169,7 @@ static bool mp_read_long(struct msy_cursor *cursor, uint8_t byte, struct msy_msg
         return mp_number(cursor, 2, 16, &head->number) && mp_counted(cursor, head, MSY_MP_MAP);
     case MP_MAP32:
         return mp_number(cursor, 4, 65536, &head->number) && mp_counted(cursor, head, MSY_MP_MAP);
-    default: return mp_fail(cursor); /* 0xc1, and float32, which is not used. */
+    default: return mp_fail(cursor); /* 0xc1 is unassigned, and float32 is not canonical. */
     }
 }
 
@@ -289,7 +290,7 @@ struct mp_level {
     bool first;
 };
 
-/* Reads a map's next key: a str that is greater than the last one. */
+/* Reads a map's next key, which must be a str greater than the previous key. */
 static bool mp_key(struct msy_cursor *cursor, struct mp_level *level)
 {
     meshsync_bytes key;
@@ -324,7 +325,7 @@ bool msy_mp_raw(struct msy_cursor *cursor, meshsync_bytes *raw)
             levels[depth - 1].left -= 1;
         }
         if (head.type == MSY_MP_ARRAY || head.type == MSY_MP_MAP) {
-            /* Also for empty ones, because msgpack-c has no room. */
+            /* Empty containers count too, because msgpack-c has the same depth limit. */
             if (depth == MSY_MSGPACK_DEPTH_MAX) {
                 return mp_fail(cursor);
             }

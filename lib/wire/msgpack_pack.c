@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * One pass writes each value in its shortest form, in the order in which it came. When a map ends,
- * its entries are sorted where they lie.
- */
+/* Converts arbitrary msgpack to the canonical form. A single pass writes each value in its shortest
+ * encoding, in input order. When a map ends, its entries are sorted in place. */
 #include "wire/msgpack_pack.h"
 
 #include <stdlib.h>
@@ -11,18 +9,18 @@
 #include "base/error.h"
 #include "base/limits.h"
 
-/* An entry of a map that is not complete yet. */
+/* An entry of a map that is still being read. */
 struct pack_entry {
     meshsync_bytes key; /* Set for sorting. */
-    size_t key_at;      /* Places in the output: of the key's text, */
+    size_t key_at;      /* Offset of the key's text in the output. */
     size_t key_len;
-    size_t start; /* and of the whole entry. */
+    size_t start; /* Offset of the whole entry in the output. */
     size_t end;
 };
 
 struct pack_level {
     uint64_t left; /* Remaining values; for a map, keys and values. */
-    size_t first;  /* Index of its first entry. */
+    size_t first;  /* Index of the map's first entry in pack.entries. */
     bool map;
 };
 
@@ -30,11 +28,11 @@ struct pack {
     struct msy_cursor in;
     struct msy_buf *out;
     struct msy_buf moved;       /* Sorted entries, before they are copied back. */
-    struct pack_entry *entries; /* Of all open maps; owned. */
+    struct pack_entry *entries; /* Entries of all open maps; owned. */
     size_t entries_count, entries_cap;
     struct pack_level levels[MSY_MSGPACK_DEPTH_MAX];
     uint32_t depth;
-    const char *fault; /* Why there is no canonical form. */
+    const char *fault; /* Why the input has no canonical form. */
 };
 
 static meshsync_status pack_fail(struct pack *pack, const char *fault)
@@ -43,10 +41,10 @@ static meshsync_status pack_fail(struct pack *pack, const char *fault)
     return MESHSYNC_E_INVALID;
 }
 
-/* ---- Reading any form ---- */
+/* ---- Reading any encoding ---- */
 
-/* Forms that have a byte of their own, from 0xc0 to 0xdf: the type, and the width of the number or
- * length that follows. */
+/* For each format byte from 0xc0 to 0xdf: the type, and the width of the number or length that
+ * follows. */
 static const struct {
     uint8_t type;
     uint8_t width;
@@ -61,7 +59,7 @@ static const struct {
     {MSY_MP_ARRAY, 2},  {MSY_MP_ARRAY, 4},  {MSY_MP_MAP, 2},    {MSY_MP_MAP, 4},
 };
 
-/* Reads the byte of a head, and the number or length behind it. */
+/* Reads a format byte and the number or length that follows it. */
 static bool pack_read_number(struct msy_cursor *in, struct msy_msgpack_head *head, size_t *width)
 {
     uint8_t byte = 0;
@@ -150,7 +148,7 @@ static meshsync_status pack_write(struct pack *pack, const struct msy_msgpack_he
     case MSY_MP_STR:
         return msy_utf8_valid(head->data)
                    ? msy_mp_put_str(pack->out, head->data)
-                   : pack_fail(pack, "a str is not UTF-8: write bytes as bin");
+                   : pack_fail(pack, "a str is not UTF-8; write bytes as bin");
     case MSY_MP_BIN: return msy_mp_put_bin(pack->out, head->data);
     case MSY_MP_EXT: return msy_mp_put_ext(pack->out, head->ext_type, head->data);
     case MSY_MP_ARRAY: return msy_mp_put_array(pack->out, (uint32_t)head->number);
@@ -186,7 +184,7 @@ static meshsync_status pack_key(struct pack *pack)
         return pack_fail(pack, "it is malformed");
     }
     if (head.type != MSY_MP_STR) {
-        return pack_fail(pack, "a map has a key that is no str");
+        return pack_fail(pack, "a map key is not a str");
     }
     meshsync_status status = pack_write(pack, &head);
     struct pack_entry *added = status == MESHSYNC_OK ? pack_add_entry(pack) : NULL;
@@ -205,7 +203,7 @@ static int pack_compare(const void *a, const void *b)
                              ((const struct pack_entry *)b)->key);
 }
 
-/* Sorts the entries of the map that has just ended, and forgets them. */
+/* Sorts the entries of the map that has just ended, and pops them from pack->entries. */
 static meshsync_status pack_end_map(struct pack *pack, size_t first)
 {
     size_t count = pack->entries_count - first;
@@ -229,7 +227,7 @@ static meshsync_status pack_end_map(struct pack *pack, size_t first)
     msy_buf_reset(&pack->moved);
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         if (i > 0 && pack_compare(&entries[i - 1], &entries[i]) == 0) {
-            return pack_fail(pack, "a map has a key twice");
+            return pack_fail(pack, "duplicate map key");
         }
         status = msy_buf_append(&pack->moved, pack->out->data + entries[i].start,
                                 entries[i].end - entries[i].start);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Turns msgpack of other libraries into the canonical form (docs/internals/format.md, section
- * 1). */
+/* Converts msgpack written by other libraries to the canonical form (docs/internals/format.md,
+ * section 1). */
 #ifndef MSY_WIRE_MSGPACK_PACK_H
 #define MSY_WIRE_MSGPACK_PACK_H
 
 #include "wire/msgpack_check.h"
 
-/* Appends the canonical form of the one value in bytes, at most twice as long. Sorts the keys of
- * maps. E_INVALID, with words: there is no such form. E_NO_MEMORY. */
+/* Appends the canonical form of the single value in bytes, with map keys sorted. The output is at
+ * most twice as long as the input. Fails with E_INVALID if the input has no canonical form, or with
+ * E_NO_MEMORY, and sets the error message. */
 meshsync_status msy_msgpack_pack(meshsync_bytes bytes, struct msy_buf *out, meshsync_error *error);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes msgpack with msgpack-c, which chooses the shortest forms. Declared in msgpack_check.h. */
+/* Writes msgpack with msgpack-c, which chooses the shortest encodings. The functions are declared
+ * in wire/msgpack_check.h. */
 #include "wire/msgpack_check.h"
 
 #include <msgpack.h>
@@ -69,7 +70,7 @@ meshsync_status msy_mp_put_float(struct msy_buf *buf, double value)
     static const uint8_t nan_bytes[] = {0xcb, 0x7f, 0xf8, 0, 0, 0, 0, 0, 0};
     struct put_target target;
     msgpack_packer packer;
-    if (value != value) { /* All NaNs get the same form. */
+    if (value != value) { /* All NaNs share one encoding. */
         return msy_buf_append(buf, nan_bytes, sizeof nan_bytes);
     }
     put_init(&target, &packer, buf);

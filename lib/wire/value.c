@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes a meshsync_value as the msgpack payload of an op, and decodes such payloads. */
 #include "wire/value.h"
 
 #include <string.h>
@@ -45,20 +46,19 @@ static meshsync_status value_encode_bytes(const meshsync_value *value, struct ms
         return value_is_array(value->bytes)
                    ? msy_mp_put_ext(out, EXT_ARRAY, value->bytes)
                    : msy_fail(error, MESHSYNC_E_INVALID,
-                              "an ARRAY value is malformed: make it with meshsync_array_pack()");
+                              "malformed ARRAY value; create it with meshsync_array_pack()");
     case MESHSYNC_VALUE_ROW:
         return value_is_row(value->bytes)
                    ? msy_mp_put_ext(out, EXT_ROW, value->bytes)
                    : msy_fail(error, MESHSYNC_E_INVALID,
-                              "a ROW value is malformed: make it with meshsync_row_pack()");
+                              "malformed ROW value; create it with meshsync_row_pack()");
     case MESHSYNC_VALUE_NIL:
     case MESHSYNC_VALUE_INT:
     case MESHSYNC_VALUE_FLOAT:
     case MESHSYNC_VALUE_BOOL:
     case MESHSYNC_VALUE_OPAQUE: break;
     }
-    return msy_fail(error, MESHSYNC_E_INVALID, "%d is no type of a value that can be written",
-                    (int)value->type);
+    return msy_fail(error, MESHSYNC_E_INVALID, "%d is not a writable value type", (int)value->type);
 }
 
 meshsync_status msy_value_encode(const meshsync_value *value, struct msy_buf *out,
@@ -131,7 +131,7 @@ void msy_value_decode(meshsync_bytes payload, meshsync_value *value)
         break;
     case MSY_MP_UINT:
         if (head.number > INT64_MAX) {
-            return; /* A type of a later version. */
+            return; /* Stays OPAQUE: reserved for a later format version. */
         }
         value->type = MESHSYNC_VALUE_INT;
         value->integer = (int64_t)head.number;
@@ -166,7 +166,7 @@ uint64_t msy_value_show(meshsync_bytes payload, meshsync_value *value)
         value->type = MESHSYNC_VALUE_BYTES;
         return 0;
     }
-    const uint64_t due_ms = msy_timed_open(&payload);
+    const uint64_t expiry_ms = msy_timed_open(&payload);
     msy_value_decode(payload, value);
-    return due_ms;
+    return expiry_ms;
 }

@@ -5,19 +5,19 @@
 
 #include "wire/msgpack_check.h"
 
-/* Appends the msgpack form of a value. E_INVALID: the type is wrong, STRING or JSON is not UTF-8,
- * or MSGPACK is not one canonical value. Does not check JSON syntax. E_LIMIT: over
- * MESHSYNC_VALUE_BYTES_MAX. */
+/* Appends the msgpack form of a value. JSON syntax is not checked. Returns E_LIMIT if the value
+ * exceeds MESHSYNC_VALUE_BYTES_MAX. Returns E_INVALID for a type that cannot be written, a STRING
+ * or JSON that is not UTF-8, or a malformed MSGPACK, ARRAY or ROW. */
 meshsync_status msy_value_encode(const meshsync_value *value, struct msy_buf *out,
                                  meshsync_error *error);
-/* Never fails on canonical bytes. value points into payload. */
+/* Decodes a payload. Never fails on canonical bytes. *value points into payload. */
 void msy_value_decode(meshsync_bytes payload, meshsync_value *value);
-/* The same for the payload of an op on data, which may be a timed value. Returns the Unix ms at
- * which it is due; 0: never. */
+/* Like msy_value_decode(), for the payload of a data op, which may be a timed value. Returns the
+ * expiry time in Unix ms, or 0 if the value never expires. */
 uint64_t msy_value_show(meshsync_bytes payload, meshsync_value *value);
 
-/* Gets the stored form of an ARRAY, ROW or OPAQUE value in two parts: its first bytes, whose number
- * is returned, and the rest. */
+/* msy_value_front() gets the stored form of an ARRAY, ROW or OPAQUE value in two parts. It writes
+ * the first bytes to `front`, returns their count, and sets *rest to the remainder. */
 enum { MSY_VALUE_FRONT_BYTES = 6 };
 size_t msy_value_front(const meshsync_value *value, uint8_t front[MSY_VALUE_FRONT_BYTES],
                        meshsync_bytes *rest);
