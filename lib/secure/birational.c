@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Converts an X25519 key back to its Ed25519 key, for which libsodium has no function: y = (u - 1)
- * / (u + 1) modulo p = 2^255 - 19. All inputs are public, so the time need not be constant.
- */
+/* Converts an X25519 public key back to its Ed25519 key, which libsodium cannot do. The map is y =
+ * (u - 1) / (u + 1) modulo p = 2^255 - 19. All inputs are public, so the code need not run in
+ * constant time. */
 #include "secure/identity.h"
 
 enum { FIELD_LIMBS = 8, FIELD_BYTES = 4 * FIELD_LIMBS, FIELD_TOP = 1u << 7 };
@@ -16,16 +15,16 @@ static const struct field field_one = {{1}};
 static const struct field field_minus_one = {{0xffffffec, 0xffffffff, 0xffffffff, 0xffffffff,
                                               0xffffffff, 0xffffffff, 0xffffffff, 0x7fffffff}};
 
-/* Adds the carry beyond 2^256: each unit of it counts as 38. This may carry a second time, but
- * never a third time. */
-static void field_fold(struct field *x, uint64_t beyond)
+/* Reduces a carry out of bit 255, using 2^256 = 38 (mod p). The addition may carry a second time,
+ * but never a third time. */
+static void field_reduce_carry(struct field *x, uint64_t overflow)
 {
-    while (beyond > 0) {
-        beyond *= 38;
+    while (overflow > 0) {
+        overflow *= 38;
         for (uint32_t i = 0; i < FIELD_LIMBS; i++) {
-            beyond += x->limbs[i];
-            x->limbs[i] = (uint32_t)beyond;
-            beyond >>= 32;
+            overflow += x->limbs[i];
+            x->limbs[i] = (uint32_t)overflow;
+            overflow >>= 32;
         }
     }
 }
@@ -39,7 +38,7 @@ static struct field field_add(const struct field *a, const struct field *b)
         sum.limbs[i] = (uint32_t)carry;
         carry >>= 32;
     }
-    field_fold(&sum, carry);
+    field_reduce_carry(&sum, carry);
     return sum;
 }
 
@@ -63,11 +62,11 @@ static struct field field_multiply(const struct field *a, const struct field *b)
         product.limbs[i] = (uint32_t)carry;
         carry >>= 32;
     }
-    field_fold(&product, carry);
+    field_reduce_carry(&product, carry);
     return product;
 }
 
-/* a to the power of 2^squarings, times b. */
+/* Returns a^(2^squarings) * b. */
 static struct field field_join(struct field a, uint32_t squarings, const struct field *b)
 {
     for (uint32_t i = 0; i < squarings; i++) {
@@ -76,8 +75,8 @@ static struct field field_join(struct field a, uint32_t squarings, const struct 
     return field_multiply(&a, b);
 }
 
-/* x to the power of p - 2 = (2^250 - 1) * 2^5 + 11, which is the inverse; 0 for 0. The numbers in
- * the names count the one bits in the exponent. */
+/* Returns the inverse of x, or 0 if x is 0, as x^(p - 2), where p - 2 = (2^250 - 1) * 2^5 + 11. The
+ * number in each variable name counts the one bits in its exponent. */
 static struct field field_invert(const struct field *x)
 {
     const struct field ones2 = field_join(*x, 1, x);
@@ -100,9 +99,9 @@ static void field_put(struct field x, uint8_t out[FIELD_BYTES])
     static const struct field nineteen = {{19}};
     uint32_t top = x.limbs[FIELD_LIMBS - 1] >> 31;
     x.limbs[FIELD_LIMBS - 1] &= 0x7fffffff;
-    x = top > 0 ? field_add(&x, &nineteen) : x; /* 2^255 is 19. */
+    x = top > 0 ? field_add(&x, &nineteen) : x; /* 2^255 = 19 (mod p). */
     const struct field more = field_add(&x, &nineteen);
-    x = more.limbs[FIELD_LIMBS - 1] >> 31 > 0 ? more : x; /* x was p or more. */
+    x = more.limbs[FIELD_LIMBS - 1] >> 31 > 0 ? more : x; /* Use `more` if x >= p. */
     uint8_t sign = out[FIELD_BYTES - 1] & FIELD_TOP;
     for (uint32_t i = 0; i < FIELD_BYTES; i++) {
         out[i] = (uint8_t)(x.limbs[i / 4] >> (8 * (i % 4)));
@@ -117,8 +116,8 @@ void msy_identity_of_dh(const uint8_t dh_public[MSY_DH_BYTES],
     for (uint32_t i = 0; i < FIELD_BYTES; i++) {
         u.limbs[i / 4] |= (uint32_t)dh_public[i] << (8 * (i % 4));
     }
-    const struct field above = field_add(&u, &field_minus_one);
-    const struct field below = field_add(&u, &field_one);
-    const struct field inverse = field_invert(&below);
-    field_put(field_multiply(&above, &inverse), public_key);
+    const struct field numerator = field_add(&u, &field_minus_one);
+    const struct field denominator = field_add(&u, &field_one);
+    const struct field inverse = field_invert(&denominator);
+    field_put(field_multiply(&numerator, &inverse), public_key);
 }

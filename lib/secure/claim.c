@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the proof that a joining device holds a ticket. */
 #include "secure/claim.h"
 
 #include <string.h>

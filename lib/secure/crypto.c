@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Wraps the hash, stream cipher and signature functions of libsodium. */
 #include "secure/crypto.h"
 
 #include <sodium.h>
@@ -34,8 +35,8 @@ struct msy_entropy msy_crypto_entropy(void)
     return (struct msy_entropy){.fill = crypto_fill, .user = NULL};
 }
 
-/* Callers must keep lengths within libsodium's bounds, so its functions always return 0 here. There
- * are three ways with the same result. The cheapest is chosen, because each change is hashed
+/* Callers must keep lengths within libsodium's bounds, so its functions always return 0 here. The
+ * three code paths give the same result. The cheapest is chosen because each change is hashed
  * several times. */
 void msy_hash_keyed(uint8_t *out, size_t out_len, meshsync_bytes key, const meshsync_bytes *parts,
                     size_t parts_count)

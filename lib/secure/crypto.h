@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The cryptographic functions. They wrap libsodium, so that only this folder includes sodium.h. All
- * hashes are BLAKE2b. Call msy_crypto_init successfully before any other function.
- */
+/* Cryptographic primitives. They wrap libsodium, so that only this directory includes sodium.h.
+ * Hashes are BLAKE2b unless stated otherwise. msy_crypto_init() must succeed before any other
+ * function is called. */
 #ifndef MSY_SECURE_CRYPTO_H
 #define MSY_SECURE_CRYPTO_H
 
@@ -26,14 +25,14 @@ struct msy_hasher;
 
 /* May be called several times and from any thread. */
 meshsync_status msy_crypto_init(void);
-/* Version of libsodium. */
+/* Returns the version of libsodium. */
 const char *msy_crypto_library(void);
-/* The random generator of the system. */
+/* Returns the operating system's random number generator. */
 struct msy_entropy msy_crypto_entropy(void);
 
-/* Hash of the concatenation of parts; out_len 16 to 64. */
+/* Hashes the concatenation of parts. out_len must be 16 to 64. */
 void msy_hash(uint8_t *out, size_t out_len, const meshsync_bytes *parts, size_t parts_count);
-/* Keyed (key 16 to 64 bytes). */
+/* Like msy_hash(), but keyed. The key must have 16 to 64 bytes. */
 void msy_hash_keyed(uint8_t *out, size_t out_len, meshsync_bytes key, const meshsync_bytes *parts,
                     size_t parts_count);
 /* Computes 32-byte hashes of four messages at once. Unused messages have len 0. */
@@ -41,32 +40,33 @@ void msy_hash_four(struct msy_short four[MSY_SHORTS]);
 /* SipHash-2-4 with a 16-byte key, for hash tables whose keys peers can choose. */
 uint64_t msy_hash_short(const uint8_t key[16], meshsync_bytes bytes);
 
-/* out = the ChaCha20 (IETF) key stream of key and nonce from block 0. */
+/* Writes the first n bytes of the ChaCha20 (IETF) key stream for key and nonce. */
 void msy_stream(uint8_t *out, size_t n, const uint8_t key[32], const uint8_t nonce[12]);
-/* Computes only the block with this number. */
+/* Writes only the given 64-byte block of the ChaCha20 key stream. */
 void msy_stream_part(uint8_t out[64], uint32_t number, const uint8_t key[32],
                      const uint8_t nonce[12]);
 
-/* The homomorphic digest (LtHash16: 1,024 sums modulo 2^16, little endian). Adding and removing
- * commute; an element is named by a 32-byte key and a 12-byte nonce, and expanded by msy_stream. */
+/* The homomorphic digest (LtHash16: 1,024 little-endian sums modulo 2^16). Additions and removals
+ * commute. An element is identified by a 32-byte key and a 12-byte nonce, which msy_stream()
+ * expands. */
 struct msy_lthash {
     uint8_t sums[MSY_LTHASH_BYTES];
 };
 void msy_lthash_add(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12]);
 void msy_lthash_remove(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12]);
-/* Adds a sum of other elements to a sum. */
+/* Adds all elements of `other` to `sum`. */
 void msy_lthash_join(struct msy_lthash *sum, const struct msy_lthash *other);
 
 void msy_sign(uint8_t signature[MSY_SIGN_BYTES], meshsync_bytes message,
               const uint8_t seed[MSY_SIGN_SEED_BYTES]);
 void msy_sign_public(uint8_t public_key[MSY_SIGN_PUBLIC_BYTES],
                      const uint8_t seed[MSY_SIGN_SEED_BYTES]);
-/* Verifies a signature by libsodium's rules (canonical, no small order), which are the same at
- * every replica. */
+/* Verifies a signature by libsodium's rules (canonical encoding, no points of small order), so
+ * every replica reaches the same result. */
 bool msy_verify(const uint8_t signature[MSY_SIGN_BYTES], meshsync_bytes message,
                 const uint8_t public_key[MSY_SIGN_PUBLIC_BYTES]);
 
-/* These functions for the changes of lib/wire/change.h. */
+/* The hash functions above, as the interface that lib/wire/change.h expects. */
 extern const struct msy_hasher msy_hasher_default;
 
 void msy_wipe(void *secret, size_t n);

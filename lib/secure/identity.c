@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps a device's key pair in protected memory and signs with it. */
 #include "secure/identity.h"
 
 #include <sodium.h>
@@ -6,8 +7,9 @@
 
 #include "base/error.h"
 
-/* The identity is in a guarded block of libsodium, not in the node's own memory. It has only bytes
- * as members, because such a block ends at the end of a page and may not be aligned. */
+/* The identity lives in a guarded block from sodium_malloc(), not in memory from the node's
+ * allocator. All members are bytes, because such a block ends at a page boundary and may be
+ * unaligned. */
 struct msy_identity {
     uint8_t seed[MSY_SIGN_SEED_BYTES];
     uint8_t sign_secret[crypto_sign_SECRETKEYBYTES];
@@ -23,11 +25,11 @@ meshsync_status msy_identity_new(const uint8_t seed[MSY_SIGN_SEED_BYTES], struct
 {
     *out = NULL;
     if (msy_crypto_init() != MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_RESOURCE, "the system gives no randomness");
+        return msy_fail(error, MESHSYNC_E_RESOURCE, "no system source of randomness");
     }
     struct msy_identity *identity = (struct msy_identity *)sodium_malloc(sizeof *identity);
     if (identity == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no guarded memory for the identity");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory for the identity");
     }
     memcpy(identity->seed, seed, sizeof identity->seed);
     (void)crypto_sign_seed_keypair(identity->public_key, identity->sign_secret, seed);
@@ -42,7 +44,7 @@ meshsync_status msy_identity_new(const uint8_t seed[MSY_SIGN_SEED_BYTES], struct
 
 void msy_identity_free(struct msy_identity *identity)
 {
-    sodium_free(identity); /* Wipes; takes NULL. */
+    sodium_free(identity); /* Wipes the block. Accepts NULL. */
 }
 
 const uint8_t *msy_identity_public(const struct msy_identity *identity)
@@ -73,8 +75,8 @@ bool msy_identity_locked(const struct msy_identity *identity)
     return identity->locked;
 }
 
-/* A key and its negation have the same X25519 form. This is no risk: the owner of one secret also
- * has the other. */
+/* A key and its negation have the same X25519 form. This is harmless, because the owner of one
+ * secret key also knows the other. */
 bool msy_identity_dh_public(const uint8_t public_key[MSY_SIGN_PUBLIC_BYTES],
                             uint8_t dh_public[MSY_DH_BYTES])
 {

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * A device's identity: an Ed25519 key, whose X25519 form is the Noise static key. The secret is in
- * guarded and locked memory. If the system refuses to lock it, the memory is only guarded and
- * wiped, and *locked is false.
- */
+/* A device's identity: an Ed25519 key, whose X25519 form is the Noise static key. The secret is
+ * kept in guarded, locked memory. If the system refuses to lock the memory, it is still guarded and
+ * wiped, and msy_identity_locked() returns false. */
 #ifndef MSY_SECURE_IDENTITY_H
 #define MSY_SECURE_IDENTITY_H
 
@@ -11,20 +9,25 @@
 
 #include "base/alloc.h"
 
-struct msy_identity; /* Opaque. Never changes, so any thread may use it. */
+struct msy_identity; /* Opaque and immutable, so any thread may use it. */
 
-/* Makes an identity from a 32-byte seed. */
+/* Creates an identity from a 32-byte seed. */
 meshsync_status msy_identity_new(const uint8_t seed[MSY_SIGN_SEED_BYTES],
                                  struct msy_identity **identity, meshsync_error *error);
-/* Reads folder/identity.key, or creates it (mode 0600, O_EXCL, O_NOFOLLOW, file and folder synced).
- * If several processes create it at the same time, all get the first one. E_PERMISSION: other users
- * have rights on the file, or this process has none. E_STORE_CORRUPT: it is damaged or not a
- * regular file. E_STORE_VERSION: a later version wrote it. E_NOT_FOUND: it does not exist and
- * create is false. docs/internals/identity.md describes the file byte by byte. */
+/*
+ * Reads folder/identity.key. If the file is missing and `create` is set, creates it (mode 0600,
+ * O_EXCL, O_NOFOLLOW, file and directory synced). Processes that create it concurrently all get the
+ * first identity written. docs/internals/identity.md describes the format.
+ *
+ * - E_PERMISSION: other users have access to the file, or this process has none.
+ * - E_STORE_CORRUPT: the file is damaged or is not a regular file.
+ * - E_STORE_VERSION: the file has an unknown format version.
+ * - E_NOT_FOUND: the file does not exist and `create` is false.
+ */
 meshsync_status msy_identity_load(const char *folder, bool create, struct msy_entropy entropy,
                                   struct msy_identity **identity, meshsync_error *error);
-/* Writes an identity file for a seed into folder. E_EXISTS: there is one, which stays unchanged. A
- * failure leaves no file behind. */
+/* Writes the identity file for a seed into folder. Returns E_EXISTS, and leaves the file unchanged,
+ * if one exists. A failure leaves no partial file behind. */
 meshsync_status msy_identity_store(const char *folder, const uint8_t seed[MSY_SIGN_SEED_BYTES],
                                    meshsync_error *error);
 /* Wipes and frees an identity. NULL is allowed. */
@@ -36,16 +39,16 @@ void msy_identity_sign(const struct msy_identity *identity, meshsync_bytes messa
 /* Gets the Noise static key pair. The caller must wipe secret. */
 void msy_identity_dh(const struct msy_identity *identity, uint8_t public_key[MSY_DH_BYTES],
                      uint8_t secret[MSY_DH_BYTES]);
-/* Gets the seed for a backup. The caller must wipe it. */
+/* Gets the seed for a backup. The caller must wipe the copy. */
 void msy_identity_seed(const struct msy_identity *identity, uint8_t seed[MSY_SIGN_SEED_BYTES]);
 bool msy_identity_locked(const struct msy_identity *identity);
-/* Converts an Ed25519 public key to its X25519 form. False when the key is not a valid point:
- * canonical, on the curve, in the main subgroup. */
+/* Converts an Ed25519 public key to its X25519 form. Returns false unless the key is canonical, on
+ * the curve and in the main subgroup. */
 bool msy_identity_dh_public(const uint8_t public_key[MSY_SIGN_PUBLIC_BYTES],
                             uint8_t dh_public[MSY_DH_BYTES]);
-/* Converts back from X25519. The caller sets the highest bit of public_key, which is the sign of x;
- * this function writes all other bits. The result may not be a valid key: check it with
- * msy_identity_dh_public. */
+/* Converts an X25519 public key back to Ed25519. The caller sets the highest bit of public_key,
+ * which is the sign of x, and this function writes all other bits. The result may be invalid, so
+ * check it with msy_identity_dh_public(). */
 void msy_identity_of_dh(const uint8_t dh_public[MSY_DH_BYTES],
                         uint8_t public_key[MSY_SIGN_PUBLIC_BYTES]);
 

@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The identity on disk: folder/identity.key. Declared in secure/identity.h.
+/*
+ * Reads and writes the identity file, folder/identity.key. The functions are declared in
+ * secure/identity.h. The columns below are offset, length and content.
  *
  *   0  6  "MSYKEY"
- *   6  1  version, 1
+ *   6  1  format version, 1
  *   7  1  zero
- *   8 32  the Ed25519 seed: the secret
- *  40  8  first 8 of the 16 bytes of H(16; what comes before): finds damage, proves nothing
+ *   8 32  the secret Ed25519 seed
+ *  40  8  checksum: the first 8 bytes of H(16; all preceding bytes)
+ *
+ * The checksum detects damage but does not authenticate the file.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -90,18 +94,18 @@ static int key_sync_folder(const char *folder)
     return failure;
 }
 
-/* Gives the new file its final name, unless a file of this name exists. Some file systems do not
- * support hard links. */
-static int key_name(const char *made, const char *path)
+/* Gives the new file its final name, unless that name exists. Falls back to renameat2() on file
+ * systems without hard links. Returns 0 or an errno. */
+static int key_name(const char *temp_path, const char *path)
 {
-    if (link(made, path) == 0) {
-        (void)unlink(made); /* If this fails, only a second name of a private file is left. */
+    if (link(temp_path, path) == 0) {
+        (void)unlink(temp_path); /* A failure only leaves a second link to a private file. */
         return 0;
     }
     if (errno != EPERM && errno != EOPNOTSUPP && errno != ENOSYS) {
         return errno;
     }
-    return renameat2(AT_FDCWD, made, AT_FDCWD, path, RENAME_NOREPLACE) == 0 ? 0 : errno;
+    return renameat2(AT_FDCWD, temp_path, AT_FDCWD, path, RENAME_NOREPLACE) == 0 ? 0 : errno;
 }
 
 /* Writes the file under a temporary name and then renames it, so that a file with the final name is
@@ -112,35 +116,35 @@ static meshsync_status key_publish(const char *folder, const uint8_t bytes[KEY_F
 {
     static const char prefix[] = "identity.key.";
     char path[KEY_PATH_MAX];
-    char made[KEY_PATH_MAX];
+    char temp_path[KEY_PATH_MAX];
     char name[sizeof prefix + 2 * KEY_TAG_BYTES];
     uint8_t tag[KEY_TAG_BYTES];
     struct msy_entropy entropy = msy_crypto_entropy(); /* Only for the temporary name. */
     entropy.fill(entropy.user, tag, sizeof tag);
     memcpy(name, prefix, sizeof prefix);
     msy_hex_encode(name + sizeof prefix - 1, tag, sizeof tag);
-    if (!key_path(path, folder, "identity.key") || !key_path(made, folder, name)) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the folder's name is too long");
+    if (!key_path(path, folder, "identity.key") || !key_path(temp_path, folder, name)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "the folder path is too long");
     }
-    int fd = open(made, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd = open(temp_path, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
     int failure = fd < 0 ? errno : 0;
     if (fd >= 0) {
         failure = key_write_all(fd, bytes, KEY_FILE_BYTES) ? 0 : errno;
-        (void)close(fd); /* The data is synced already. */
-        failure = failure == 0 ? key_name(made, path) : failure;
+        (void)close(fd); /* The data is already synced. */
+        failure = failure == 0 ? key_name(temp_path, path) : failure;
         if (failure != 0) {
-            (void)unlink(made);
+            (void)unlink(temp_path);
         }
     }
     if (failure == EEXIST) {
-        return msy_fail(error, MESHSYNC_E_EXISTS, "%s is there already", path);
+        return msy_fail(error, MESHSYNC_E_EXISTS, "%s already exists", path);
     }
     if (failure == 0) {
         failure = key_sync_folder(folder);
     }
     return failure == 0
                ? MESHSYNC_OK
-               : msy_fail_errno(error, key_status(failure), failure, "%s cannot be made", path);
+               : msy_fail_errno(error, key_status(failure), failure, "cannot create %s", path);
 }
 
 meshsync_status msy_identity_store(const char *folder, const uint8_t seed[MSY_SIGN_SEED_BYTES],
@@ -149,7 +153,7 @@ meshsync_status msy_identity_store(const char *folder, const uint8_t seed[MSY_SI
     uint8_t bytes[KEY_FILE_BYTES];
     uint8_t check[16];
     if (msy_crypto_init() != MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_RESOURCE, "the system gives no randomness");
+        return msy_fail(error, MESHSYNC_E_RESOURCE, "no system source of randomness");
     }
     memcpy(bytes, key_head, sizeof key_head);
     memcpy(bytes + KEY_SEED_AT, seed, MSY_SIGN_SEED_BYTES);
@@ -161,20 +165,20 @@ meshsync_status msy_identity_store(const char *folder, const uint8_t seed[MSY_SI
     return status;
 }
 
-/* Reads the file, at most one byte more than this version writes. */
+/* Reads at most one byte more than a valid file has, so that an overlong file is detected. */
 static meshsync_status key_read(int fd, const char *path, uint8_t bytes[KEY_FILE_BYTES + 1],
                                 size_t *len, meshsync_error *error)
 {
     struct stat info;
     if (fstat(fd, &info) != 0) {
-        return msy_fail_errno(error, key_status(errno), errno, "%s cannot be looked at", path);
+        return msy_fail_errno(error, key_status(errno), errno, "cannot stat %s", path);
     }
     if (!S_ISREG(info.st_mode)) {
         return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is not a file", path);
     }
     if ((info.st_mode & 077) != 0) {
         return msy_fail(error, MESHSYNC_E_PERMISSION,
-                        "%s has mode %04o, and others might read it: make it 0600", path,
+                        "%s has insecure mode %04o; change it to 0600", path,
                         (unsigned)(info.st_mode & 07777));
     }
     while (*len < KEY_FILE_BYTES + 1) {
@@ -183,35 +187,34 @@ static meshsync_status key_read(int fd, const char *path, uint8_t bytes[KEY_FILE
             break;
         }
         if (got < 0 && errno != EINTR) {
-            return msy_fail_errno(error, key_status(errno), errno, "%s cannot be read", path);
+            return msy_fail_errno(error, key_status(errno), errno, "cannot read %s", path);
         }
         *len += got > 0 ? (size_t)got : 0;
     }
     return MESHSYNC_OK;
 }
 
-static meshsync_status key_judge(const char *path, const uint8_t *bytes, size_t len,
-                                 meshsync_error *error)
+static meshsync_status key_validate(const char *path, const uint8_t *bytes, size_t len,
+                                    meshsync_error *error)
 {
     uint8_t check[16];
     if (len < KEY_SEED_AT || memcmp(bytes, key_head, KEY_VERSION_AT) != 0) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is no identity file", path);
+        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is not an identity file", path);
     }
     if (bytes[KEY_VERSION_AT] != KEY_VERSION) {
-        return msy_fail(error, MESHSYNC_E_STORE_VERSION, "%s has version %u, this knows %d", path,
+        return msy_fail(error, MESHSYNC_E_STORE_VERSION, "%s has version %u, expected %d", path,
                         (unsigned)bytes[KEY_VERSION_AT], (int)KEY_VERSION);
     }
     if (len != KEY_FILE_BYTES) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is %s: it should have %d bytes", path,
-                        len < KEY_FILE_BYTES ? "cut short" : "too long", (int)KEY_FILE_BYTES);
+        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is %s: expected %d bytes", path,
+                        len < KEY_FILE_BYTES ? "truncated" : "too long", (int)KEY_FILE_BYTES);
     }
     key_check(bytes, check);
     bool good = bytes[KEY_SEED_AT - 1] == 0 &&
                 msy_secret_equal(check, bytes + KEY_CHECK_AT, KEY_CHECK_BYTES);
     msy_wipe(check, sizeof check);
     return good ? MESHSYNC_OK
-                : msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is damaged: its checksum is wrong",
-                           path);
+                : msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "%s is damaged: wrong checksum", path);
 }
 
 static meshsync_status key_open(const char *path, struct msy_identity **identity,
@@ -219,18 +222,18 @@ static meshsync_status key_open(const char *path, struct msy_identity **identity
 {
     uint8_t bytes[KEY_FILE_BYTES + 1];
     size_t len = 0;
-    /* O_NONBLOCK, because the name could belong to a pipe. */
+    /* O_NONBLOCK keeps open() from blocking if the path is a FIFO. */
     int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT) {
-        return msy_fail_errno(error, MESHSYNC_E_NOT_FOUND, errno, "%s is not there", path);
+        return msy_fail_errno(error, MESHSYNC_E_NOT_FOUND, errno, "%s does not exist", path);
     }
     if (fd < 0) {
-        return msy_fail_errno(error, key_status(errno), errno, "%s cannot be opened", path);
+        return msy_fail_errno(error, key_status(errno), errno, "cannot open %s", path);
     }
     meshsync_status status = key_read(fd, path, bytes, &len, error);
     (void)close(fd);
     if (status == MESHSYNC_OK) {
-        status = key_judge(path, bytes, len, error);
+        status = key_validate(path, bytes, len, error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_identity_new(bytes + KEY_SEED_AT, identity, error);
@@ -246,10 +249,10 @@ meshsync_status msy_identity_load(const char *folder, bool create, struct msy_en
     uint8_t seed[MSY_SIGN_SEED_BYTES];
     *identity = NULL;
     if (msy_crypto_init() != MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_RESOURCE, "the system gives no randomness");
+        return msy_fail(error, MESHSYNC_E_RESOURCE, "no system source of randomness");
     }
     if (!key_path(path, folder, "identity.key")) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the folder's name is too long");
+        return msy_fail(error, MESHSYNC_E_INVALID, "the folder path is too long");
     }
     meshsync_status status = key_open(path, identity, error);
     if (status != MESHSYNC_E_NOT_FOUND || !create) {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Hashes four short messages at once, one in each 64-bit lane of a processor with AVX2. Each op of
- * a change needs four hashes of less than a block, at its author and at each replica. A single hash
- * leaves most of the processor idle. The results equal those of msy_hash.
+ * Computes BLAKE2b for four short messages at once, one in each 64-bit lane of an AVX2 register.
+ * Each op of a change needs four hashes of less than one block, at its author and at every replica,
+ * and a single hash leaves most of the processor idle. The results equal those of msy_hash().
  */
 #include <string.h>
 
@@ -14,7 +14,7 @@
 enum { LANES_ROUNDS = 12, LANES_SIGMAS = 10, LANES_WORDS = 16 };
 #define LANES_TARGET __attribute__((target("avx2")))
 
-/* RFC 7693, 2.6 and 2.7. */
+/* The IV and the message schedule, from RFC 7693, sections 2.6 and 2.7. */
 static const uint64_t lanes_iv[8] = {UINT64_C(0x6A09E667F3BCC908), UINT64_C(0xBB67AE8584CAA73B),
                                      UINT64_C(0x3C6EF372FE94F82B), UINT64_C(0xA54FF53A5F1D36F1),
                                      UINT64_C(0x510E527FADE682D1), UINT64_C(0x9B05688C2B3E6C1F),
@@ -31,30 +31,30 @@ static const uint8_t lanes_sigma[LANES_SIGMAS][LANES_WORDS] = {
     {6, 15, 14, 9, 11, 3, 0, 8, 12, 2, 13, 7, 1, 4, 10, 5},
     {10, 2, 8, 4, 7, 6, 1, 5, 15, 11, 9, 14, 3, 12, 13, 0}};
 
-LANES_TARGET static inline __m256i lanes_turn_24(__m256i x)
+LANES_TARGET static inline __m256i lanes_rotate_24(__m256i x)
 {
     return _mm256_shuffle_epi8(x, _mm256_setr_epi8(3, 4, 5, 6, 7, 0, 1, 2, 11, 12, 13, 14, 15, 8, 9,
                                                    10, 3, 4, 5, 6, 7, 0, 1, 2, 11, 12, 13, 14, 15,
                                                    8, 9, 10));
 }
 
-LANES_TARGET static inline __m256i lanes_turn_16(__m256i x)
+LANES_TARGET static inline __m256i lanes_rotate_16(__m256i x)
 {
     return _mm256_shuffle_epi8(x, _mm256_setr_epi8(2, 3, 4, 5, 6, 7, 0, 1, 10, 11, 12, 13, 14, 15,
                                                    8, 9, 2, 3, 4, 5, 6, 7, 0, 1, 10, 11, 12, 13, 14,
                                                    15, 8, 9));
 }
 
-/* The function G. */
+/* The mixing function G of RFC 7693. */
 LANES_TARGET static inline void lanes_mix(__m256i *a, __m256i *b, __m256i *c, __m256i *d, __m256i x,
                                           __m256i y)
 {
     *a = _mm256_add_epi64(_mm256_add_epi64(*a, *b), x);
     *d = _mm256_shuffle_epi32(_mm256_xor_si256(*d, *a), 0xB1); /* Rotates by 32 bits. */
     *c = _mm256_add_epi64(*c, *d);
-    *b = lanes_turn_24(_mm256_xor_si256(*b, *c));
+    *b = lanes_rotate_24(_mm256_xor_si256(*b, *c));
     *a = _mm256_add_epi64(_mm256_add_epi64(*a, *b), y);
-    *d = lanes_turn_16(_mm256_xor_si256(*d, *a));
+    *d = lanes_rotate_16(_mm256_xor_si256(*d, *a));
     *c = _mm256_add_epi64(*c, *d);
     *b = _mm256_xor_si256(*b, *c);
     *b = _mm256_or_si256(_mm256_srli_epi64(*b, 63), _mm256_add_epi64(*b, *b));
@@ -87,7 +87,7 @@ LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS])
         v[i] = _mm256_set1_epi64x((int64_t)lanes_iv[i]);
         v[i + 8] = v[i];
     }
-    /* No key, 32 bytes of result, one block and no more. */
+    /* Parameters: no key, a 32-byte digest, and a single, final block. */
     v[0] = _mm256_xor_si256(v[0], _mm256_set1_epi64x(0x01010000 ^ MSY_HASH_BYTES));
     v[12] = _mm256_xor_si256(v[12], _mm256_setr_epi64x((int64_t)four[0].len, (int64_t)four[1].len,
                                                        (int64_t)four[2].len, (int64_t)four[3].len));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The homomorphic digest. Declared in secure/crypto.h. The loops are written so that gcc and clang
- * vectorise them at -O2. */
+/* LtHash, the homomorphic digest declared in secure/crypto.h. The loops are written so that gcc and
+ * clang vectorise them at -O2. */
 #include <string.h>
 
 #include "secure/crypto.h"

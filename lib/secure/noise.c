@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The handshake: Noise revision 34, XX and XXpsk3 with 25519, ChaChaPoly, BLAKE2b. The functions
- * have the names of the specification. */
+/* The Noise handshake and transport (revision 34): patterns XX and XXpsk3 with 25519, ChaChaPoly
+ * and BLAKE2b. Function names follow the specification. */
 #include "secure/noise.h"
 
 #include <sodium.h>
@@ -44,7 +44,7 @@ static void noise_hmac(uint8_t out[NOISE_HASH_BYTES], const uint8_t key[NOISE_HA
     sodium_memzero(&state, sizeof state);
 }
 
-/* HKDF(ck, input, count): outputs one after the other. */
+/* HKDF(ck, input, count). Writes the outputs to out[0] through out[count - 1]. */
 static void noise_hkdf(const uint8_t ck[NOISE_HASH_BYTES], const uint8_t *input, size_t input_len,
                        uint8_t out[][NOISE_HASH_BYTES], uint8_t count)
 {
@@ -100,7 +100,7 @@ static void noise_mix_key_and_hash(struct msy_noise *noise, const uint8_t psk[32
     sodium_memzero(out, sizeof out);
 }
 
-/* Four zero bytes, then the counter little endian. */
+/* The nonce is four zero bytes followed by the little-endian counter. */
 static void noise_nonce(uint8_t out[12], uint64_t counter)
 {
     memset(out, 0, 4);
@@ -168,7 +168,7 @@ static meshsync_status noise_encrypt_and_hash(struct msy_noise *noise, meshsync_
     } else {
         status = msy_buf_append(out, plain.data, plain.len);
     }
-    if (status == MESHSYNC_OK) { /* An empty buffer may have no memory. */
+    if (status == MESHSYNC_OK) { /* The data pointer of an empty buffer may be NULL. */
         size_t len = out->len - start;
         noise_mix_hash(noise, len > 0 ? out->data + start : NULL, len);
     }
@@ -191,8 +191,8 @@ static meshsync_status noise_decrypt_and_hash(struct msy_noise *noise, meshsync_
     return status;
 }
 
-/* Mixes in a Diffie-Hellman result. A point of low order gives no secret; libsodium reports this,
- * and the handshake ends. */
+/* Mixes in a Diffie-Hellman result. libsodium rejects a low-order point, which yields no secret,
+ * and the handshake then fails. */
 static meshsync_status noise_mix_dh(struct msy_noise *noise, const uint8_t secret[32],
                                     const uint8_t public_key[32])
 {
@@ -222,7 +222,7 @@ void msy_noise_init(struct msy_noise *noise, bool initiator, const struct msy_no
     }
     entropy.fill(entropy.user, noise->e_secret, sizeof noise->e_secret);
     (void)crypto_scalarmult_base(noise->e_public, noise->e_secret);
-    memcpy(noise->h, name, strlen(name)); /* The name is shorter than the hash; zeros follow. */
+    memcpy(noise->h, name, strlen(name)); /* The name is shorter than h, so it is zero-padded. */
     memcpy(noise->ck, noise->h, sizeof noise->ck);
     noise_mix_hash(noise, prologue.data, prologue.len);
 }
@@ -249,8 +249,8 @@ bool msy_noise_done(const struct msy_noise *noise)
     return !noise->failed && noise->message_index == NOISE_MESSAGES;
 }
 
-/* Wipes the secrets. Public values stay: h identifies the session, rs the peer. */
-static void noise_forget(struct msy_noise *noise)
+/* Wipes the secrets but keeps the public values: h identifies the session and rs the peer. */
+static void noise_wipe_secrets(struct msy_noise *noise)
 {
     msy_noise_cipher_wipe(&noise->cipher);
     sodium_memzero(noise->ck, sizeof noise->ck);
@@ -259,8 +259,8 @@ static void noise_forget(struct msy_noise *noise)
     sodium_memzero(noise->psk, sizeof noise->psk);
 }
 
-/* The common end of reading and writing: a message takes effect completely, or the handshake
- * ends. */
+/* Finishes a read or write. Either the message takes full effect or the handshake fails
+ * permanently. */
 static meshsync_status noise_end(struct msy_noise *noise, meshsync_status status,
                                  struct msy_buf *out, size_t start)
 {
@@ -269,7 +269,7 @@ static meshsync_status noise_end(struct msy_noise *noise, meshsync_status status
         return MESHSYNC_OK;
     }
     noise->failed = true;
-    noise_forget(noise);
+    noise_wipe_secrets(noise);
     out->len = start;
     return status;
 }
@@ -431,7 +431,7 @@ void msy_noise_split(struct msy_noise *noise, struct msy_noise_cipher *sending,
         return;
     }
     noise_hkdf(noise->ck, NULL, 0, out, 2);
-    noise_forget(noise);
+    noise_wipe_secrets(noise);
     noise_set_key(sending, out[noise->initiator ? 0 : 1]);
     noise_set_key(receiving, out[noise->initiator ? 1 : 0]);
     sodium_memzero(out, sizeof out);
@@ -448,7 +448,8 @@ enum { REKEY_RECORDS = 1 << 20 };
 
 #define REKEY_BYTES (UINT64_C(1) << 30)
 
-/* REKEY (section 4.2): the first 32 bytes of 32 zeros sealed under the last nonce. */
+/* REKEY (section 4.2): the new key is the first 32 bytes of the encryption of 32 zero bytes under
+ * the maximum nonce. */
 static void noise_rekey(struct msy_noise_cipher *cipher)
 {
     static const uint8_t zeros[32];
@@ -463,7 +464,7 @@ static void noise_rekey(struct msy_noise_cipher *cipher)
     sodium_memzero(sealed, sizeof sealed);
 }
 
-/* Counts the bytes of a record after both sides have used the old key for it. */
+/* Counts the bytes of a record that was just sealed or opened, and rekeys at the limits. */
 static void noise_count(struct msy_noise_cipher *cipher, size_t plain_len)
 {
     cipher->sealed_bytes += plain_len;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes a recovery key as Base32 text with a checksum, and parses that text. */
 #include "secure/recovery.h"
 
 #include <string.h>
@@ -9,12 +10,12 @@ enum {
     RECOVERY_CHECK_BYTES = 3,
     RECOVERY_BYTES = MSY_SIGN_SEED_BYTES + RECOVERY_CHECK_BYTES,
     RECOVERY_GROUP = 4,
-    RECOVERY_BITS = 5, /* Of a character. */
+    RECOVERY_BITS = 5, /* Bits per character. */
     RECOVERY_CHARS = RECOVERY_BYTES * 8 / RECOVERY_BITS
 };
 
 static const char recovery_prefix[] = "msr1";
-/* Without i, l, o and u: whoever reads 1 as i or l, or 0 as o, is understood. */
+/* The alphabet omits i, l, o and u. The parser reads i and l as 1, and o as 0. */
 static const char recovery_alphabet[] = "0123456789abcdefghjkmnpqrstvwxyz";
 _Static_assert(RECOVERY_BYTES * 8 % RECOVERY_BITS == 0, "no bits are left over");
 _Static_assert(MSY_RECOVERY_TEXT_BYTES ==
@@ -24,8 +25,8 @@ _Static_assert(MSY_RECOVERY_TEXT_BYTES ==
 static void recovery_checksum(const uint8_t seed[MSY_SIGN_SEED_BYTES],
                               uint8_t check[RECOVERY_CHECK_BYTES])
 {
-    static const char words[] = "meshsync recovery 1";
-    const meshsync_bytes parts[] = {{(const uint8_t *)words, sizeof words - 1},
+    static const char label[] = "meshsync recovery 1";
+    const meshsync_bytes parts[] = {{(const uint8_t *)label, sizeof label - 1},
                                     {seed, MSY_SIGN_SEED_BYTES}};
     uint8_t hash[16];
     msy_hash(hash, sizeof hash, parts, 2);
@@ -54,8 +55,8 @@ void msy_recovery_write(const uint8_t seed[MSY_SIGN_SEED_BYTES], char text[MSY_R
     msy_wipe(bytes, sizeof bytes);
 }
 
-/* A character as it is written; 0: it stands between the groups. */
-static char recovery_plain(char c)
+/* Returns the canonical form of a typed character, or 0 for a separator. */
+static char recovery_normalize(char c)
 {
     c = c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
     switch (c) {
@@ -71,12 +72,12 @@ static char recovery_plain(char c)
     }
 }
 
-/* NULL, or what is wrong. */
+/* Decodes text into bytes. Returns NULL on success, or a description of the error. */
 static const char *recovery_parse(const char *text, uint8_t bytes[RECOVERY_BYTES])
 {
-    size_t count = 0; /* Characters that count. */
+    size_t count = 0; /* Characters read, excluding separators. */
     for (const char *at = text; *at != '\0'; at++) {
-        const char c = recovery_plain(*at);
+        const char c = recovery_normalize(*at);
         if (c == '\0') {
             continue;
         }
@@ -90,7 +91,7 @@ static const char *recovery_parse(const char *text, uint8_t bytes[RECOVERY_BYTES
         const char *found = strchr(recovery_alphabet, c);
         const size_t first = (count - (sizeof recovery_prefix - 1)) * RECOVERY_BITS;
         if (found == NULL || first >= (size_t)RECOVERY_BYTES * 8) {
-            return found == NULL ? "it has a character that is in no such key" : "it is too long";
+            return found == NULL ? "it contains an invalid character" : "it is too long";
         }
         const unsigned number = (unsigned)(found - recovery_alphabet);
         for (size_t i = 0; i < RECOVERY_BITS; i++) {
@@ -108,17 +109,18 @@ meshsync_status msy_recovery_read(const char *text, uint8_t seed[MSY_SIGN_SEED_B
     uint8_t bytes[RECOVERY_BYTES] = {0};
     uint8_t check[RECOVERY_CHECK_BYTES];
     memset(seed, 0, MSY_SIGN_SEED_BYTES);
-    const char *wrong = recovery_parse(text, bytes);
-    if (wrong == NULL) {
+    const char *problem = recovery_parse(text, bytes);
+    if (problem == NULL) {
         recovery_checksum(bytes, check);
-        wrong = msy_secret_equal(check, bytes + MSY_SIGN_SEED_BYTES, sizeof check)
-                    ? NULL
-                    : "a character of it is wrong";
+        problem = msy_secret_equal(check, bytes + MSY_SIGN_SEED_BYTES, sizeof check)
+                      ? NULL
+                      : "a character is wrong";
     }
-    if (wrong == NULL) {
+    if (problem == NULL) {
         memcpy(seed, bytes, MSY_SIGN_SEED_BYTES);
     }
     msy_wipe(bytes, sizeof bytes);
-    return wrong == NULL ? MESHSYNC_OK
-                         : msy_fail(error, MESHSYNC_E_INVALID, "the recovery key: %s", wrong);
+    return problem == NULL
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_INVALID, "invalid recovery key: %s", problem);
 }

@@ -1,20 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The text of a recovery key, which people keep on paper and type again: "msr1" and fourteen groups
- * of four characters without those that look alike. docs/guides/access.md says what the key is for.
- */
+/* The text form of a recovery key, designed to be kept on paper and retyped. It is "msr1" followed
+ * by fourteen groups of four characters, from an alphabet without look-alikes.
+ * docs/guides/access.md explains the purpose of the key. */
 #ifndef MSY_SECURE_RECOVERY_H
 #define MSY_SECURE_RECOVERY_H
 
 #include "secure/crypto.h"
 
-enum { MSY_RECOVERY_TEXT_BYTES = 75 }; /* With the final zero. */
+enum { MSY_RECOVERY_TEXT_BYTES = 75 }; /* Includes the terminating NUL. */
 
-/* Writes the text of an Ed25519 seed. It is secret; the caller must wipe it. */
+/* Encodes an Ed25519 seed as text. The text is secret, so the caller must wipe it. */
 void msy_recovery_write(const uint8_t seed[MSY_SIGN_SEED_BYTES],
                         char text[MSY_RECOVERY_TEXT_BYTES]);
-/* Reads it, in any letter case, with or without what stands between the groups. E_INVALID: a
- * character or more is wrong; the seed is then all zeros. The caller must wipe it. */
+/* Parses a recovery key, ignoring letter case and separators. Returns E_INVALID, with a zeroed
+ * seed, if the text is malformed or fails its checksum. The caller must wipe the seed. */
 meshsync_status msy_recovery_read(const char *text, uint8_t seed[MSY_SIGN_SEED_BYTES],
                                   meshsync_error *error);
 

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Invitation tickets: all that a new node needs to find a space and to join it. The text form is
- * "mst1", or "mst2" for a space of version 2, and base64url of canonical fields with a checksum;
- * docs/internals/ticket.md describes it byte by byte.
- */
+/* Invitation tickets, which hold everything that a new node needs to find and join a space. The
+ * text form is "mst1" ("mst2" for a space of version 2), followed by the base64url encoding of the
+ * fields and a checksum. docs/internals/ticket.md describes the format. */
 #ifndef MSY_SECURE_TICKET_H
 #define MSY_SECURE_TICKET_H
 
@@ -20,15 +18,17 @@ enum {
 };
 
 struct msy_ticket {
-    uint32_t version; /* Of the space, and of the text: 1 or 2. 0 is written as 1. */
+    uint32_t version; /* Space version and ticket format: 1 or 2. 0 is encoded as 1. */
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
     uint8_t founder[MSY_SIGN_PUBLIC_BYTES]; /* The space id is a hash of founder and nonce. */
     uint8_t nonce[MSY_SPACE_NONCE_BYTES];
-    uint8_t discovery[MSY_SPACE_SECRET_BYTES]; /* Finds the space; grants nothing. */
-    uint8_t invite_seed[MSY_SIGN_SEED_BYTES];  /* Secret key whose public part is on record. */
-    uint64_t expires_ms;                       /* Unix ms; 0: never. */
-    uint32_t role;                             /* 0: full member. Others reserved. */
-    uint32_t uses_max;                         /* 0: any number. Reserved. */
+    uint8_t discovery[MSY_SPACE_SECRET_BYTES]; /* Discovery secret; grants no access. */
+    uint8_t invite_seed[MSY_SIGN_SEED_BYTES];  /* Seed of the invite key pair. */
+    uint64_t expires_ms;                       /* Expiry time in Unix ms, or 0 for never. */
+    uint32_t role;                             /* Always 0: the invitation record holds the
+                                                  rights. */
+    uint32_t uses_max;                         /* Always 0: the invitation record holds the use
+                                                  limit. */
     uint32_t addresses_count;
     char addresses[MSY_TICKET_ADDRESSES_MAX][MSY_TICKET_ADDRESS_BYTES_MAX]; /* "host:port" */
     char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Suggested local name. */
@@ -38,34 +38,39 @@ struct msy_ticket {
 void msy_space_id(uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                   const uint8_t founder[MSY_SIGN_PUBLIC_BYTES],
                   const uint8_t nonce[MSY_SPACE_NONCE_BYTES]);
-/* Writes a ticket as zero-terminated text, which has MSY_TICKET_TEXT_BYTES_MAX bytes and is empty
- * on failure. E_LIMIT and E_INVALID: the decoder would refuse the ticket. The text is secret; the
- * caller must wipe it. */
+/* Encodes a ticket as a NUL-terminated string. text must hold MSY_TICKET_TEXT_BYTES_MAX bytes, and
+ * is empty on failure. Returns E_LIMIT or E_INVALID for a ticket that the decoder would reject. The
+ * text is secret, so the caller must wipe it. */
 meshsync_status msy_ticket_encode(const struct msy_ticket *ticket, char *text,
                                   meshsync_error *error);
-/* Reads a ticket. Checks version, checksum, lengths, UTF-8, and that the id matches founder and
- * nonce. Accepts exactly the texts that msy_ticket_encode writes. The caller must check role,
- * uses_max and expires_ms. E_UNSUPPORTED for another version, E_INVALID for all other errors; the
- * ticket is then all zeros. */
+/*
+ * Decodes a ticket, accepting exactly the strings that msy_ticket_encode() produces. Checks the
+ * version, checksum, lengths and UTF-8, and that the space id matches the founder and nonce. The
+ * caller must check role, uses_max and expires_ms. Returns E_UNSUPPORTED for an unknown version and
+ * E_INVALID for any other error. On failure the ticket is zeroed.
+ */
 meshsync_status msy_ticket_decode(const char *text, size_t text_len, struct msy_ticket *ticket,
                                   meshsync_error *error);
-/* Signs, with the invite key, the proof that device may join. Sessions and member records contain
- * this proof. */
+/* Creates the proof that device may join: a signature by the invite key. Sessions and member
+ * records carry this proof. */
 void msy_ticket_prove(const struct msy_ticket *ticket, const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
                       uint8_t proof[MSY_SIGN_BYTES]);
 bool msy_ticket_check(const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                       const uint8_t invite[MSY_SIGN_PUBLIC_BYTES],
                       const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
                       const uint8_t proof[MSY_SIGN_BYTES]);
-/* The same, but looks first in the cache of verified proofs, which may be NULL. */
+/* Like msy_ticket_check(), but first consults the cache `verified`, which may be NULL. */
 bool msy_ticket_check_once(struct msy_verified *verified,
                            const uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                            const uint8_t invite[MSY_SIGN_PUBLIC_BYTES],
                            const uint8_t device[MSY_SIGN_PUBLIC_BYTES],
                            const uint8_t proof[MSY_SIGN_BYTES]);
-/* Replaces the end of a random invitation seed by a hash that binds it to the ticket's maker. */
-void msy_ticket_bind(uint8_t seed[MSY_SIGN_SEED_BYTES], const uint8_t maker[MSY_SIGN_PUBLIC_BYTES]);
-/* Did this device make the ticket with this seed? Always false for tickets of 0.1 and 0.2. */
+/* Replaces the end of a random invitation seed with a hash that binds the seed to the ticket's
+ * issuer. */
+void msy_ticket_bind(uint8_t seed[MSY_SIGN_SEED_BYTES],
+                     const uint8_t issuer[MSY_SIGN_PUBLIC_BYTES]);
+/* True if device issued the ticket with this seed. Always false for older tickets whose seed was
+ * not bound by msy_ticket_bind(). */
 bool msy_ticket_made_by(const uint8_t seed[MSY_SIGN_SEED_BYTES],
                         const uint8_t device[MSY_SIGN_PUBLIC_BYTES]);
 void msy_ticket_wipe(struct msy_ticket *ticket);

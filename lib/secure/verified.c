@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A direct-mapped cache of successful signature checks and key conversions. */
 #include "secure/verified.h"
 
 #include <string.h>
@@ -10,7 +11,7 @@ struct msy_verified {
     struct msy_alloc *alloc; /* Borrowed. */
     uint32_t slots_count;
     uint64_t hits;
-    uint8_t (*slots)[MSY_HASH_BYTES]; /* Owned. All zeros: free. */
+    uint8_t (*slots)[MSY_HASH_BYTES]; /* Owned. A free slot is all zeros. */
 };
 
 struct msy_verified *msy_verified_new(struct msy_alloc *alloc, uint32_t slots_count)
@@ -37,8 +38,8 @@ void msy_verified_free(struct msy_verified *verified)
     }
 }
 
-/* Finds the slot of a signature, and computes its hash. Key and signature have fixed lengths, so no
- * two triples give the same bytes. */
+/* Computes the cache hash of a signature and returns its slot. The key and signature have fixed
+ * lengths, so distinct inputs never concatenate to the same bytes. */
 static uint8_t *verified_slot(struct msy_verified *verified, uint8_t hash[MSY_HASH_BYTES],
                               const uint8_t signature[MSY_SIGN_BYTES], meshsync_bytes message,
                               const uint8_t public_key[MSY_SIGN_PUBLIC_BYTES])
@@ -85,7 +86,7 @@ bool msy_dh_public_once(struct msy_verified *verified, const uint8_t device[MSY_
     uint8_t hash[MSY_HASH_BYTES];
     uint8_t form[MSY_DH_BYTES];
     uint8_t *slot = NULL;
-    if (verified != NULL) { /* Never equal to the hash of a signature, whose input is longer. */
+    if (verified != NULL) { /* Cannot match a signature entry, whose hash input is longer. */
         msy_hash(hash, sizeof hash, parts, 2);
         slot = verified->slots[msy_get_be32(hash) & (verified->slots_count - 1)];
         if (memcmp(slot, hash, sizeof hash) == 0) {

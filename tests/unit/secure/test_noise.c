@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that the handshake and the transport give the published bytes and our own, and that whoever
- * alters, drops, repeats, swaps or cuts what is sent ends the session and learns nothing. */
+/* Tests the Noise handshake and transport against published vectors and the project's own. Also
+ * checks that altered, dropped, replayed, reordered or truncated messages are rejected without
+ * revealing plaintext. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,7 +21,7 @@ enum { HANDSHAKE_MESSAGES = 3, WIRE_BYTES_MAX = 1 << 17, KEY_BYTES = 32 };
 
 static const meshsync_bytes nothing = {NULL, 0};
 
-/* ---- Two ends ---- */
+/* ---- Fixture: two endpoints ---- */
 
 static void fixed_fill(void *user, void *out, size_t n)
 {
@@ -45,7 +46,7 @@ static uint8_t *secret_of(const char *name, uint8_t out[KEY_BYTES])
     return out;
 }
 
-/* X25519's base function, by way of an ephemeral key. */
+/* Derives an X25519 public key by using the secret as an ephemeral key. */
 static void public_of(uint8_t secret[KEY_BYTES], uint8_t public_key[KEY_BYTES])
 {
     struct msy_noise noise;
@@ -57,11 +58,11 @@ static void public_of(uint8_t secret[KEY_BYTES], uint8_t public_key[KEY_BYTES])
 
 struct ends {
     struct msy_alloc alloc;
-    struct msy_noise noise[2]; /* The initiator, the responder. */
+    struct msy_noise noise[2]; /* Initiator, responder. */
     struct msy_noise_cipher sending[2];
     struct msy_noise_cipher receiving[2];
     struct msy_buf wire;  /* The last message. */
-    struct msy_buf plain; /* What was read of it. */
+    struct msy_buf plain; /* Its decrypted payload. */
 };
 
 static void ends_init_as(struct ends *ends, const char *names[2], const uint8_t *psk[2],
@@ -124,7 +125,7 @@ static meshsync_status ends_read(struct ends *ends, size_t message)
                           &ends->plain);
 }
 
-/* Messages from first on, up to but without last. */
+/* Exchanges the handshake messages in [first, last). */
 static meshsync_status ends_exchange(struct ends *ends, size_t first, size_t last)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -226,7 +227,8 @@ static void vector_init_end(const json_t *row, struct ends *ends, size_t end, bo
                    (meshsync_bytes){prologue, prologue_len}, fixed_entropy(ephemeral));
 }
 
-/* Ours also begin the transport at a point where it soon rekeys. */
+/* Checks the handshake hash and splits. Some of the project's vectors also set the transport
+ * counters close to a rekey. */
 static void vector_split(const json_t *row, struct ends *ends)
 {
     uint8_t hash[64];
@@ -291,7 +293,7 @@ static void vector_run(const json_t *row, bool psk)
     ends_fini(&ends);
 }
 
-/* How many of the file are of our two protocols; each of them has to hold. */
+/* Runs every vector in the file whose protocol is supported, and returns their number. */
 static size_t vectors_run(const json_t *file)
 {
     size_t index;
@@ -326,7 +328,7 @@ static void the_published_vectors_hold(void **state)
     json_t *file = NULL;
     if (folder != NULL) {
         file = vectors_open(folder, name);
-        assert_non_null(file); /* Whoever names a folder wants it to be used. */
+        assert_non_null(file); /* An explicitly configured folder must contain the file. */
     }
     if (file == NULL) {
         file = vectors_open("../shared/vectors", name);
@@ -384,7 +386,7 @@ static void both_ends_learn_each_other_and_speak(void **state)
     }
 }
 
-/* That nobody can set or take the mark on the way is shown below, where every bit is flipped. */
+/* The bit-flipping test below checks that the mark cannot be changed in transit. */
 static void a_mark_is_seen_and_changes_nothing(void **state)
 {
     (void)state;
@@ -403,7 +405,7 @@ static void a_mark_is_seen_and_changes_nothing(void **state)
     }
 }
 
-/* The handshake goes on as far as it can after message was altered; nobody may be taken in. */
+/* Continues the handshake after a message was altered, and asserts that it fails. */
 static void assert_altered_fails(struct ends *ends, size_t message)
 {
     meshsync_status status = ends_read(ends, message);
@@ -434,7 +436,7 @@ static size_t message_bytes(size_t message, bool psk)
     return len;
 }
 
-/* Runs up to a message and has it on the wire. */
+/* Runs the handshake until the given message is written but not yet read. */
 static void ends_at(struct ends *ends, size_t message, bool psk)
 {
     ends_init(ends, psk);
@@ -456,7 +458,7 @@ static void every_flipped_byte_ends_the_handshake(void **state)
             assert_altered_fails(&ends, message);
             ends_fini(&ends);
         }
-        struct ends ends; /* X25519 itself ignores this bit; the transcript does not. */
+        struct ends ends; /* X25519 ignores this bit, but the handshake hash covers it. */
         ends_at(&ends, message, psk);
         ends.wire.data[KEY_BYTES - 1] ^= 0x80u;
         assert_altered_fails(&ends, message);
@@ -486,35 +488,36 @@ static void every_cut_ends_the_handshake(void **state)
     }
 }
 
-/* A dropped message leaves the reader waiting, and the next one is not taken for it. */
+/* A message that is out of sequence is never accepted in place of the expected message. */
 static void dropped_repeated_and_reflected_messages_do_not_pass(void **state)
 {
     (void)state;
     struct ends ends;
     ends_at(&ends, 0, false);
     assert_int_equal(ends_read(&ends, 0), MESHSYNC_OK);
-    assert_int_equal(ends_read(&ends, 0), MESHSYNC_E_STATE); /* Its turn to write: no harm done. */
+    assert_int_equal(ends_read(&ends, 0), MESHSYNC_E_STATE); /* Not its turn; the state is
+                                                                unchanged. */
     assert_int_equal(ends_exchange(&ends, 1, HANDSHAKE_MESSAGES), MESHSYNC_OK);
     assert_int_equal(ends_read(&ends, 2), MESHSYNC_E_STATE);
     ends_split(&ends);
     ends_say(&ends, 0, "still good");
     ends_fini(&ends);
 
-    ends_at(&ends, 0, false); /* Its own first message comes back as the second. */
+    ends_at(&ends, 0, false); /* The first message is reflected as the second. */
     assert_int_equal(ends_read(&ends, 1), MESHSYNC_E_AUTH);
     ends_fini(&ends);
 
-    ends_at(&ends, 1, false); /* The second, twice: there is nothing to read for the initiator. */
+    ends_at(&ends, 1, false); /* The second message is replayed to the initiator. */
     assert_int_equal(ends_read(&ends, 1), MESHSYNC_OK);
     assert_int_equal(ends_read(&ends, 1), MESHSYNC_E_STATE);
     ends_fini(&ends);
 
-    ends_at(&ends, 1, false); /* The second instead of the third. */
+    ends_at(&ends, 1, false); /* The second message is sent in place of the third. */
     assert_int_equal(ends_read(&ends, 2), MESHSYNC_E_AUTH);
     ends_fini(&ends);
 }
 
-/* Recorded messages mean nothing to a handshake with another ephemeral key. */
+/* Recorded messages fail in a handshake with a different ephemeral key. */
 static void messages_of_another_handshake_do_not_pass(void **state)
 {
     (void)state;
@@ -566,8 +569,8 @@ static void both_ends_must_agree_before_they_speak(void **state)
     ends_differ_in((const uint8_t *[2]){one, NULL}, "meshsync", 1);
 }
 
-/* All points that give no secret: 0, 1, two of order 8, p - 1, p, p + 1; and with the bit that
- * X25519 ignores. */
+/* The low-order points: 0, 1, two points of order 8, p - 1, p and p + 1. The last two entries also
+ * set the bit that X25519 ignores. */
 static const char *low_order[] = {
     "0000000000000000000000000000000000000000000000000000000000000000",
     "0100000000000000000000000000000000000000000000000000000000000000",
@@ -595,12 +598,12 @@ static void keys_of_low_order_are_refused(void **state)
         assert_no_secrets(&ends.noise[1]);
         ends_fini(&ends);
 
-        ends_at(&ends, 1, false); /* The responder's. */
+        ends_at(&ends, 1, false); /* The responder's ephemeral key. */
         memcpy(ends.wire.data, point, KEY_BYTES);
         assert_int_equal(ends_read(&ends, 1), MESHSYNC_E_AUTH);
         ends_fini(&ends);
 
-        for (size_t liar = 0; liar < 2; liar++) { /* And either's static key, well sealed. */
+        for (size_t liar = 0; liar < 2; liar++) { /* Each side's static key, correctly encrypted. */
             ends_init(&ends, false);
             memcpy(ends.noise[liar].s_public, point, KEY_BYTES);
             size_t message = liar == 0 ? 2 : 1;
@@ -612,7 +615,7 @@ static void keys_of_low_order_are_refused(void **state)
     }
 }
 
-/* Who shows a static key must hold its secret. */
+/* A side that presents a static key must hold its secret key. */
 static void somebody_elses_static_key_proves_nothing(void **state)
 {
     (void)state;
@@ -679,7 +682,7 @@ static void memory_that_runs_out_ends_the_handshake_cleanly(void **state)
             msy_buf_fini(&ends.wire);
         }
         ends.alloc.fail_at = 1;
-        bool reads_nothing = step == 1; /* The first payload is empty: it needs no memory. */
+        bool reads_nothing = step == 1; /* The empty first payload needs no memory. */
         meshsync_status status =
             step % 2 == 1 ? ends_read(&ends, message) : ends_write(&ends, message);
         if (reads_nothing && status == MESHSYNC_OK) {
@@ -725,24 +728,24 @@ static void records_pass_once_in_order_in_their_direction(void **state)
 {
     (void)state;
     struct ends ends;
-    ends_live(&ends, false); /* The same record again. */
+    ends_live(&ends, false); /* A replayed record. */
     ends_say(&ends, 0, "once");
     assert_int_equal(ends_open(&ends, 0), MESHSYNC_E_AUTH);
     ends_fini(&ends);
 
-    ends_live(&ends, false); /* One is lost, or two are swapped: the second comes first. */
+    ends_live(&ends, false); /* A lost or reordered record. */
     assert_int_equal(ends_seal(&ends, 0, "lost"), MESHSYNC_OK);
     assert_int_equal(ends_seal(&ends, 0, "found"), MESHSYNC_OK);
     assert_int_equal(ends_open(&ends, 0), MESHSYNC_E_AUTH);
     ends_fini(&ends);
 
-    ends_live(&ends, false); /* A record comes back to who sent it. */
+    ends_live(&ends, false); /* A record reflected to its sender. */
     assert_int_equal(ends_seal(&ends, 0, "mine"), MESHSYNC_OK);
     assert_int_equal(msy_noise_open(&ends.receiving[0], msy_buf_bytes(&ends.wire), &ends.plain),
                      MESHSYNC_E_AUTH);
     ends_fini(&ends);
 
-    struct ends other; /* A record of another session between the same two. */
+    struct ends other; /* A record from another session between the same devices. */
     ends_live(&ends, false);
     ends_live(&other, true);
     assert_int_equal(ends_seal(&other, 0, "elsewhere"), MESHSYNC_OK);
@@ -769,7 +772,7 @@ static void memory_that_runs_out_changes_nothing_in_the_transport(void **state)
     ends_fini(&ends);
 }
 
-/* Sets both sides of a direction as they are after many records. */
+/* Sets the counters at both ends of one direction, as if many records had been sent. */
 static void direction_set(struct ends *ends, uint64_t nonce, uint64_t sealed_bytes)
 {
     ends->sending[0].nonce = nonce;
@@ -778,7 +781,8 @@ static void direction_set(struct ends *ends, uint64_t nonce, uint64_t sealed_byt
     ends->receiving[1].sealed_bytes = sealed_bytes;
 }
 
-/* Zeros sealed under the last nonce are the cipher's stream behind its first block. */
+/* REKEY encrypts zeros under the maximum nonce, which yields the key stream after its first
+ * block. */
 static void assert_rekeyed(const uint8_t before[KEY_BYTES], const uint8_t after[KEY_BYTES])
 {
     uint8_t stream[64 + KEY_BYTES];
@@ -836,12 +840,12 @@ static void nonces_are_never_used_twice(void **state)
     assert_int_equal(ends_exchange(&ends, 0, HANDSHAKE_MESSAGES), MESHSYNC_OK);
     ends_split(&ends);
     ends_say(&ends, 0, "first");
-    ends_split(&ends); /* Again: the same keys with the first nonces would be fatal. */
+    ends_split(&ends); /* A second split must not reuse keys and nonces. */
     assert_int_equal(ends_seal(&ends, 0, "x"), MESHSYNC_E_STATE);
     ends_fini(&ends);
 
     ends_live(&ends, false);
-    direction_set(&ends, UINT64_MAX, 0); /* The nonce of rekeys. */
+    direction_set(&ends, UINT64_MAX, 0); /* Reserved for rekeys. */
     assert_int_equal(ends_seal(&ends, 0, "x"), MESHSYNC_E_STATE);
     assert_int_equal(ends.wire.len, 0);
     ends_fini(&ends);
