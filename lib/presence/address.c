@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whom to dial and when (docs/internals/protocol.md, section 10): seeds for ever, learnt addresses
- * while there are few sessions. */
+/* Maintains the address book and decides which addresses to dial, and when
+ * (docs/internals/protocol.md, section 10). Seeds are retried forever. Learned addresses are
+ * dialled only while the node has few sessions. */
 #include "presence/address.h"
 
 #include <stdio.h>
@@ -13,10 +14,10 @@
 #include "presence/state.h"
 #include "presence/swim_table.h"
 
-/* Longer than the shell takes at most: for a name 30 s, and then 5 s to connect. */
+/* The dial timeout exceeds the worst case of the network layer: 30 s for DNS and 5 s to connect. */
 enum { ADDRESS_DIAL_MS_MAX = 8 * MSY_HANDSHAKE_MS_MAX, ADDRESS_SHIFT_MAX = 16 };
 
-/* --- texts ----------------------------------------------------------------------------------- */
+/* --- Address strings --- */
 
 size_t msy_mesh_address_host(const char *text)
 {
@@ -45,7 +46,7 @@ bool msy_mesh_address_is_local(const char *text)
            address_host_is(text, "[::1]") || address_host_is(text, "localhost");
 }
 
-/* --- the book -------------------------------------------------------------------------------- */
+/* --- The address book --- */
 
 static uint32_t address_lower(const struct msy_mesh *mesh, const char *text)
 {
@@ -107,8 +108,9 @@ static void address_wake(struct msy_mesh *mesh, uint64_t at_ms)
     mesh->presence->addresses_at_ms = msy_min_u64(mesh->presence->addresses_at_ms, at_ms);
 }
 
-/* In a large mesh ever new addresses are told: those of devices that are in no view make room. */
-static void address_make_room(struct msy_mesh *mesh)
+/* In a large mesh, peers keep advertising new addresses. Once the book is large, this evicts one
+ * unused address whose device is in neither neighbour view. */
+static void address_evict(struct msy_mesh *mesh)
 {
     uint32_t count = mesh->presence->addresses_count;
     uint32_t first = count > 0 ? (uint32_t)msy_prng_below(&mesh->prng, count) : 0;
@@ -129,16 +131,16 @@ struct msy_mesh_address *msy_mesh_address_make(struct msy_mesh *mesh, const char
 {
     struct msy_mesh_address *address = msy_mesh_address_find(mesh, text);
     if (address == NULL) {
-        address_make_room(mesh);
+        address_evict(mesh);
     }
     uint32_t at = address_lower(mesh, text);
     if (address != NULL || mesh->presence->addresses_count >= MSY_ADDRESSES_MAX) {
         return address;
     }
-    bool room =
+    bool grown =
         msy_array_grow(mesh->alloc, &mesh->presence->addresses, &mesh->presence->addresses_cap,
                        mesh->presence->addresses_count + 1, sizeof *mesh->presence->addresses);
-    address = room ? msy_new(mesh->alloc, sizeof *address) : NULL;
+    address = grown ? msy_new(mesh->alloc, sizeof *address) : NULL;
     if (address == NULL) {
         return NULL;
     }
@@ -162,7 +164,7 @@ static meshsync_status address_add_seed(struct msy_mesh *mesh, const char *text)
                                                                     : MESHSYNC_E_NO_MEMORY;
     }
     address->seed = true;
-    address->near = false; /* The user asked for it, and gets to see it. */
+    address->near = false; /* The user added this seed, so dial it even in a large mesh. */
     if (address->link == 0) {
         address->retry_at_ms = mesh->now_ms;
         address_wake(mesh, mesh->now_ms);
@@ -201,17 +203,18 @@ void msy_mesh_address_spotted(struct msy_mesh *mesh, const struct msy_mesh_event
     msy_mesh_address_candidate(mesh, event->text);
 }
 
-/* --- dialling -------------------------------------------------------------------------------- */
+/* --- Dialling --- */
 
-/* Its device said that it listens there, and does not answer: it is looked for now and then, and
- * as seeds are while no other peer is there. */
-static bool address_rests(const struct msy_mesh_address *address)
+/* True if the device itself advertised this address but repeatedly failed to answer there. Such a
+ * dormant address is dialled only occasionally, except while the node has no session at all. */
+static bool address_is_dormant(const struct msy_mesh_address *address)
 {
     return !address->seed && address->own_word && address->failures >= MSY_LEARNT_FAILURES_MAX;
 }
 
-/* Is the device known to be gone? Then it is dialled rarely; but it is dialled, for two halves of
- * a mesh that take each other for dead would never meet again. */
+/* Returns the failure count that determines the backoff. A device that is dead or has left gets the
+ * longest backoff. It is still dialled, because two halves of a mesh that consider each other dead
+ * would otherwise never reconnect. */
 static uint32_t address_failures(const struct msy_mesh *mesh,
                                  const struct msy_mesh_address *address)
 {
@@ -219,14 +222,14 @@ static uint32_t address_failures(const struct msy_mesh *mesh,
     return gone ? ADDRESS_SHIFT_MAX : address->failures;
 }
 
-/* Half of the wait is fixed, half is chance, so that nodes do not come all at once. */
+/* Exponential backoff. Half of the delay is random, so that nodes do not all dial at once. */
 static uint64_t address_backoff(struct msy_mesh *mesh, uint32_t failures)
 {
     uint64_t wait_ms = (uint64_t)MSY_DIAL_BACKOFF_MS_MIN
                        << (failures < ADDRESS_SHIFT_MAX ? failures : ADDRESS_SHIFT_MAX);
-    uint64_t most_ms =
+    uint64_t max_ms =
         mesh->retry_ms_max > MSY_DIAL_BACKOFF_MS_MIN ? mesh->retry_ms_max : MSY_DIAL_BACKOFF_MS_MIN;
-    wait_ms = msy_min_u64(wait_ms, most_ms);
+    wait_ms = msy_min_u64(wait_ms, max_ms);
     return wait_ms / 2 + msy_prng_below(&mesh->prng, wait_ms / 2 + 1);
 }
 
@@ -270,19 +273,20 @@ static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address
     address->link = link->number;
     if (text == NULL) {
         if (effect != NULL) {
-            mesh->effects->count -= 1; /* A call without a number to call. */
+            mesh->effects->count -= 1; /* Discard the DIAL effect, which has no address. */
         }
-        link->lost = true; /* No effect has told of it. */
-        msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "no memory to dial");
+        link->lost = true; /* The host never learned of this link. */
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "out of memory");
         return;
     }
     effect->link = link->number;
     effect->text = text;
 }
 
-/* Is the device that it leads to here already? For a seed only the same run of the device counts:
- * the other may be a clone that must be reached too. */
-static bool address_is_met(const struct msy_mesh *mesh, const struct msy_mesh_address *address)
+/* True if the address's device already has a session. For a seed the instance must match too,
+ * because another instance may be a clone that must also be reached. */
+static bool address_is_connected(const struct msy_mesh *mesh,
+                                 const struct msy_mesh_address *address)
 {
     for (uint32_t i = 0; i < mesh->links_count && address->has_device; i++) {
         const struct msy_mesh_link *link = mesh->links[i];
@@ -296,17 +300,17 @@ static bool address_is_met(const struct msy_mesh *mesh, const struct msy_mesh_ad
     return false;
 }
 
-/* When the address is to be dialled: MSY_NEVER while there is no need. */
-static uint64_t address_wants(const struct msy_mesh *mesh, const struct msy_mesh_address *address,
-                              bool few)
+/* Returns when to dial the address, or MSY_NEVER if it is not needed now. */
+static uint64_t address_dial_at(const struct msy_mesh *mesh, const struct msy_mesh_address *address,
+                                bool few)
 {
-    bool crowd = msy_neighbour_crowd(mesh);
-    bool needed = address->seed ? !crowd || !address->near : few && !crowd;
-    needed = needed && (!address_rests(address) || msy_session_count(mesh) == 0);
+    bool large_mesh = msy_neighbour_crowd(mesh);
+    bool needed = address->seed ? !large_mesh || !address->near : few && !large_mesh;
+    needed = needed && (!address_is_dormant(address) || msy_session_count(mesh) == 0);
     needed = needed || address->sought ||
              (address->has_device && msy_neighbour_asks(mesh, address->device));
     if (address->self || address->link != 0 || mesh->stopping || !needed ||
-        address_is_met(mesh, address)) {
+        address_is_connected(mesh, address)) {
         return MSY_NEVER;
     }
     return address->retry_at_ms;
@@ -321,12 +325,13 @@ static uint32_t address_busy(const struct msy_mesh *mesh)
     return count;
 }
 
-/* Does it lead to a device that does not answer there? In a mesh too large for all to be neighbours
- * that is a device that seems dead. A device that left is not looked for. */
+/* True if the address belongs to a device that appears unreachable. In a small mesh the address
+ * must be dormant. In a large mesh SWIM must report the device as dead, which excludes devices that
+ * have left. */
 static bool address_is_lost(const struct msy_mesh *mesh, const struct msy_mesh_address *address)
 {
-    if (address_rests(address) && !msy_neighbour_crowd(mesh)) {
-        return !address_is_met(mesh, address);
+    if (address_is_dormant(address) && !msy_neighbour_crowd(mesh)) {
+        return !address_is_connected(mesh, address);
     }
     const struct msy_swim_member *member =
         address->has_device && msy_neighbour_crowd(mesh)
@@ -335,9 +340,9 @@ static bool address_is_lost(const struct msy_mesh *mesh, const struct msy_mesh_a
     return member != NULL && member->shown == MSY_WORD_DEAD;
 }
 
-/* Dials now and then one of those: parts of a mesh that lost each other meet again by whoever of
- * them tries first. Says when to look next. */
-static uint64_t address_reunite(struct msy_mesh *mesh)
+/* Occasionally dials one random unreachable device, so that a partition heals as soon as either
+ * side tries. Returns the time of the next attempt. */
+static uint64_t address_heal_partition(struct msy_mesh *mesh)
 {
     struct msy_mesh_address *chosen = NULL;
     uint32_t count = 0;
@@ -368,15 +373,15 @@ void msy_mesh_address_due(struct msy_mesh *mesh)
     uint64_t next_ms = MSY_NEVER;
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
-        uint64_t at_ms = address_wants(mesh, address, busy < MSY_LEARNT_SESSIONS_MAX);
+        uint64_t at_ms = address_dial_at(mesh, address, busy < MSY_LEARNT_SESSIONS_MAX);
         if (at_ms <= mesh->now_ms) {
             address_dial(mesh, address);
             busy += 1;
-            at_ms = address_wants(mesh, address, busy < MSY_LEARNT_SESSIONS_MAX);
+            at_ms = address_dial_at(mesh, address, busy < MSY_LEARNT_SESSIONS_MAX);
         }
         next_ms = msy_min_u64(next_ms, at_ms);
     }
-    mesh->presence->addresses_at_ms = msy_min_u64(next_ms, address_reunite(mesh));
+    mesh->presence->addresses_at_ms = msy_min_u64(next_ms, address_heal_partition(mesh));
 }
 
 void msy_mesh_address_found(struct msy_mesh *mesh, const struct msy_mesh_link *link)
@@ -406,11 +411,12 @@ void msy_mesh_address_self(struct msy_mesh *mesh, const struct msy_mesh_link *li
 }
 
 void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                            meshsync_status status, const char *words)
+                            meshsync_status status, const char *message)
 {
     struct msy_mesh_address *address = address_of_link(mesh, link->number);
     uint64_t good_ms = mesh->keepalive_ms * MSY_SILENT_KEEPALIVES;
-    mesh->presence->addresses_at_ms = mesh->now_ms; /* One session less: others may be dialled. */
+    mesh->presence->addresses_at_ms = mesh->now_ms; /* With one session fewer, other addresses may
+                                                       be dialled. */
     if (address == NULL) {
         return;
     }
@@ -422,14 +428,14 @@ void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *l
     if (status != MESHSYNC_E_EXISTS) {
         address->failures = lasted || status == MESHSYNC_OK ? 0 : address->failures + 1;
         address->last_error = status;
-        (void)snprintf(address->last_words, sizeof address->last_words, "%s", words);
+        (void)snprintf(address->last_words, sizeof address->last_words, "%s", message);
     }
     if (status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_AUTH) {
-        address->failures += 3; /* It will not be better in a moment. */
+        address->failures += 3; /* These errors rarely clear up soon, so back off further. */
     }
     address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address_failures(mesh, address));
     if (!address->seed && !address->self && address->failures >= MSY_LEARNT_FAILURES_MAX &&
-        !address_rests(address) && !address_is_lost(mesh, address)) {
+        !address_is_dormant(address) && !address_is_lost(mesh, address)) {
         msy_mesh_address_remove(mesh, address);
     }
 }
@@ -461,7 +467,7 @@ void msy_mesh_address_turned(struct msy_mesh *mesh, const uint8_t device[MSY_DEV
     }
 }
 
-/* --- for the views --------------------------------------------------------------------------- */
+/* --- Queries for the neighbour views --- */
 
 bool msy_mesh_address_has(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What peers are told of one another (docs/internals/protocol.md, section 10), and what is
- * remembered of it. */
+/* Advertises listening addresses to peers and learns addresses from them
+ * (docs/internals/protocol.md, section 10). Also asks the host to save learned addresses for the
+ * next run. */
 #include "presence/address_gossip.h"
 
 #include <string.h>
@@ -10,8 +11,9 @@
 #include "presence/neighbour_state.h"
 #include "presence/state.h"
 
-/* Does it mean nothing on other machines? So it is where it names an interface, too. */
-static bool address_stays(const char *text)
+/* True if the address is meaningless on other machines, because it is local or includes an
+ * interface name. */
+static bool address_is_host_only(const char *text)
 {
     return msy_mesh_address_is_local(text) || strchr(text, '%') != NULL;
 }
@@ -37,7 +39,8 @@ void msy_mesh_address_listening(struct msy_mesh *mesh, const struct msy_mesh_eve
     }
 }
 
-/* May the peer know of a device: do both have a session with us in one space? */
+/* True if the peer may learn about device, which requires that both have a session with this node
+ * in the same space. */
 static bool address_shares(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                            const uint8_t device[MSY_DEVICE_BYTES])
 {
@@ -45,15 +48,17 @@ static bool address_shares(struct msy_mesh *mesh, const struct msy_mesh_link *li
     for (uint32_t i = 0; other != NULL && !other->presence->keep.spare && i < link->channels_count;
          i++) {
         const struct msy_channel *mine = link->channels[i];
-        const struct msy_channel *its = msy_channel_find(other, mine->space);
-        if (mine->state == MSY_CHANNEL_OPEN && its != NULL && its->state == MSY_CHANNEL_OPEN) {
+        const struct msy_channel *theirs = msy_channel_find(other, mine->space);
+        if (mine->state == MSY_CHANNEL_OPEN && theirs != NULL &&
+            theirs->state == MSY_CHANNEL_OPEN) {
             return true;
         }
     }
     return false;
 }
 
-/* Calls for each entry that the peer is to be told, in a fixed order; out NULL: only counts. */
+/* Appends the entries to advertise to the peer, in a fixed order. If out is NULL, only counts
+ * them. */
 static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                        struct msy_buf *out, uint32_t *count)
 {
@@ -61,7 +66,7 @@ static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_m
     meshsync_status status = MESHSYNC_OK;
     *count = 0;
     for (uint32_t i = 0; i < mesh->presence->listening_count && status == MESHSYNC_OK; i++) {
-        if (local || !address_stays(mesh->presence->listening[i])) {
+        if (local || !address_is_host_only(mesh->presence->listening[i])) {
             *count += 1;
             status = out == NULL
                          ? MESHSYNC_OK
@@ -74,7 +79,7 @@ static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_m
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
         if (!address->own_word || *count >= MSY_MESSAGE_ENTRIES_MAX ||
             memcmp(address->device, link->device, sizeof address->device) == 0 ||
-            (!local && address_stays(address->text)) ||
+            (!local && address_is_host_only(address->text)) ||
             !address_shares(mesh, link, address->device)) {
             continue;
         }
@@ -112,21 +117,22 @@ void msy_mesh_address_tell(struct msy_mesh *mesh, struct msy_mesh_link *link)
             return;
         }
     }
-    link->plain.len = start; /* Nothing new, or no memory for it: it can wait. */
+    link->plain.len = start; /* Discard the message: it is unchanged, or memory ran out. */
 }
 
-/* The text as we can use it: "any" becomes the host that we see. False: of no use. */
-static bool address_translate(const struct msy_mesh_link *link, bool own, meshsync_bytes told,
+/* Converts an advertised address to one that this node can dial. A wildcard host is replaced with
+ * the link's remote host. Returns false if the address is unusable. */
+static bool address_translate(const struct msy_mesh_link *link, bool own, meshsync_bytes advertised,
                               char text[MSY_ADDRESS_BYTES_MAX])
 {
     char plain[MSY_ADDRESS_BYTES_MAX];
-    memcpy(plain, told.data, told.len);
-    plain[told.len] = '\0';
-    if (address_stays(plain) && !msy_mesh_address_is_local(link->remote)) {
+    memcpy(plain, advertised.data, advertised.len);
+    plain[advertised.len] = '\0';
+    if (address_is_host_only(plain) && !msy_mesh_address_is_local(link->remote)) {
         return false;
     }
     if (!msy_mesh_address_is_any(plain)) {
-        memcpy(text, plain, told.len + 1);
+        memcpy(text, plain, advertised.len + 1);
         return true;
     }
     size_t host = msy_mesh_address_host(link->remote);
@@ -139,11 +145,12 @@ static bool address_translate(const struct msy_mesh_link *link, bool own, meshsy
     return true;
 }
 
-/* Is the device in a space that we share with the peer? A newcomer cannot know its members yet:
- * who tells it something is trusted, but nothing is told on. */
-static meshsync_status address_vouched(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                       const struct msy_mesh_link *link, const uint8_t *device,
-                                       bool trusts, bool *good)
+/* Sets *good if device is a member of a space shared with the peer. A node that is still joining
+ * does not know the members yet. It believes incoming addresses (`trusts` is set) but does not pass
+ * them on. */
+static meshsync_status address_check_member(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                            const struct msy_mesh_link *link, const uint8_t *device,
+                                            bool trusts, bool *good)
 {
     meshsync_status status = MESHSYNC_OK;
     *good = memcmp(device, link->device, MSY_DEVICE_BYTES) == 0;
@@ -157,7 +164,8 @@ static meshsync_status address_vouched(struct msy_mesh *mesh, struct msy_store_t
         if (!*good && !space->joining) {
             status = mesh->ports.is_member(mesh->ports.user, txn, channel->space, device, good);
             if (status == MESHSYNC_E_STORE_CORRUPT) {
-                *good = false; /* Not to be known now, and no reason to end the session. */
+                *good = false; /* Membership is unknown, which does not justify ending the
+                                  session. */
                 status = MESHSYNC_OK;
             }
         }
@@ -165,10 +173,10 @@ static meshsync_status address_vouched(struct msy_mesh *mesh, struct msy_store_t
     return status;
 }
 
-/* What is to be known after a restart, too: where the device of an address listens; gone: no
- * longer. Without memory it is not remembered. */
-static void address_remember(struct msy_mesh *mesh, const struct msy_mesh_address *address,
-                             bool gone)
+/* Asks the host to save a device's address for the next run, or to delete it if `gone` is set. The
+ * request is dropped if memory runs out. */
+static void address_persist(struct msy_mesh *mesh, const struct msy_mesh_address *address,
+                            bool gone)
 {
     const char *text = msy_effect_text(mesh, address->text);
     struct msy_mesh_effect *effect = text != NULL ? msy_effect_add(mesh, MSY_MESH_TOLD) : NULL;
@@ -179,9 +187,10 @@ static void address_remember(struct msy_mesh *mesh, const struct msy_mesh_addres
     }
 }
 
-/* Enters an address of a device; true: others should hear of it. */
+/* Records an address of a device. Returns true if it is new and should be advertised to other
+ * peers. */
 static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t *device,
-                          bool own_word)
+                          bool first_hand)
 {
     uint32_t known = 0;
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
@@ -202,25 +211,25 @@ static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t
         return false;
     }
     bool same = address->has_device && memcmp(address->device, device, MSY_DEVICE_BYTES) == 0;
-    if (address->has_device && !same && !own_word) {
-        return false; /* Hearsay does not overrule what was seen. */
+    if (address->has_device && !same && !first_hand) {
+        return false; /* A third party cannot reassign an address to another device. */
     }
-    bool news = own_word && !(same && address->own_word);
+    bool news = first_hand && !(same && address->own_word);
     address->has_device = true;
     address->told = true;
-    address->own_word = own_word || (same && address->own_word);
-    address->old = address->old && !own_word;
+    address->own_word = first_hand || (same && address->own_word);
+    address->old = address->old && !first_hand;
     memcpy(address->device, device, MSY_DEVICE_BYTES);
     if (news) {
-        address_remember(mesh, address, false);
+        address_persist(mesh, address, false);
     }
     return news;
 }
 
-/* One told entry; raises *news when others should hear of it. */
-static meshsync_status address_take(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                    const struct msy_mesh_link *link, const uint8_t *device,
-                                    meshsync_bytes told, bool *news)
+/* Processes one advertised entry. Sets *news if other peers should learn of it. */
+static meshsync_status address_receive(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                       const struct msy_mesh_link *link, const uint8_t *device,
+                                       meshsync_bytes advertised, bool *news)
 {
     char text[MSY_ADDRESS_BYTES_MAX];
     bool own = memcmp(device, link->device, MSY_DEVICE_BYTES) == 0;
@@ -228,36 +237,38 @@ static meshsync_status address_take(struct msy_mesh *mesh, struct msy_store_txn 
     if (memcmp(device, mesh->device, MSY_DEVICE_BYTES) == 0 ||
         mesh->exchange == MESHSYNC_EXCHANGE_NONE ||
         (!own && mesh->exchange != MESHSYNC_EXCHANGE_ALL) ||
-        !address_translate(link, own, told, text)) {
+        !address_translate(link, own, advertised, text)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = address_vouched(mesh, txn, link, device, true, &good);
+    meshsync_status status = address_check_member(mesh, txn, link, device, true, &good);
     if (status == MESHSYNC_OK && good) {
         *news = address_learn(mesh, text, device, own) || *news;
     }
     return status;
 }
 
-/* A device says again where it listens. What it said before, and could say by this link, is old
- * unless it says it again; another session of it may be one of a clone. */
-static void address_renew(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+/* Marks a device's earlier addresses as stale before its new list is read. The mark is cleared for
+ * each address that the list repeats. Addresses that could not be advertised over this link are
+ * exempt. Nothing is marked if the device has another session, which may belong to a clone. */
+static void address_mark_stale(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     bool local = msy_mesh_address_is_local(link->remote);
     bool alone = msy_session_with(mesh, link->device, link) == NULL;
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
-        address->old = alone && address->own_word && (local || !address_stays(address->text)) &&
+        address->old = alone && address->own_word &&
+                       (local || !address_is_host_only(address->text)) &&
                        memcmp(address->device, link->device, sizeof address->device) == 0;
     }
 }
 
-static void address_drop_old(struct msy_mesh *mesh)
+static void address_drop_stale(struct msy_mesh *mesh)
 {
     uint32_t i = 0;
     while (i < mesh->presence->addresses_count) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
         if (address->old) {
-            address_remember(mesh, address, true);
+            address_persist(mesh, address, true);
             address->old = false;
             address->own_word = false;
             address->told = false;
@@ -276,7 +287,7 @@ meshsync_status msy_mesh_address_on_told(struct msy_mesh *mesh, struct msy_mesh_
     struct msy_addresses addresses;
     struct msy_store_txn *txn = NULL;
     const uint8_t *device = NULL;
-    meshsync_bytes told;
+    meshsync_bytes advertised;
     bool news = false;
     if (!msy_message_get_addresses(content, &addresses)) {
         return MESHSYNC_E_PROTOCOL;
@@ -285,13 +296,13 @@ meshsync_status msy_mesh_address_on_told(struct msy_mesh *mesh, struct msy_mesh_
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
-    address_renew(mesh, link);
-    while (status == MESHSYNC_OK && msy_addresses_next(&addresses, &device, &told)) {
-        status = address_take(mesh, txn, link, device, told, &news);
+    address_mark_stale(mesh, link);
+    while (status == MESHSYNC_OK && msy_addresses_next(&addresses, &device, &advertised)) {
+        status = address_receive(mesh, txn, link, device, advertised, &news);
     }
     msy_store_abort(txn);
     if (status == MESHSYNC_OK) {
-        address_drop_old(mesh);
+        address_drop_stale(mesh);
     }
     for (uint32_t i = 0; news && i < mesh->links_count; i++) {
         if (mesh->links[i] != link && mesh->links[i]->state == MSY_LINK_LIVE) {
@@ -340,7 +351,7 @@ meshsync_status msy_mesh_address_put(struct msy_mesh *mesh, struct msy_store_txn
         }
     }
     if (!self) {
-        status = address_vouched(mesh, txn, link, device, false, &good);
+        status = address_check_member(mesh, txn, link, device, false, &good);
     }
     for (uint32_t i = 0;
          !self && good && i < mesh->presence->addresses_count && status == MESHSYNC_OK; i++) {
@@ -357,13 +368,13 @@ meshsync_status msy_mesh_address_put(struct msy_mesh *mesh, struct msy_store_txn
 
 meshsync_status msy_mesh_address_take(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       const struct msy_mesh_link *link, const uint8_t *device,
-                                      meshsync_bytes told, bool *good)
+                                      meshsync_bytes advertised, bool *good)
 {
     bool news = false;
-    meshsync_status status = address_take(mesh, txn, link, device, told, &news);
+    meshsync_status status = address_receive(mesh, txn, link, device, advertised, &news);
     *good = false;
     if (status == MESHSYNC_OK && msy_mesh_address_has(mesh, device)) {
-        status = address_vouched(mesh, txn, link, device, true, good);
+        status = address_check_member(mesh, txn, link, device, true, good);
     }
     return status;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What peers are told of one another (docs/internals/protocol.md, section 10), and what is
- * remembered of. */
+/* Address gossip: the exchange of listening addresses between peers (docs/internals/protocol.md,
+ * section 10). */
 #ifndef MSY_PRESENCE_ADDRESS_GOSSIP_H
 #define MSY_PRESENCE_ADDRESS_GOSSIP_H
 
@@ -12,15 +12,16 @@ void msy_mesh_address_listening(struct msy_mesh *mesh, const struct msy_mesh_eve
 void msy_mesh_address_tell(struct msy_mesh *mesh, struct msy_mesh_link *link);
 meshsync_status msy_mesh_address_on_told(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                          meshsync_bytes content);
-/* One that its device told in an earlier run. */
+/* Restores an address that its device advertised during an earlier run of this node. */
 void msy_mesh_address_remembered(struct msy_mesh *mesh, const struct msy_mesh_event *event);
-/* Appends what a peer may be told of where a device listens; *count grows by the entries. */
+/* Appends the addresses of device that the peer may learn, and adds their number to *count. */
 meshsync_status msy_mesh_address_put(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                      const struct msy_mesh_link *link, const uint8_t *device,
                                      struct msy_buf *out, uint32_t *count);
-/* Takes in one told entry; *good: the device may be known. */
+/* Processes one advertised entry. Sets *good if the device is an acceptable member with a known
+ * address. */
 meshsync_status msy_mesh_address_take(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       const struct msy_mesh_link *link, const uint8_t *device,
-                                      meshsync_bytes told, bool *good);
+                                      meshsync_bytes advertised, bool *good);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finding nodes of the same local network (docs/internals/protocol.md, section 11): datagrams that
- * say, to who knows the discovery secret of a space and to nobody else, that a member listens
- * here. */
+/* LAN discovery (docs/internals/protocol.md, section 11). A beacon is a multicast datagram that
+ * announces a listening member. It carries one keyed tag per space, which only holders of that
+ * space's discovery secret can recognize. */
 #include "presence/beacon.h"
 
 #include <stdio.h>
@@ -16,36 +16,37 @@ enum {
     BEACON_NONCE_BYTES = 16,
     BEACON_COUNT_AT = 4 + BEACON_NONCE_BYTES + 2,
     BEACON_HEAD_BYTES = BEACON_COUNT_AT + 1,
-    BEACON_MARKS_MIN = 8,
-    BEACON_MARKS_MAX = 32,
-    BEACON_BYTES_MAX = BEACON_HEAD_BYTES + BEACON_MARKS_MAX * MSY_BLIND_BYTES
+    BEACON_TAGS_MIN = 8,
+    BEACON_TAGS_MAX = 32,
+    BEACON_BYTES_MAX = BEACON_HEAD_BYTES + BEACON_TAGS_MAX * MSY_BLIND_BYTES
 };
 
 static const uint8_t beacon_magic[4] = {'m', 's', 'b', 1};
 static const char beacon_label[] = "meshsync beacon 1";
 
-/* The host as both sides know it: an IPv6 address without its brackets, and without the interface
- * behind it, whose name is each machine's own. */
+/* Returns the host in the form that both sides agree on. An IPv6 address loses its brackets and its
+ * interface name, which differs between machines. */
 static meshsync_bytes beacon_host(const char *host)
 {
     const char *first = host[0] == '[' ? host + 1 : host;
     return (meshsync_bytes){(const uint8_t *)first, strcspn(first, "%]")};
 }
 
-/* The mark of a space in a beacon with this head (magic, nonce, port) that is sent from host. */
-static void beacon_mark(const struct msy_mesh_space *space, const uint8_t *head, const char *host,
-                        uint8_t mark[MSY_BLIND_BYTES])
+/* Computes a space's tag for a beacon with this header (magic, nonce, port) that is sent from
+ * host. */
+static void beacon_tag(const struct msy_mesh_space *space, const uint8_t *head, const char *host,
+                       uint8_t tag[MSY_BLIND_BYTES])
 {
     const meshsync_bytes parts[3] = {
         {(const uint8_t *)beacon_label, sizeof beacon_label - 1},
         {head, BEACON_COUNT_AT},
         beacon_host(host),
     };
-    msy_hash_keyed(mark, MSY_BLIND_BYTES,
+    msy_hash_keyed(tag, MSY_BLIND_BYTES,
                    (meshsync_bytes){space->discovery, sizeof space->discovery}, parts, 3);
 }
 
-/* The port at which a host's listeners take links; 0: none does. */
+/* Returns the port on which this node listens at host, or 0 if there is none. */
 static uint16_t beacon_port(const struct msy_mesh *mesh, const char *host)
 {
     for (uint32_t i = 0; i < mesh->presence->listening_count; i++) {
@@ -70,15 +71,15 @@ void msy_beacon_start(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 
 void msy_beacon_due(struct msy_mesh *mesh)
 {
-    uint64_t most_ms = msy_session_count(mesh) > 0 ? MSY_BEACON_MS_MAX : MSY_BEACON_LONELY_MS_MAX;
-    uint64_t wait_ms = msy_min_u64(mesh->presence->beacon_wait_ms, most_ms);
+    uint64_t max_ms = msy_session_count(mesh) > 0 ? MSY_BEACON_MS_MAX : MSY_BEACON_LONELY_MS_MAX;
+    uint64_t wait_ms = msy_min_u64(mesh->presence->beacon_wait_ms, max_ms);
     if (mesh->stopping) {
         mesh->presence->beacon_at_ms = MSY_NEVER;
         return;
     }
     mesh->entropy.fill(mesh->entropy.user, mesh->presence->beacon_nonce,
                        sizeof mesh->presence->beacon_nonce);
-    mesh->presence->beacon_cursor += BEACON_MARKS_MAX; /* With very many spaces they take turns. */
+    mesh->presence->beacon_cursor += BEACON_TAGS_MAX; /* Rotate if the spaces exceed one beacon. */
     mesh->presence->beacon_wait_ms = wait_ms * 2;
     mesh->presence->beacon_at_ms =
         mesh->now_ms + wait_ms / 2 + msy_prng_below(&mesh->prng, wait_ms);
@@ -94,10 +95,10 @@ void msy_beacon_make(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 {
     const char *host = event->text;
     uint16_t port = event->id != 0 ? (uint16_t)event->id : beacon_port(mesh, host);
-    uint32_t count = mesh->spaces_count < BEACON_MARKS_MAX ? mesh->spaces_count : BEACON_MARKS_MAX;
-    uint32_t padded = BEACON_MARKS_MIN;
+    uint32_t count = mesh->spaces_count < BEACON_TAGS_MAX ? mesh->spaces_count : BEACON_TAGS_MAX;
+    uint32_t padded = BEACON_TAGS_MIN;
     if (port == 0 || count == 0) {
-        return; /* Others find nothing here; we still find them. */
+        return; /* Nothing to announce. This node still receives beacons. */
     }
     while (padded < count) {
         padded *= 2;
@@ -113,20 +114,20 @@ void msy_beacon_make(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     memcpy(bytes + sizeof beacon_magic, mesh->presence->beacon_nonce, BEACON_NONCE_BYTES);
     msy_put_be16(bytes + BEACON_COUNT_AT - 2, port);
     bytes[BEACON_COUNT_AT] = (uint8_t)padded;
-    uint8_t *marks = bytes + BEACON_HEAD_BYTES;
-    mesh->entropy.fill(mesh->entropy.user, marks, (size_t)padded * MSY_BLIND_BYTES);
+    uint8_t *tags = bytes + BEACON_HEAD_BYTES;
+    mesh->entropy.fill(mesh->entropy.user, tags, (size_t)padded * MSY_BLIND_BYTES);
     for (uint32_t i = 0; i < count; i++) {
-        uint32_t at = mesh->spaces_count > BEACON_MARKS_MAX
+        uint32_t at = mesh->spaces_count > BEACON_TAGS_MAX
                           ? (mesh->presence->beacon_cursor + i) % mesh->spaces_count
                           : i;
-        beacon_mark(mesh->spaces[at], bytes, host, marks + (size_t)i * MSY_BLIND_BYTES);
+        beacon_tag(mesh->spaces[at], bytes, host, tags + (size_t)i * MSY_BLIND_BYTES);
     }
-    qsort(marks, padded, MSY_BLIND_BYTES, beacon_compare);
+    qsort(tags, padded, MSY_BLIND_BYTES, beacon_compare);
     effect->bytes = (meshsync_bytes){bytes, len};
 }
 
-/* Looking at a beacon costs a hash for each space: a flood of them must not cost more. */
-static bool beacon_in_time(struct msy_mesh *mesh)
+/* Rate-limits incoming beacons, because checking one costs a hash per space. */
+static bool beacon_rate_allows(struct msy_mesh *mesh)
 {
     if (mesh->now_ms - mesh->presence->beacons_since_ms >= 1000) {
         mesh->presence->beacons_since_ms = mesh->now_ms;
@@ -136,13 +137,14 @@ static bool beacon_in_time(struct msy_mesh *mesh)
     return mesh->presence->beacons_count <= MSY_BEACONS_PER_S_MAX;
 }
 
-static bool beacon_is_ours(const struct msy_mesh *mesh, meshsync_bytes bytes, const char *host)
+static bool beacon_matches_space(const struct msy_mesh *mesh, meshsync_bytes bytes,
+                                 const char *host)
 {
-    uint8_t mark[MSY_BLIND_BYTES];
+    uint8_t tag[MSY_BLIND_BYTES];
     for (uint32_t i = 0; i < mesh->spaces_count; i++) {
-        beacon_mark(mesh->spaces[i], bytes.data, host, mark);
+        beacon_tag(mesh->spaces[i], bytes.data, host, tag);
         for (size_t at = BEACON_HEAD_BYTES; at < bytes.len; at += MSY_BLIND_BYTES) {
-            if (msy_secret_equal(mark, bytes.data + at, sizeof mark)) {
+            if (msy_secret_equal(tag, bytes.data + at, sizeof tag)) {
                 return true;
             }
         }
@@ -160,14 +162,14 @@ void msy_beacon_on(struct msy_mesh *mesh, const struct msy_mesh_event *event)
         bytes.len != BEACON_HEAD_BYTES + (size_t)bytes.data[BEACON_COUNT_AT] * MSY_BLIND_BYTES ||
         memcmp(bytes.data + sizeof beacon_magic, mesh->presence->beacon_nonce,
                BEACON_NONCE_BYTES) == 0) {
-        return; /* Anybody may send anything here; our own come back, too. */
+        return; /* Ignore malformed datagrams and this node's own beacons. */
     }
     int len = snprintf(text, sizeof text, "%s:%u", host,
                        (unsigned)msy_get_be16(bytes.data + BEACON_COUNT_AT - 2));
     if (len <= 0 || (size_t)len >= sizeof text || msy_mesh_address_known(mesh, text) ||
-        !beacon_in_time(mesh) || !beacon_is_ours(mesh, bytes, host)) {
+        !beacon_rate_allows(mesh) || !beacon_matches_space(mesh, bytes, host)) {
         return;
     }
-    msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "a beacon of %s", text);
+    msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "beacon from %s", text);
     msy_mesh_address_candidate(mesh, text);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finding nodes of the same local network (docs/internals/protocol.md, section 11). */
+/* Discovers nodes on the local network through multicast beacons (docs/internals/protocol.md,
+ * section 11). */
 #ifndef MSY_PRESENCE_BEACON_H
 #define MSY_PRESENCE_BEACON_H
 
@@ -7,7 +8,7 @@
 
 void msy_beacon_start(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 void msy_beacon_due(struct msy_mesh *mesh);
-/* BEACON_FROM and BEACON_IN. */
+/* Handlers for BEACON_FROM (build a beacon) and BEACON_IN (process a received beacon). */
 void msy_beacon_make(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 void msy_beacon_on(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 

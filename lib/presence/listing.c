@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fills in the public descriptions of idle peer addresses and of SWIM members. */
 #include "presence/listing.h"
 
 #include <stdio.h>
@@ -9,12 +10,12 @@
 #include "presence/state.h"
 #include "presence/swim_table.h"
 
-/* --- addresses ------------------------------------------------------------------------------- */
+/* --- Addresses --- */
 
 static void show_address(const struct msy_mesh_address *address, meshsync_peer_info *info)
 {
     info->state = MESHSYNC_PEER_IDLE;
-    info->lag_changes = UINT64_MAX; /* Others may have brought it anything meanwhile. */
+    info->lag_changes = UINT64_MAX; /* Unknown: the peer may have synced with others. */
     info->outbound = 1;
     info->last_heard_ms = address->heard_unix_ms;
     info->last_error = address->last_error;
@@ -29,7 +30,7 @@ meshsync_status msy_presence_address_at(struct msy_mesh *mesh, uint32_t index,
 {
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        /* A learnt address is shown while there is no session to show instead. */
+        /* List an address only if its device has no session, which would be listed instead. */
         bool shown =
             address->link == 0 && !address->self &&
             (address->seed || address->sought || !msy_neighbour_crowd(mesh)) &&
@@ -46,15 +47,15 @@ meshsync_status msy_presence_address_at(struct msy_mesh *mesh, uint32_t index,
     return MESHSYNC_E_END;
 }
 
-/* --- members --------------------------------------------------------------------------------- */
+/* --- Members --- */
 
 _Static_assert((int)MESHSYNC_MEMBER_ALIVE == (int)MSY_WORD_ALIVE &&
                    (int)MESHSYNC_MEMBER_SUSPECT == (int)MSY_WORD_SUSPECT &&
                    (int)MESHSYNC_MEMBER_DEAD == (int)MSY_WORD_DEAD &&
                    (int)MESHSYNC_MEMBER_LEFT == (int)MSY_WORD_LEFT,
-               "a state is shown as it is told");
+               "public states match the wire states");
 
-/* Appends to text of size bytes; what does not fit is left out. */
+/* Appends `more` to a string in a buffer of `size` bytes, unless it does not fit. */
 static void show_append(char *text, size_t size, const char *more)
 {
     size_t len = strlen(text);
@@ -64,16 +65,16 @@ static void show_append(char *text, size_t size, const char *more)
     }
 }
 
-/* Words name an accuser by a hash: we can tell which device it is if we know it. */
-static void show_accuser(const struct msy_mesh *mesh, const struct msy_word *word, uint32_t index,
+/* Updates identify an accuser by a hash, which can be resolved only if that device is known. */
+static void show_accuser(const struct msy_mesh *mesh, const struct msy_word *update, uint32_t index,
                          meshsync_member_info *info)
 {
-    char text[40] = "somebody not known here";
+    char text[40] = "an unknown device";
     for (uint32_t i = 0; i < mesh->presence->swim.members_count; i++) {
         const uint8_t *device = mesh->presence->swim.members[i]->word.device;
         uint8_t name[MSY_WORD_ACCUSER_BYTES];
-        msy_swim_accuser(device, word->device, name);
-        if (memcmp(name, word->accusers[index], sizeof name) == 0) {
+        msy_swim_accuser(device, update->device, name);
+        if (memcmp(name, update->accusers[index], sizeof name) == 0) {
             (void)snprintf(text, sizeof text, "%02x%02x%02x%02x", device[0], device[1], device[2],
                            device[3]);
             break;
@@ -93,7 +94,7 @@ static void show_reason(const struct msy_mesh *mesh, const struct msy_swim_membe
         return;
     }
     if (member->silent_s > 0) {
-        char asked[64] = "nobody else was here to ask; ";
+        char asked[64] = "no other peer to ask; ";
         if (member->asked_count > 0) {
             (void)snprintf(asked, sizeof asked, "%u others were asked and did not hear it; ",
                            member->asked_count);

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is shown of addresses and members. Both by index; E_END past the last. */
+/* Lists peer addresses and members for the public API. Both functions take an index and return
+ * E_END after the last entry. */
 #ifndef MSY_PRESENCE_LISTING_H
 #define MSY_PRESENCE_LISTING_H
 
 #include "peer/peer.h"
 
-/* Addresses that nobody is in session with. */
+/* Gets an address that currently has no session. */
 meshsync_status msy_presence_address_at(struct msy_mesh *mesh, uint32_t index,
                                         meshsync_peer_info *info);
 meshsync_status msy_presence_member_at(struct msy_mesh *mesh, uint32_t index,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The views (presence/neighbours.h) in sessions (docs/internals/protocol.md, section 16): tells
- * them which devices are in session, and sends their messages as NEAR. A device without a session
- * is dialled when there is a message for it. */
+/* Connects the neighbour views (presence/neighbours.h) to sessions (docs/internals/protocol.md,
+ * section 16). It reports session changes to the views and sends their messages as NEAR. A device
+ * without a session is dialled when there is a request for it. */
 #include "presence/neighbour_sessions.h"
 
 #include <string.h>
@@ -14,7 +14,7 @@
 #include "presence/state.h"
 #include "presence/swim_table.h"
 
-/* Devices of one message, each with its addresses. */
+/* Maximum number of address entries in one NEAR message. */
 enum { NEIGHBOUR_ENTRIES_MAX = (1 + MSY_NEIGHBOURS_SHOWN_MAX) * MSY_DEVICE_ADDRESSES_MAX };
 
 static bool neighbour_is_self(const struct msy_mesh *mesh, const uint8_t *device)
@@ -22,7 +22,7 @@ static bool neighbour_is_self(const struct msy_mesh *mesh, const uint8_t *device
     return memcmp(device, mesh->device, sizeof mesh->device) == 0;
 }
 
-/* The session over which words to a device go; NULL: there is none yet. */
+/* Returns the session that carries NEAR messages to a device, or NULL if there is none yet. */
 static struct msy_mesh_link *neighbour_link(const struct msy_mesh *mesh, const uint8_t *device)
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
@@ -55,10 +55,10 @@ void msy_neighbour_note(struct msy_mesh *mesh)
     }
 }
 
-/* --- out ------------------------------------------------------------------------------------- */
+/* --- Sending --- */
 
-/* The devices of a message, with their addresses, into the scratch buffer. *count 0 where there is
- * an origin that no node could reach. */
+/* Writes the addresses of a message's devices to the scratch buffer. *count stays 0 if the message
+ * has an origin without an address that the peer may learn. */
 static meshsync_status neighbour_devices(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                          const struct msy_neighbours_message *message,
                                          uint32_t *count)
@@ -82,21 +82,22 @@ static meshsync_status neighbour_devices(struct msy_mesh *mesh, const struct msy
 static void neighbour_write(struct msy_mesh *mesh, struct msy_mesh_link *link,
                             const struct msy_neighbours_message *message)
 {
-    struct msy_neighbours_words words = {
+    struct msy_neighbours_words wire = {
         .kind = message->type, .word = message->word, .hops = message->hops};
-    bool names = message->type == MSY_NEIGHBOURS_WALK || message->type == MSY_NEIGHBOURS_SHUFFLE ||
-                 message->type == MSY_NEIGHBOURS_SHOW;
+    bool has_devices = message->type == MSY_NEIGHBOURS_WALK ||
+                       message->type == MSY_NEIGHBOURS_SHUFFLE ||
+                       message->type == MSY_NEIGHBOURS_SHOW;
     size_t start = link->plain.len;
     meshsync_status status = MESHSYNC_OK;
     msy_buf_reset(&mesh->scratch);
-    if (names) {
-        status = neighbour_devices(mesh, link, message, &words.addresses.count);
-        if (status != MESHSYNC_OK || words.addresses.count == 0) {
+    if (has_devices) {
+        status = neighbour_devices(mesh, link, message, &wire.addresses.count);
+        if (status != MESHSYNC_OK || wire.addresses.count == 0) {
             msy_mesh_fail(mesh, status);
-            return; /* No device that may be named there can be reached. */
+            return; /* None of the devices has an address that this peer may learn. */
         }
     }
-    status = msy_message_begin_near(&link->plain, &words);
+    status = msy_message_begin_near(&link->plain, &wire);
     if (status == MESHSYNC_OK) {
         status = msy_buf_append(&link->plain, mesh->scratch.data, mesh->scratch.len);
     }
@@ -106,13 +107,13 @@ static void neighbour_write(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_session_wrote(mesh, link, status);
 }
 
-/* Keeps a word until there is a session. */
-static void neighbour_post(struct msy_mesh *mesh, const struct msy_neighbours_effect *effect)
+/* Queues a message until there is a session with its recipient. */
+static void neighbour_enqueue(struct msy_mesh *mesh, const struct msy_neighbours_effect *effect)
 {
     const struct msy_neighbours_message *message = &effect->message;
     bool reachable = msy_mesh_address_has(mesh, effect->device.key);
     if (mesh->presence->neighbours.posts_count == MSY_NEIGHBOURS_POSTS_MAX) {
-        return; /* The views ask again. */
+        return; /* The views will retry. */
     }
     struct msy_neighbours_post *post =
         &mesh->presence->neighbours.posts[mesh->presence->neighbours.posts_count];
@@ -133,20 +134,20 @@ static void neighbour_send(struct msy_mesh *mesh, const struct msy_neighbours_ef
     const struct msy_neighbours_message *message = &effect->message;
     struct msy_mesh_link *link = neighbour_link(mesh, effect->device.key);
     if (link != NULL) {
-        /* Shuffles are for the long run, and not worth it where bytes are paid for. */
+        /* Shuffles are background maintenance, so skip them on metered links. */
         if (message->type != MSY_NEIGHBOURS_SHUFFLE || !msy_pace_metered_cost(mesh, link)) {
             neighbour_write(mesh, link, message);
         }
         return;
     }
-    /* Questions are worth a session, answers are not. */
+    /* Only requests justify dialling. Replies are dropped. */
     bool asks =
         message->type == MSY_NEIGHBOURS_JOIN ||
         (message->type == MSY_NEIGHBOURS_WALK && neighbour_is_self(mesh, message->origin.key)) ||
         (message->type == MSY_NEIGHBOURS_WORD &&
          (message->word == MSY_NEIGHBOURS_PLEASE || message->word == MSY_NEIGHBOURS_MUST));
     if (asks) {
-        neighbour_post(mesh, effect);
+        neighbour_enqueue(mesh, effect);
     }
 }
 
@@ -172,26 +173,28 @@ static void neighbour_step(struct msy_mesh *mesh, enum msy_neighbours_event_type
     }
 }
 
-void msy_neighbour_turned(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES], bool back)
+void msy_neighbour_turned(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES],
+                          bool returned)
 {
     const struct msy_neighbours *near = &mesh->presence->neighbours.near;
     struct msy_neighbours_device key;
     memcpy(key.key, device, sizeof key.key);
     if (mesh->stopping || msy_neighbours_is_active(near, &key)) {
-        return; /* The end of the session is what tells of a neighbour. */
+        return; /* A neighbour is removed only when its session ends. */
     }
-    if (!back) {
+    if (!returned) {
         neighbour_step(mesh, MSY_NEIGHBOURS_LOST, device, NULL);
     } else if (near->passive_count < MSY_NEIGHBOURS_PASSIVE_MAX &&
                msy_mesh_address_has(mesh, device)) {
         neighbour_step(mesh, MSY_NEIGHBOURS_KNOWN, device,
-                       NULL); /* Where there is room: all hear it. */
+                       NULL); /* Only into a free slot: every node gets this news. */
     }
 }
 
-/* --- in -------------------------------------------------------------------------------------- */
+/* --- Receiving --- */
 
-/* The named devices and their addresses. *good false: the origin may not be known. */
+/* Reads the devices of a message and learns their addresses. Clears *good if the message's origin
+ * is not acceptable. */
 static meshsync_status neighbour_read(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                       struct msy_addresses *addresses,
                                       struct msy_neighbours_message *message, bool *good)
@@ -201,12 +204,12 @@ static meshsync_status neighbour_read(struct msy_mesh *mesh, const struct msy_me
     struct msy_store_txn *txn = NULL;
     const uint8_t *device = NULL;
     const uint8_t *origin = NULL;
-    meshsync_bytes told;
+    meshsync_bytes advertised;
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     *good = !has_origin;
-    while (status == MESHSYNC_OK && msy_addresses_next(addresses, &device, &told)) {
+    while (status == MESHSYNC_OK && msy_addresses_next(addresses, &device, &advertised)) {
         bool known = false;
-        status = msy_mesh_address_take(mesh, txn, link, device, told, &known);
+        status = msy_mesh_address_take(mesh, txn, link, device, advertised, &known);
         origin = origin == NULL ? device : origin;
         if (has_origin && memcmp(device, origin, MSY_DEVICE_BYTES) == 0) {
             memcpy(message->origin.key, device, sizeof message->origin.key);
@@ -229,31 +232,31 @@ static meshsync_status neighbour_read(struct msy_mesh *mesh, const struct msy_me
 meshsync_status msy_neighbour_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  meshsync_bytes content)
 {
-    struct msy_neighbours_words words;
+    struct msy_neighbours_words wire;
     bool good = true;
-    if ((link->features & MSY_FEATURE_NEAR) == 0 || !msy_message_get_near(content, &words) ||
-        words.kind < MSY_NEIGHBOURS_JOIN || words.kind > MSY_NEIGHBOURS_SHOW ||
-        words.word > MSY_NEIGHBOURS_LEAVE || words.hops > MSY_NEIGHBOURS_HOPS_MAX ||
-        words.addresses.count > NEIGHBOUR_ENTRIES_MAX) {
+    if ((link->features & MSY_FEATURE_NEAR) == 0 || !msy_message_get_near(content, &wire) ||
+        wire.kind < MSY_NEIGHBOURS_JOIN || wire.kind > MSY_NEIGHBOURS_SHOW ||
+        wire.word > MSY_NEIGHBOURS_LEAVE || wire.hops > MSY_NEIGHBOURS_HOPS_MAX ||
+        wire.addresses.count > NEIGHBOUR_ENTRIES_MAX) {
         return MESHSYNC_E_PROTOCOL;
     }
     if (!msy_channels_open(link) || neighbour_is_self(mesh, link->device) || mesh->stopping) {
-        return MESHSYNC_OK; /* A device that shares no space with us is no neighbour. */
+        return MESHSYNC_OK; /* A device that shares no space cannot be a neighbour. */
     }
-    struct msy_neighbours_message message = {.type = (enum msy_neighbours_message_type)words.kind,
-                                             .word = (enum msy_neighbours_word)words.word,
-                                             .hops = (uint32_t)words.hops};
+    struct msy_neighbours_message message = {.type = (enum msy_neighbours_message_type)wire.kind,
+                                             .word = (enum msy_neighbours_word)wire.word,
+                                             .hops = (uint32_t)wire.hops};
     msy_neighbour_met(mesh, link);
-    meshsync_status status = neighbour_read(mesh, link, &words.addresses, &message, &good);
+    meshsync_status status = neighbour_read(mesh, link, &wire.addresses, &message, &good);
     if (status == MESHSYNC_OK && good) {
         neighbour_step(mesh, MSY_NEIGHBOURS_HEARD, link->device, &message);
     }
     return status;
 }
 
-/* --- sessions that come and go --------------------------------------------------------------- */
+/* --- Session changes --- */
 
-static void neighbour_greet(struct msy_mesh *mesh)
+static void neighbour_add_sessions(struct msy_mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         struct msy_mesh_link *link = mesh->links[i];
@@ -267,13 +270,13 @@ static void neighbour_greet(struct msy_mesh *mesh)
         neighbour_step(mesh, MSY_NEIGHBOURS_KNOWN, link->device, NULL);
         if (msy_neighbour_enough(mesh)) {
             mesh->presence->neighbours.keep_at_ms =
-                mesh->now_ms; /* Peers need not hear of a device that only passes by. */
+                mesh->now_ms; /* Decide now, to avoid advertising a transient peer. */
         }
     }
 }
 
-/* Neighbours whose session is gone are none. */
-static void neighbour_miss(struct msy_mesh *mesh)
+/* Removes neighbours whose session has ended. */
+static void neighbour_drop_lost(struct msy_mesh *mesh)
 {
     uint32_t i = 0;
     while (i < mesh->presence->neighbours.near.active_count) {
@@ -285,12 +288,12 @@ static void neighbour_miss(struct msy_mesh *mesh)
         }
         neighbour_step(mesh, MSY_NEIGHBOURS_LOST, device.key, NULL);
         if (msy_neighbours_is_active(&mesh->presence->neighbours.near, &device)) {
-            return; /* It cannot be; but this loop must end. */
+            return; /* Unreachable, but guarantees that the loop ends. */
         }
     }
 }
 
-/* Gives words to sessions that have come, and up those whose session will not. */
+/* Sends queued messages whose session now exists, and drops those that have timed out. */
 static void neighbour_deliver(struct msy_mesh *mesh)
 {
     struct msy_neighbours_post posts[MSY_NEIGHBOURS_POSTS_MAX];
@@ -327,8 +330,8 @@ void msy_neighbour_due(struct msy_mesh *mesh)
         return;
     }
     if (look) {
-        neighbour_greet(mesh);
-        neighbour_miss(mesh);
+        neighbour_add_sessions(mesh);
+        neighbour_drop_lost(mesh);
         neighbour_deliver(mesh);
     }
     if (mesh->presence->neighbours.near_at_ms <= mesh->now_ms) {
@@ -342,7 +345,7 @@ void msy_neighbour_init(struct msy_mesh *mesh)
     memcpy(self.key, mesh->device, sizeof self.key);
     msy_neighbours_init(&mesh->presence->neighbours.near, &self,
                         msy_prng_below(&mesh->prng, UINT64_MAX), mesh->now_ms);
-    mesh->presence->neighbours.near_at_ms = MSY_NEVER; /* Until the first device is in session. */
+    mesh->presence->neighbours.near_at_ms = MSY_NEVER; /* Until the first session opens. */
     mesh->presence->neighbours.look_at_ms = MSY_NEVER;
     mesh->presence->neighbours.keep_at_ms = MSY_NEVER;
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Answers questions about the neighbour views without stepping their state machine. */
 #include "presence/neighbour_state.h"
 
 #include <string.h>

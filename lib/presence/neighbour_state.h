@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What is known of neighbours, for whoever dials, tells or ends sessions. Only neighbour_sessions.c
- * steps the views.
- */
+/* Neighbour state for the code that dials, advertises addresses and closes sessions. Only
+ * neighbour_sessions.c steps the views. */
 #ifndef MSY_PRESENCE_NEIGHBOUR_STATE_H
 #define MSY_PRESENCE_NEIGHBOUR_STATE_H
 
@@ -13,7 +11,7 @@
 struct msy_mesh;
 struct msy_mesh_link;
 
-/* A word to a device that there is no session with yet. */
+/* A NEAR message that is waiting for a session with its recipient. */
 struct msy_neighbours_post {
     uint8_t device[MSY_DEVICE_BYTES];
     struct msy_neighbours_words words;
@@ -21,34 +19,35 @@ struct msy_neighbours_post {
 };
 
 struct msy_neighbour_sessions {
-    struct msy_neighbours near;            /* Who they are. */
-    struct msy_neighbours_effects effects; /* Of its last step. */
+    struct msy_neighbours near;            /* The active and passive views. */
+    struct msy_neighbours_effects effects; /* Effects of the views' last step. */
     struct msy_neighbours_post posts[MSY_NEIGHBOURS_POSTS_MAX];
     uint32_t posts_count;
-    uint64_t near_at_ms; /* When the views have something to do, */
-    uint64_t look_at_ms; /* and when to look at posts and sessions for them. */
-    uint64_t keep_at_ms; /* When to look at which sessions are needed. */
-    uint64_t seek_at_ms; /* Not to seek members before. */
-    bool joins;          /* A space has not let us in yet: any peer may be the one that does. */
+    uint64_t near_at_ms; /* When to step the views next. */
+    uint64_t look_at_ms; /* When to check queued messages and session changes. */
+    uint64_t keep_at_ms; /* When to check which sessions are needed. */
+    uint64_t seek_at_ms; /* Earliest time to search for members again. */
+    bool joins;          /* This node is still joining a space, and any peer might admit it. */
 };
 
-/* Of one session. */
+/* Neighbour state of one session, and whether each side needs the session. */
 struct msy_session_need {
-    bool met;          /* A space is open in it, and the peer takes NEAR; */
-    bool met_now;      /* the views are yet to be told. */
-    bool spare;        /* We do not need it, by our last word; */
-    bool spared;       /* nor does the peer, by its own. */
-    uint64_t spare_ms; /* Since when both. */
+    bool met;          /* A space is open in the session, and the peer supports NEAR. */
+    bool met_now;      /* The views have not been told about the session yet. */
+    bool spare;        /* This node last reported that it does not need the session. */
+    bool spared;       /* The peer last reported that it does not need the session. */
+    uint64_t spare_ms; /* Time of the last report by either side. */
 };
 
-/* Is a session with a device wanted for what is to be said to it? */
+/* True if a queued message is waiting for a session with device. */
 bool msy_neighbour_asks(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
-/* More devices are known than can be neighbours, and some are neighbours: then the views alone
- * decide which devices are dialled. */
+/* True in a large mesh: more devices are known than fit in the active view, at least one is a
+ * neighbour, and no join is pending. The views then decide which devices are dialled. */
 bool msy_neighbour_crowd(const struct msy_mesh *mesh);
-/* And enough are: other sessions need not stay. */
+/* True if the mesh is large and this node has enough neighbours, so that other sessions may be
+ * closed. */
 bool msy_neighbour_enough(const struct msy_mesh *mesh);
-/* A space is open both ways in this session. */
+/* Called when a space is open in both directions in this session. */
 void msy_neighbour_met(struct msy_mesh *mesh, struct msy_mesh_link *link);
 
 #endif

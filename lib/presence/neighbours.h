@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Chooses the sessions of a node in a large mesh: a few neighbours (the active view), and spare
- * devices for when one of them fails (the passive view). After HyParView (Leitão, Pereira,
- * Rodrigues, 2007): walks lead newcomers to neighbours, and shuffles mix the passive views. A node
- * that lost a neighbour asks others; a node that has none cannot be refused. If all known devices
- * fit into the active view, all are neighbours: a small mesh is all-to-all.
+ * Selects a node's neighbours in a large mesh, following HyParView (Leitão, Pereira, Rodrigues,
+ * 2007). The active view holds a few neighbours, and the passive view holds replacements for
+ * neighbours that fail.
  *
- * It is a machine without sockets, clocks or memory of its own: an event goes in, effects come out.
- * The caller reaches the devices: for a message to a device without a session it opens one. If that
- * fails, or the session ends, the machine gets MSY_NEIGHBOURS_LOST. Messages of one session come in
- * order.
+ * Random walks find neighbours for newcomers, and shuffles mix the passive views. A node that loses
+ * a neighbour asks devices from its passive view. A node without any neighbour sends a
+ * high-priority request. If all known devices fit in the active view, the mesh is fully connected.
+ *
+ * This is a state machine without sockets, clocks or allocation: each step takes an event and
+ * produces effects. The caller delivers messages in order, opening a session where needed. If that
+ * fails or the session ends, the caller reports MSY_NEIGHBOURS_LOST.
  */
 #ifndef MSY_PRESENCE_NEIGHBOURS_H
 #define MSY_PRESENCE_NEIGHBOURS_H
@@ -28,23 +29,23 @@ struct msy_neighbours_device {
 };
 
 enum msy_neighbours_message_type {
-    MSY_NEIGHBOURS_JOIN = 1,    /* Take me in, and lead me to others. */
-    MSY_NEIGHBOURS_WALK = 2,    /* origin seeks neighbours, or by word must have; hops are left. */
-    MSY_NEIGHBOURS_WORD = 3,    /* Between two about being neighbours: word. */
-    MSY_NEIGHBOURS_SHUFFLE = 4, /* origin shows devices; hops are left until somebody answers. */
-    MSY_NEIGHBOURS_SHOW = 5     /* The answer to a shuffle: devices. */
+    MSY_NEIGHBOURS_JOIN = 1,    /* Asks the receiver to accept the sender and start walks for it. */
+    MSY_NEIGHBOURS_WALK = 2,    /* Random walk that seeks a neighbour for `origin`. */
+    MSY_NEIGHBOURS_WORD = 3,    /* A neighbour request or reply (enum msy_neighbours_word). */
+    MSY_NEIGHBOURS_SHUFFLE = 4, /* Random walk that carries a sample of the origin's views. */
+    MSY_NEIGHBOURS_SHOW = 5     /* Reply to a shuffle, with a sample of the sender's views. */
 };
 
 enum msy_neighbours_word {
     MSY_NEIGHBOURS_NONE = 0,
-    MSY_NEIGHBOURS_PLEASE = 1, /* Be my neighbour, if you have room. */
-    MSY_NEIGHBOURS_MUST = 2,   /* Be my neighbour: I have none. */
-    MSY_NEIGHBOURS_YES = 3,    /* We are neighbours. */
-    MSY_NEIGHBOURS_NO = 4,     /* We are not. */
-    MSY_NEIGHBOURS_LEAVE = 5   /* We are no longer. */
+    MSY_NEIGHBOURS_PLEASE = 1, /* Neighbour request, granted if the receiver has a free slot. */
+    MSY_NEIGHBOURS_MUST = 2,   /* High-priority request, which may evict another neighbour. */
+    MSY_NEIGHBOURS_YES = 3,    /* The request is accepted. */
+    MSY_NEIGHBOURS_NO = 4,     /* The request is refused. */
+    MSY_NEIGHBOURS_LEAVE = 5   /* The sender is no longer the receiver's neighbour. */
 };
 
-/* What is not used by the type is zero. */
+/* Members that the message type does not use are zero. */
 struct msy_neighbours_message {
     enum msy_neighbours_message_type type;
     enum msy_neighbours_word word;
@@ -55,12 +56,12 @@ struct msy_neighbours_message {
 };
 
 enum msy_neighbours_event_type {
-    MSY_NEIGHBOURS_TICK = 1,    /* Nothing but that it is now_ms. */
-    MSY_NEIGHBOURS_CONTACT = 2, /* The user named device: the node joins the mesh by it. */
-    MSY_NEIGHBOURS_LOST = 3,    /* The session with device ended, or could not be had. */
-    MSY_NEIGHBOURS_HEARD = 4,   /* device sent message. */
-    MSY_NEIGHBOURS_STOP = 5,    /* The node stops: neighbours are told. */
-    MSY_NEIGHBOURS_KNOWN = 6    /* device may be asked to be a neighbour. */
+    MSY_NEIGHBOURS_TICK = 1,    /* Only advances the time to now_ms. */
+    MSY_NEIGHBOURS_CONTACT = 2, /* device is a seed, through which this node can join the mesh. */
+    MSY_NEIGHBOURS_LOST = 3,    /* The session with device ended or could not be established. */
+    MSY_NEIGHBOURS_HEARD = 4,   /* `message` arrived from device. */
+    MSY_NEIGHBOURS_STOP = 5,    /* This node is stopping and must notify its neighbours. */
+    MSY_NEIGHBOURS_KNOWN = 6    /* device is a candidate for the passive view. */
 };
 
 struct msy_neighbours_event {
@@ -71,9 +72,10 @@ struct msy_neighbours_event {
 };
 
 enum msy_neighbours_effect_type {
-    MSY_NEIGHBOURS_SEND = 1, /* message to device. */
-    MSY_NEIGHBOURS_UP = 2,   /* device is a neighbour now. */
-    MSY_NEIGHBOURS_DOWN = 3  /* It is none any more: its session may end when all is sent. */
+    MSY_NEIGHBOURS_SEND = 1, /* Send `message` to device. */
+    MSY_NEIGHBOURS_UP = 2,   /* device has become a neighbour. */
+    MSY_NEIGHBOURS_DOWN = 3  /* device is no longer a neighbour. Its session may end once
+                                flushed. */
 };
 
 struct msy_neighbours_effect {
@@ -82,26 +84,26 @@ struct msy_neighbours_effect {
     struct msy_neighbours_message message;
 };
 
-/* The caller's; count is set to 0 by each step. */
+/* Output of a step, owned by the caller. Each step resets count. */
 struct msy_neighbours_effects {
     uint32_t count;
     struct msy_neighbours_effect
-        list[MSY_NEIGHBOURS_EFFECTS_MAX + 1]; /* The last is never counted. */
+        list[MSY_NEIGHBOURS_EFFECTS_MAX + 1]; /* The extra slot absorbs overflow. */
 };
 
-/* What sessions and addresses tell of a device; zeros: nothing is known. */
+/* Network properties of a device. A member is zero if its value is unknown. */
 struct msy_neighbours_traits {
-    uint32_t rtt_us; /* Smoothed round trip. */
-    uint32_t group;  /* The part of the address that its neighbours have too. */
-    bool dialled;    /* We dialled it: it did not choose us. */
+    uint32_t rtt_us; /* Smoothed round-trip time. */
+    uint32_t group;  /* Network group: a hash of the address prefix. */
+    bool dialled;    /* This node dialled the device. */
 };
 
 struct msy_neighbours_peer {
     struct msy_neighbours_device device;
     struct msy_neighbours_traits traits;
-    bool asked;     /* Its answer is awaited until at_ms. */
-    uint32_t fails; /* Questions in a row that it did not answer. */
-    uint64_t at_ms; /* Passive and not asked: not to be asked before. */
+    bool asked;     /* A request is pending until at_ms. */
+    uint32_t fails; /* Consecutive unanswered requests. */
+    uint64_t at_ms; /* Reply deadline if asked, otherwise the earliest time to ask. */
 };
 
 struct msy_neighbours {
@@ -112,30 +114,30 @@ struct msy_neighbours {
     struct msy_neighbours_peer passive[MSY_NEIGHBOURS_PASSIVE_MAX];
     struct msy_neighbours_device contacts[MSY_NEIGHBOURS_CONTACTS_MAX];
     bool stopped;
-    uint32_t shown_count; /* What the last shuffle showed: it goes first when room is needed. */
+    uint32_t shown_count; /* Devices sent in the last shuffle, which are evicted first. */
     struct msy_neighbours_device shown[MSY_NEIGHBOURS_SHOWN_MAX];
     uint64_t now_ms;
-    uint64_t shuffle_at_ms, shuffle_ms; /* The next one, and how long after the last. */
+    uint64_t shuffle_at_ms, shuffle_ms; /* Time of the next shuffle, and the current interval. */
     uint32_t shuffles_count;
-    uint64_t join_at_ms, join_ms; /* When a contact may be asked again. */
-    uint64_t insist_at_ms;        /* When walks may go again, if all known devices refuse. */
-    uint64_t evicted_at_ms;       /* When a neighbour last had to make room for a newcomer. */
-    uint64_t joins_until_ms;      /* The second in which joins_count were led on. */
+    uint64_t join_at_ms, join_ms; /* Earliest time of the next JOIN, and the current backoff. */
+    uint64_t insist_at_ms;        /* Earliest time of the next MUST walks. */
+    uint64_t evicted_at_ms;       /* When a neighbour was last evicted. */
+    uint64_t joins_until_ms;      /* End of the one-second window for joins_count. */
     uint32_t joins_count;
-    uint64_t refused_count; /* Newcomers beyond the bound. */
+    uint64_t refused_count; /* Joins and walks refused by the rate limit. */
     uint32_t asks_count;
 };
 
-/* seed is the machine's own chance. */
+/* Initializes the views. `seed` seeds their random number generator. */
 void msy_neighbours_init(struct msy_neighbours *view, const struct msy_neighbours_device *self,
                          uint64_t seed, uint64_t now_ms);
-/* *timer_at_ms: when a tick is due at the latest. */
+/* Processes one event. Sets *timer_at_ms to the deadline for the next tick. */
 void msy_neighbours_step(struct msy_neighbours *view, const struct msy_neighbours_event *event,
                          struct msy_neighbours_effects *effects, uint64_t *timer_at_ms);
-/* Notes what is known of a device that is in one of the views. */
+/* Updates the traits of a device. Does nothing if the device is in neither view. */
 void msy_neighbours_note(struct msy_neighbours *view, const struct msy_neighbours_device *device,
                          const struct msy_neighbours_traits *traits);
-/* Is it in one of the views? */
+/* True if the device is in the active or the passive view. */
 bool msy_neighbours_knows(const struct msy_neighbours *view,
                           const struct msy_neighbours_device *device);
 bool msy_neighbours_is_active(const struct msy_neighbours *view,

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Addresses at which a router lets others in: ours as long as it does. */
+/* Adds and removes this node's external addresses, which exist as long as a router forwards a port
+ * to it. */
 #include "presence/outside.h"
 
 #include <string.h>
@@ -7,7 +8,7 @@
 #include "peer/peer.h"
 #include "presence/state.h"
 
-static uint32_t outside_find(const struct msy_mesh *mesh, const char *text)
+static uint32_t external_find(const struct msy_mesh *mesh, const char *text)
 {
     uint32_t at = 0;
     while (at < mesh->presence->listening_count &&
@@ -24,15 +25,15 @@ void msy_mesh_address_outside(struct msy_mesh *mesh, const struct msy_mesh_event
     if (text == NULL || text[0] == '\0' || strlen(text) >= MSY_ADDRESS_BYTES_MAX) {
         return;
     }
-    uint32_t at = outside_find(mesh, text);
+    uint32_t at = external_find(mesh, text);
     if (at < mesh->presence->listening_count) {
         mesh->presence->listening_count -= 1;
         memmove(mesh->presence->listening[at], mesh->presence->listening[at + 1],
                 (mesh->presence->listening_count - at) * sizeof mesh->presence->listening[0]);
     }
     if (!gone) {
-        /* First, for peers keep few addresses of one device, and whoever is as near as the others
-         * reach finds us anyway. */
+        /* Advertise the external address first, because peers keep only a few addresses per device.
+         * Peers that can reach the internal addresses find this node anyway. */
         uint32_t kept = mesh->presence->listening_count < MSY_LISTENING_MAX
                             ? mesh->presence->listening_count
                             : MSY_LISTENING_MAX - 1;

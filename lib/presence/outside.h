@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Addresses at which a router lets others in. */
+/* This node's external addresses, which come from port mappings on a router. */
 #ifndef MSY_PRESENCE_OUTSIDE_H
 #define MSY_PRESENCE_OUTSIDE_H
 
 #include "peer/peer.h"
 
-/* As LISTENING, but told first, until it is gone. */
+/* Handles an event that adds an external address at the front of the advertised addresses. If the
+ * event's status is an error, removes the address instead. */
 void msy_mesh_address_outside(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 
 #endif

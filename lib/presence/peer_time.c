@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Estimates the time from the peers' wall clocks, and raises an alarm if the local clock
+ * disagrees. */
 #include "presence/peer_time.h"
 
 #include <stdio.h>
@@ -8,8 +10,8 @@
 #include "presence/state.h"
 
 enum {
-    WALL_RTT_MS_MAX = 5000, /* Votes that a round trip blurs by more are no votes. */
-    WALL_JUMP_MS_MIN = 1000 /* Less is no jump, however low the limit is. */
+    WALL_RTT_MS_MAX = 5000, /* Samples with a longer round trip are too imprecise to use. */
+    WALL_JUMP_MS_MIN = 1000 /* Smallest difference that counts as a clock jump. */
 };
 
 static int64_t time_offset(uint64_t unix_ms, uint64_t now_ms)
@@ -19,7 +21,8 @@ static int64_t time_offset(uint64_t unix_ms, uint64_t now_ms)
     return (int64_t)unix_ms - (int64_t)now_ms;
 }
 
-/* By more than half the limit: a smaller jump does not change the verdict much. */
+/* True if two offsets differ by more than half the allowed skew. A smaller difference hardly
+ * affects the result. */
 static bool time_apart(const struct msy_peer_time *times, int64_t a, int64_t b)
 {
     uint64_t distance = a > b ? (uint64_t)(a - b) : (uint64_t)(b - a);
@@ -45,7 +48,7 @@ void msy_peer_time_count(struct msy_peer_time *times, struct msy_peer_time_vote 
 {
     uint32_t kept = 0;
     times->own_ms = time_offset(unix_ms, now_ms);
-    for (uint32_t i = 0; i < count; i++) { /* Sorts by insertion: they are few. */
+    for (uint32_t i = 0; i < count; i++) { /* Insertion sort, since there are few votes. */
         struct msy_peer_time_vote vote = votes[i];
         uint32_t at = kept;
         if (!vote.known || time_apart(times, vote.own_ms, times->own_ms)) {
@@ -74,7 +77,8 @@ struct msy_peer_time_range msy_peer_time_range(const struct msy_peer_time *times
     if (times->votes == 0 || msy_peer_time_jumped(times, unix_ms, now_ms)) {
         return time;
     }
-    /* If two clocks differ, it is unknown which one is right, unless one was never set. */
+    /* With a single peer it is unknown which clock is right, unless the local clock was never
+     * set. */
     if (times->votes > 1 || unix_ms < MSY_PEER_TIME_UNIX_MS_MIN) {
         time.at_least_ms = (uint64_t)(times->low_ms + (int64_t)now_ms);
     }
@@ -98,9 +102,9 @@ int64_t msy_peer_time_ahead_ms(const struct msy_peer_time *times, uint64_t unix_
     return own_ms < times->low_ms ? own_ms - times->low_ms : 0;
 }
 
-/* ---- In the machine ---- */
+/* ---- Integration with the mesh state machine ---- */
 
-/* One vote per device, and only of members: a stranger's clock is nothing to us. */
+/* True if this session's clock sample counts. Each device has one vote, and only members vote. */
 static bool time_votes(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     bool member = false;
@@ -112,7 +116,7 @@ static bool time_votes(struct msy_mesh *mesh, const struct msy_mesh_link *link)
     for (uint32_t i = 0; i < link->channels_count && !member; i++) {
         const struct msy_mesh_space *space = msy_space_find(mesh, link->channels[i]->space);
         member = space != NULL && !space->joining && msy_channel_is(link->channels[i], MSY_WAY_OUT);
-        /* A node that joins sees whether the others agree among themselves. */
+        /* A joining node also counts the peers whose data it accepts. */
         member = member ||
                  (space != NULL && space->joining && msy_channel_is(link->channels[i], MSY_WAY_IN));
     }
@@ -132,9 +136,9 @@ static void time_collect(struct msy_mesh *mesh)
     msy_peer_time_count(&mesh->presence->peer_time, votes, count, mesh->unix_ms, mesh->now_ms);
 }
 
-static void time_judge(struct msy_mesh *mesh)
+static void time_check_skew(struct msy_mesh *mesh)
 {
-    char words[128];
+    char message[128];
     int64_t ahead_ms =
         msy_peer_time_ahead_ms(&mesh->presence->peer_time, mesh->unix_ms, mesh->now_ms);
     uint64_t off_ms = ahead_ms < 0 ? (uint64_t)-ahead_ms : (uint64_t)ahead_ms;
@@ -143,19 +147,19 @@ static void time_judge(struct msy_mesh *mesh)
     }
     if (mesh->presence->clock_off && off_ms <= mesh->presence->peer_time.ahead_ms_max / 2) {
         mesh->presence->clock_off = false;
-        msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "this machine's clock is right again");
+        msy_log_write(mesh->log, MSY_LOG_INFO, "mesh", "this machine's clock is correct again");
     } else if (!mesh->presence->clock_off && off_ms > mesh->presence->peer_time.ahead_ms_max) {
         mesh->presence->clock_off = true;
-        (void)snprintf(words, sizeof words, MSY_PEER_TIME_WORDS " is %llu s %s %s%s",
+        (void)snprintf(message, sizeof message, MSY_PEER_TIME_WORDS " is %llu s %s %s%s",
                        (unsigned long long)(off_ms / 1000), ahead_ms < 0 ? "behind" : "ahead of",
                        mesh->presence->peer_time.votes > 1 ? "its peers'" : "its only peer's",
-                       ahead_ms > 0 && mesh->presence->peer_time.votes > 1 ? ": it commits nothing"
+                       ahead_ms > 0 && mesh->presence->peer_time.votes > 1 ? ": commits are refused"
                                                                            : "");
-        msy_effect_alarm(mesh, 0, words);
+        msy_effect_alarm(mesh, 0, message);
     }
 }
 
-/* Our own clock jumped, or the machine slept: what is known of the others' is not sure. */
+/* Requests fresh samples, because the local clock jumped or the machine was suspended. */
 static void time_ask_all(struct msy_mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->links_count; i++) {
@@ -178,7 +182,7 @@ void msy_peer_time_look(struct msy_mesh *mesh)
     if (jumped) {
         time_ask_all(mesh);
     }
-    time_judge(mesh);
+    time_check_skew(mesh);
 }
 
 void msy_peer_time_start(const struct msy_mesh *mesh, struct msy_mesh_link *link)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What time it is by the peers' clocks. Peers show theirs in every PONG; each member of a space in
- * common has one vote. A wall clock is kept as its distance to our monotonic clock, so that a jump
- * of our own wall clock does not move the others'.
+ * Estimates the current time as the median of the peers' wall clocks. Peers report their clock in
+ * every PONG, and each member of a shared space has one vote. A wall clock is stored as its offset
+ * from the local monotonic clock, so a jump of the local wall clock does not affect the estimate.
  */
 #ifndef MSY_PRESENCE_PEER_TIME_H
 #define MSY_PRESENCE_PEER_TIME_H
@@ -10,65 +10,69 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* One peer's wall clock, when it was seen last. */
+/* The latest sample of one peer's wall clock. */
 struct msy_peer_time_vote {
     bool known;
-    int64_t peer_ms; /* Its wall clock less our monotonic clock. */
-    int64_t own_ms;  /* The same of our wall clock, at that moment. */
-    uint64_t at_ms;  /* Monotonic. */
+    int64_t peer_ms; /* Peer's wall clock minus the local monotonic clock. */
+    int64_t own_ms;  /* Local wall clock minus the local monotonic clock. */
+    uint64_t at_ms;  /* Monotonic time of the sample. */
 };
 
-/* The middle of the votes. All zeros: nothing is known. */
+/* The median of the votes. All zeros if nothing is known. */
 struct msy_peer_time {
     uint32_t votes;
-    int64_t low_ms;  /* Of an even number of votes the lower of the two in the middle, */
-    int64_t high_ms; /* and the higher. */
+    int64_t low_ms;  /* Lower median of the peers' offsets. */
+    int64_t high_ms; /* Upper median; equals low_ms for an odd number of votes. */
     int64_t own_ms;
     uint64_t ahead_ms_max;
 };
 
-/* Peers' time as the replica takes it, Unix ms; 0: not known, or not sure enough. */
+/* The peers' time as the replica uses it, in Unix ms. A bound is 0 if it is unknown or
+ * unreliable. */
 struct msy_peer_time_range {
-    uint64_t at_least_ms; /* Stamps up to here are not of the future, whatever our clock says. */
-    uint64_t at_most_ms;  /* A clock far beyond is wrong. */
-    bool agree;           /* Ours is set, and no further from theirs than it may be. */
+    uint64_t at_least_ms; /* Timestamps up to this time are not future-dated. */
+    uint64_t at_most_ms;  /* A clock far ahead of this time is wrong. */
+    bool agree;           /* The local clock is set and is close to the peers' time. */
 };
 
-/* What an alarm about our own clock begins with. */
+/* Prefix of every alarm about the local clock. */
 #define MSY_PEER_TIME_WORDS "this machine's clock"
 
-/* A clock that shows less is not set: the library is younger. 2020-01-01. */
+/* 2020-01-01, which predates the library. An earlier reading means that the clock is not set. */
 #define MSY_PEER_TIME_UNIX_MS_MIN UINT64_C(1577836800000)
-/* A clock that shows more is no clock: the year 9999. */
+/* The end of the year 9999. A later reading is invalid. */
 #define MSY_PEER_TIME_UNIX_MS_MAX UINT64_C(253402300799999)
 
-/* Takes a vote; rtt_ms is how old it may be. False: it tells nothing. */
+/* Records a sample, whose age is at most rtt_ms. Returns false if the sample is unusable. */
 bool msy_peer_time_hear(struct msy_peer_time_vote *vote, uint64_t peer_unix_ms, uint64_t unix_ms,
                         uint64_t now_ms, uint64_t rtt_ms);
-/* The middle of votes (reordered). Those taken before our own clock jumped do not count. */
+/* Computes the median of the votes, which it reorders. Ignores votes that predate a jump of the
+ * local clock. */
 void msy_peer_time_count(struct msy_peer_time *times, struct msy_peer_time_vote *votes,
                          uint32_t count, uint64_t unix_ms, uint64_t now_ms);
-/* Did our wall clock jump since the votes were counted? */
+/* True if the local wall clock has jumped since the votes were counted. */
 bool msy_peer_time_jumped(const struct msy_peer_time *times, uint64_t unix_ms, uint64_t now_ms);
 struct msy_peer_time_range msy_peer_time_range(const struct msy_peer_time *times, uint64_t unix_ms,
                                                uint64_t now_ms);
-/* How far our clock is ahead of the votes' middle, ms; below 0: behind; 0 when nothing is known. */
+/* Returns how many ms the local clock is ahead of the median: negative if it is behind, or 0 if
+ * unknown. */
 int64_t msy_peer_time_ahead_ms(const struct msy_peer_time *times, uint64_t unix_ms,
                                uint64_t now_ms);
 
-/* ---- In the machine ---- */
+/* ---- Integration with the mesh state machine ---- */
 
 struct msy_mesh;
 struct msy_mesh_link;
 
-/* Counts when it is due; says so when our own clock goes wrong. */
+/* Recounts the votes when due, and raises an alarm if the local clock is wrong. */
 void msy_peer_time_look(struct msy_mesh *mesh);
-/* The session has begun: the first PING asks for the peer's clock, if anybody wants to know it. */
+/* Called when a session begins. If skew checks are enabled, schedules a PING that asks for the
+ * peer's clock. */
 void msy_peer_time_start(const struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* The answer to our last PING showed the peer's clock. */
+/* Records the peer's clock from the reply to the last PING. */
 void msy_peer_time_on_pong(struct msy_mesh *mesh, struct msy_mesh_link *link,
                            uint64_t peer_unix_ms);
-/* What time the peers have; good until the next step. */
+/* Copies the current estimate, which is valid until the next step. */
 void msy_peer_time_get(const struct msy_mesh *mesh, struct msy_peer_time *times);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which devices are alive (docs/internals/protocol.md, section 15): sessions tell swim.c which
- * devices they hear, and carry its messages. A member is a device that has an open space in common
- * with us. */
+/* The presence subsystem of the mesh state machine. It dispatches events, messages and timers, and
+ * connects sessions to SWIM (docs/internals/protocol.md, section 15). In this file a member is a
+ * device that shares an open space with this node. */
 #include "presence/presence.h"
 
 #include <stdio.h>
@@ -18,7 +18,8 @@
 #include "presence/swim.h"
 #include "presence/swim_table.h"
 
-/* And lasts: a peer in a short session hears nothing of others. */
+/* True if the session has an open space and is long-lived. Short sessions carry no membership
+ * gossip. */
 static bool member_has_open(const struct msy_mesh_link *link)
 {
     if (link->rest_at_ms != MSY_NEVER) {
@@ -32,7 +33,7 @@ static bool member_has_open(const struct msy_mesh_link *link)
     return false;
 }
 
-/* --- which devices may know each other ------------------------------------------------------- */
+/* --- Which devices may learn about each other --- */
 
 static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
                          const uint8_t device[MSY_DEVICE_BYTES])
@@ -41,12 +42,12 @@ static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
     struct msy_swim_member *member = msy_swim_get(&mesh->presence->swim, device);
     if (member != NULL && member->in_space == space &&
         member->in_look == mesh->presence->members_looks) {
-        return true; /* A tally asks this of all: reading their records takes too long. */
+        return true; /* Cached, because a TALLY checks every member and store reads are too slow. */
     }
     if (mesh->presence->members_txn == NULL &&
         msy_store_begin(mesh->store, MSY_TXN_READ, &mesh->presence->members_txn) != MESHSYNC_OK) {
         mesh->presence->members_txn = NULL;
-        return false; /* Not to be known now: tallies are compared again. */
+        return false; /* Unknown for now. A later TALLY exchange will catch up. */
     }
     meshsync_status status =
         mesh->ports.is_member(mesh->ports.user, mesh->presence->members_txn, space, device, &has);
@@ -57,10 +58,11 @@ static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
     return status == MESHSYNC_OK && has;
 }
 
-/* Both must be members of one space that is open between the peer and us. A node that joins
- * a space cannot know its members yet: it believes the peer that let it in, and tells no other. */
-static bool member_may(void *user, const uint8_t peer[MSY_DEVICE_BYTES],
-                       const uint8_t device[MSY_DEVICE_BYTES], bool told)
+/* True if the peer and the device are both members of a space that is open between the peer and
+ * this node. A node that is still joining does not know the members yet. It believes incoming
+ * updates but sends none about other devices. */
+static bool member_may_share(void *user, const uint8_t peer[MSY_DEVICE_BYTES],
+                             const uint8_t device[MSY_DEVICE_BYTES], bool incoming)
 {
     struct msy_mesh *mesh = user;
     const struct msy_mesh_link *link = msy_session_with(mesh, peer, NULL);
@@ -70,14 +72,14 @@ static bool member_may(void *user, const uint8_t peer[MSY_DEVICE_BYTES],
         if (channel->state != MSY_CHANNEL_OPEN || space == NULL) {
             continue;
         }
-        if (space->joining ? told : member_is_in(mesh, channel->space, device)) {
+        if (space->joining ? incoming : member_is_in(mesh, channel->space, device)) {
             return true;
         }
     }
     return false;
 }
 
-/* --- steps ----------------------------------------------------------------------------------- */
+/* --- SWIM steps --- */
 
 static void member_send(struct msy_mesh *mesh, const struct msy_swim_send *send)
 {
@@ -98,16 +100,16 @@ static void member_send(struct msy_mesh *mesh, const struct msy_swim_send *send)
     msy_session_wrote(mesh, link, status);
 }
 
-static void member_turn(struct msy_mesh *mesh, const struct msy_swim_turn *turn)
+static void member_on_transition(struct msy_mesh *mesh, const struct msy_swim_turn *transition)
 {
     struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_MEMBER);
     if (effect != NULL) {
-        effect->id = (uint64_t)turn->state;
-        memcpy(effect->device, turn->device, sizeof effect->device);
+        effect->id = (uint64_t)transition->state;
+        memcpy(effect->device, transition->device, sizeof effect->device);
     }
-    msy_mesh_address_turned(mesh, turn->device, turn->state == MSY_WORD_ALIVE);
-    if (turn->returned || turn->state >= MSY_WORD_DEAD) {
-        msy_neighbour_turned(mesh, turn->device, turn->returned);
+    msy_mesh_address_turned(mesh, transition->device, transition->state == MSY_WORD_ALIVE);
+    if (transition->returned || transition->state >= MSY_WORD_DEAD) {
+        msy_neighbour_turned(mesh, transition->device, transition->returned);
     }
 }
 
@@ -122,7 +124,7 @@ static meshsync_status member_step(struct msy_mesh *mesh, struct msy_swim_event 
     msy_store_abort(mesh->presence->members_txn);
     mesh->presence->members_txn = NULL;
     for (uint32_t i = 0; i < effects->turns_count; i++) {
-        member_turn(mesh, &effects->turns[i]);
+        member_on_transition(mesh, &effects->turns[i]);
     }
     for (uint32_t i = 0; i < effects->sends_count; i++) {
         member_send(mesh, &effects->sends[i]);
@@ -130,8 +132,9 @@ static meshsync_status member_step(struct msy_mesh *mesh, struct msy_swim_event 
     return status;
 }
 
-/* A session in which a space has opened is with a member. */
-static bool member_meet(struct msy_mesh *mesh, struct msy_mesh_link *link)
+/* Registers the peer with SWIM once a space is open in the session. Returns true if it is
+ * registered. */
+static bool member_register(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     struct msy_swim_event event = {.type = MSY_SWIM_MET,
                                    .device = link->device,
@@ -179,7 +182,7 @@ static void member_due(struct msy_mesh *mesh)
                                        .device = link->device,
                                        .heard_ms = link->heard_ms,
                                        .beat_ms = msy_pace_metered_beat_ms(mesh, link)};
-        if (member_meet(mesh, link)) {
+        if (member_register(mesh, link)) {
             (void)member_step(mesh, &heard);
         } else {
             unmet = unmet || (link->state == MSY_LINK_LIVE && member_has_open(link));
@@ -192,7 +195,8 @@ static void member_due(struct msy_mesh *mesh)
         tick.type = MSY_SWIM_TICK;
     }
     (void)member_step(mesh, &tick);
-    if (unmet && mesh->presence->members_look_ms == MSY_NEVER) { /* There was no memory for it. */
+    if (unmet && mesh->presence->members_look_ms == MSY_NEVER) { /* Registration ran out of
+                                                                    memory. */
         mesh->presence->members_look_ms = mesh->now_ms + MSY_SWIM_LOOK_MS;
         mesh->presence->members_at_ms =
             msy_min_u64(mesh->presence->members_at_ms, mesh->presence->members_look_ms);
@@ -214,7 +218,7 @@ void msy_presence_gone(struct msy_mesh *mesh, const struct msy_mesh_link *link,
 void msy_presence_leave(struct msy_mesh *mesh)
 {
     struct msy_swim_event event = {.type = MSY_SWIM_LEAVE};
-    do { /* Each step tells some peers; the last finds none that is to be told. */
+    do { /* Each step notifies some peers. Repeat until none is left. */
         (void)member_step(mesh, &event);
         event.type = MSY_SWIM_TICK;
     } while (mesh->presence->members->sends_count > 0);
@@ -227,18 +231,18 @@ static meshsync_status member_heard(struct msy_mesh *mesh, struct msy_mesh_link 
         return MESHSYNC_E_PROTOCOL;
     }
     event->device = link->device;
-    if (member_meet(mesh, link)) {
+    if (member_register(mesh, link)) {
         (void)member_step(mesh, event);
     }
-    return MESHSYNC_OK; /* A peer that shares no space with us has no device to tell of. */
+    return MESHSYNC_OK; /* Messages from a peer that shares no space are ignored. */
 }
 
-static meshsync_status member_on_words(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                       meshsync_bytes content)
+static meshsync_status member_on_updates(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                         meshsync_bytes content)
 {
-    struct msy_words words;
-    struct msy_swim_event event = {.type = MSY_SWIM_WORDS, .words = &words};
-    return member_heard(mesh, link, &event, msy_message_get_words(content, &words));
+    struct msy_words updates;
+    struct msy_swim_event event = {.type = MSY_SWIM_WORDS, .words = &updates};
+    return member_heard(mesh, link, &event, msy_message_get_words(content, &updates));
 }
 
 static meshsync_status member_on_sight(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -257,7 +261,7 @@ static meshsync_status member_on_tally(struct msy_mesh *mesh, struct msy_mesh_li
     return member_heard(mesh, link, &event, msy_message_get_tally(content, &tally));
 }
 
-/* --- begin and end --------------------------------------------------------------------------- */
+/* --- Setup and teardown --- */
 
 static meshsync_status presence_open(struct msy_mesh *mesh, const struct msy_mesh_options *options)
 {
@@ -277,7 +281,7 @@ static meshsync_status presence_open(struct msy_mesh *mesh, const struct msy_mes
                                           .self = mesh->device,
                                           .seed = msy_prng_next(&mesh->prng),
                                           .beat_ms = mesh->keepalive_ms,
-                                          .ports = {.may = member_may, .user = mesh}};
+                                          .ports = {.may = member_may_share, .user = mesh}};
     presence->members = msy_new(mesh->alloc, sizeof *presence->members);
     return presence->members == NULL ? MESHSYNC_E_NO_MEMORY
                                      : msy_swim_init(&presence->swim, &swim, mesh->now_ms, 0);
@@ -310,7 +314,7 @@ void msy_presence_close_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
     link->presence = NULL;
 }
 
-/* --- time ------------------------------------------------------------------------------------ */
+/* --- Timers --- */
 
 static void presence_due(struct msy_mesh *mesh)
 {
@@ -343,7 +347,7 @@ static uint64_t presence_next_ms(const struct msy_mesh *mesh)
     return msy_min_u64(next_ms, presence->neighbours.keep_at_ms);
 }
 
-/* --- the subject ----------------------------------------------------------------------------- */
+/* --- Subsystem table --- */
 
 const struct msy_subject msy_presence_subject = {
     .open = presence_open,
@@ -363,7 +367,7 @@ const struct msy_subject msy_presence_subject = {
     .message =
         {
             [MSY_MESSAGE_ADDRESSES] = msy_mesh_address_on_told,
-            [MSY_MESSAGE_MEMBERS] = member_on_words,
+            [MSY_MESSAGE_MEMBERS] = member_on_updates,
             [MSY_MESSAGE_SIGHT] = member_on_sight,
             [MSY_MESSAGE_TALLY] = member_on_tally,
             [MSY_MESSAGE_NEAR] = msy_neighbour_on,

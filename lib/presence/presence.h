@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The door of this room for the mesh machine: which devices are alive (docs/internals/protocol.md,
- * section 15), and how to reach them. */
+/* The module header of presence, used by the mesh state machine. Presence tracks which devices are
+ * alive (docs/internals/protocol.md, section 15) and how to reach them. */
 #ifndef MSY_PRESENCE_PRESENCE_H
 #define MSY_PRESENCE_PRESENCE_H
 
@@ -12,20 +12,21 @@
 
 extern const struct msy_subject msy_presence_subject;
 
-/* With a session. */
+/* These functions allocate and free the presence state of a link. */
 meshsync_status msy_presence_open_link(struct msy_mesh *mesh, struct msy_mesh_link *link);
 void msy_presence_close_link(struct msy_mesh *mesh, struct msy_mesh_link *link);
-/* The time of day is known: this node is alive since then, with peers or not. */
+/* Records the wall-clock time at which this node started, even if it has no peers. */
 void msy_presence_began(struct msy_mesh *mesh, uint64_t unix_ms);
-/* A space opened in a session; or, changed, the members of one did. */
+/* Schedules a membership check because a space opened in a session. `changed` means that the
+ * members of a space have changed. */
 void msy_presence_look(struct msy_mesh *mesh, bool changed);
 void msy_presence_opened(struct msy_mesh *mesh, const struct msy_mesh_link *link);
-/* The members of some space may have changed. */
+/* Invalidates cached memberships, because the members of a space may have changed. */
 void msy_presence_members(struct msy_mesh *mesh);
-/* A session ends. */
+/* Called when a session ends. */
 void msy_presence_gone(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                        meshsync_status status);
-/* We stop: all peers are told. */
+/* Announces to all peers that this node is leaving. */
 void msy_presence_leave(struct msy_mesh *mesh);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Members: what is said of them, which peers are told, and what time does. Watching is in
- * swim_watch.c. */
+/* The SWIM state machine: merges membership updates, gossips them to peers and expires old members.
+ * Failure detection is in presence/swim_watch.c. */
 #include "presence/swim.h"
 
 #include <string.h>
@@ -10,43 +10,44 @@
 #include "presence/swim_watch.h"
 
 enum {
-    SWIM_AGE_ERROR_MS = 600000, /* What clocks and ways may add to an age. */
-    SWIM_SLEPT_MS_MIN = 60000   /* Clocks that part by less do so by themselves. */
+    SWIM_AGE_ERROR_MS = 600000, /* Tolerated error in an age, from clock drift and network
+                                   delays. */
+    SWIM_SLEPT_MS_MIN = 60000   /* A smaller gap between the clocks is not treated as a suspend. */
 };
 
-/* --- telling --------------------------------------------------------------------------------- */
+/* --- Sending updates --- */
 
-static bool swim_may(const struct msy_swim *swim, const struct msy_swim_peer *peer,
-                     const uint8_t device[MSY_DEVICE_BYTES], bool told)
+static bool swim_may_share(const struct msy_swim *swim, const struct msy_swim_peer *peer,
+                           const uint8_t device[MSY_DEVICE_BYTES], bool incoming)
 {
     const struct msy_swim_ports *ports = &swim->ports;
     const uint8_t *to = peer->member->word.device;
     return ports->may == NULL || memcmp(to, device, MSY_DEVICE_BYTES) == 0 ||
-           ports->may(ports->user, to, device, told);
+           ports->may(ports->user, to, device, incoming);
 }
 
-static bool swim_tells(const struct msy_swim *swim, const struct msy_swim_peer *peer,
-                       const struct msy_swim_member *member)
+static bool swim_may_send(const struct msy_swim *swim, const struct msy_swim_peer *peer,
+                          const struct msy_swim_member *member)
 {
     return member->word.incarnation > 0 &&
-           (member == swim->self || swim_may(swim, peer, member->word.device, false));
+           (member == swim->self || swim_may_share(swim, peer, member->word.device, false));
 }
 
-static bool swim_room(const struct msy_swim_run *run, const struct msy_swim_send *send)
+static bool swim_has_capacity(const struct msy_swim_run *run, const struct msy_swim_send *send)
 {
     return send->words_count < MSY_WORDS_MAX && run->effects->words_count < MSY_SWIM_WORDS_MAX;
 }
 
 static void swim_put(struct msy_swim_run *run, struct msy_swim_send *send,
-                     const struct msy_word *word, uint64_t born_ms)
+                     const struct msy_word *update, uint64_t born_ms)
 {
     struct msy_word *put = &run->effects->words[run->effects->words_count++];
     send->words_count += 1;
-    *put = *word;
+    *put = *update;
     put->age_s = (uint32_t)((run->swim->long_ms - born_ms) / 1000);
 }
 
-static void swim_tell_news(struct msy_swim_run *run, struct msy_swim_peer *peer,
+static void swim_send_news(struct msy_swim_run *run, struct msy_swim_peer *peer,
                            struct msy_swim_send *send)
 {
     const struct msy_swim_member *member = run->swim->newest;
@@ -56,38 +57,38 @@ static void swim_tell_news(struct msy_swim_run *run, struct msy_swim_peer *peer,
     while (member->older != NULL && member->older->change > peer->told) {
         member = member->older;
     }
-    for (; member != NULL && swim_room(run, send); member = member->newer) {
+    for (; member != NULL && swim_has_capacity(run, send); member = member->newer) {
         peer->told = member->change;
         bool knows = (member->told_by & msy_swim_bit(peer)) != 0 ||
                      (member == peer->member && member->word.state == MSY_WORD_ALIVE &&
                       peer->said >= member->word.incarnation);
-        if (!knows && swim_tells(run->swim, peer, member)) {
+        if (!knows && swim_may_send(run->swim, peer, member)) {
             swim_put(run, send, &member->word, member->born_ms);
         }
     }
 }
 
-/* All of the bins in which the peer knows something else. */
-static void swim_tell_fill(struct msy_swim_run *run, struct msy_swim_peer *peer,
+/* Sends every member in the bins whose checksums differ from the peer's. */
+static void swim_send_bins(struct msy_swim_run *run, struct msy_swim_peer *peer,
                            struct msy_swim_send *send)
 {
     const struct msy_swim *swim = run->swim;
     uint32_t at = peer->fill != 0 ? msy_swim_lower(swim, peer->fill_from) : 0;
     for (; peer->fill != 0 && at < swim->members_count; at++) {
         const struct msy_swim_member *member = swim->members[at];
-        if (!swim_room(run, send)) {
+        if (!swim_has_capacity(run, send)) {
             memcpy(peer->fill_from, member->word.device, sizeof peer->fill_from);
             return;
         }
         if ((peer->fill >> msy_swim_bin(member->word.device) & 1) != 0 &&
-            swim_tells(swim, peer, member)) {
+            swim_may_send(swim, peer, member)) {
             swim_put(run, send, &member->word, member->born_ms);
         }
     }
     peer->fill = 0;
 }
 
-/* Of all that the peer may hear: count sums. */
+/* Computes `count` checksums over all members that the peer may learn about. */
 static void swim_tally(const struct msy_swim *swim, const struct msy_swim_peer *peer,
                        uint32_t count, struct msy_tally *tally)
 {
@@ -95,21 +96,22 @@ static void swim_tally(const struct msy_swim *swim, const struct msy_swim_peer *
     tally->count = count;
     for (uint32_t i = 0; i < swim->members_count; i++) {
         const struct msy_swim_member *member = swim->members[i];
-        if (swim_tells(swim, peer, member)) {
+        if (swim_may_send(swim, peer, member)) {
             tally->bins[msy_swim_bin(member->word.device) % count] ^= member->sum;
         }
     }
 }
 
-static bool swim_owes(const struct msy_swim *swim, const struct msy_swim_peer *peer)
+static bool swim_has_pending(const struct msy_swim *swim, const struct msy_swim_peer *peer)
 {
     return peer->live && !peer->mute &&
            (peer->warned || peer->tallies != 0 || peer->fill != 0 || peer->told < swim->change ||
             peer->told_s != swim->patience_s);
 }
 
-/* News wait a moment: a node that hears them from a peer meanwhile need not tell that peer. */
-static void swim_owe(struct msy_swim *swim, struct msy_swim_peer *peer)
+/* Schedules a send after a short random delay. If the same update arrives from the peer meanwhile,
+ * it need not be sent there. */
+static void swim_schedule(struct msy_swim *swim, struct msy_swim_peer *peer)
 {
     bool wait = peer->tallies == 0 && !peer->warned;
     uint64_t at_ms = swim->now_ms + (wait ? msy_prng_below(&swim->prng, MSY_SWIM_TELL_MS / 2) : 0);
@@ -117,7 +119,7 @@ static void swim_owe(struct msy_swim *swim, struct msy_swim_peer *peer)
     peer->tell_at_ms = at_ms > peer->tell_at_ms ? at_ms : peer->tell_at_ms;
 }
 
-static void swim_tell_words(struct msy_swim_run *run, struct msy_swim_peer *peer)
+static void swim_send_updates(struct msy_swim_run *run, struct msy_swim_peer *peer)
 {
     const struct msy_swim *swim = run->swim;
     struct msy_swim_send *send = msy_swim_send(run, peer, MSY_SWIM_SEND_WORDS);
@@ -130,18 +132,19 @@ static void swim_tell_words(struct msy_swim_run *run, struct msy_swim_peer *peer
         swim_put(run, send, &peer->warning, swim->long_ms);
         peer->warned = false;
     }
-    swim_tell_news(run, peer, send);
-    swim_tell_fill(run, peer, send);
+    swim_send_news(run, peer, send);
+    swim_send_bins(run, peer, send);
     if (send->words_count == 0 && peer->told_s == swim->patience_s) {
-        run->effects->sends_count -= 1; /* It was news to others only. */
+        run->effects->sends_count -= 1; /* Nothing was new to this peer, so drop the message. */
     } else {
-        bool costs = peer->beat_ms > swim->beat_ms; /* Then words wait for each other. */
-        peer->tell_at_ms = swim->now_ms + (costs ? peer->beat_ms : MSY_SWIM_TELL_MS);
+        bool metered =
+            peer->beat_ms > swim->beat_ms; /* A metered link batches updates for longer. */
+        peer->tell_at_ms = swim->now_ms + (metered ? peer->beat_ms : MSY_SWIM_TELL_MS);
     }
     peer->told_s = swim->patience_s;
 }
 
-static void swim_tell_tally(struct msy_swim_run *run, struct msy_swim_peer *peer)
+static void swim_send_tally(struct msy_swim_run *run, struct msy_swim_peer *peer)
 {
     struct msy_swim_send *send =
         peer->tallies != 0 ? msy_swim_send(run, peer, MSY_SWIM_SEND_TALLY) : NULL;
@@ -153,146 +156,149 @@ static void swim_tell_tally(struct msy_swim_run *run, struct msy_swim_peer *peer
     }
 }
 
-static void swim_tell(struct msy_swim_run *run, struct msy_swim_peer *peer)
+static void swim_flush(struct msy_swim_run *run, struct msy_swim_peer *peer)
 {
     struct msy_swim *swim = run->swim;
     const struct msy_swim_effects *effects = run->effects;
     bool leaving = swim->self->word.state == MSY_WORD_LEFT;
-    if (!swim_owes(swim, peer)) {
+    if (!swim_has_pending(swim, peer)) {
         return;
     }
     if (!peer->owed) {
-        swim_owe(swim, peer);
+        swim_schedule(swim, peer);
     }
     if ((leaving || swim->now_ms >= peer->tell_at_ms) &&
         effects->sends_count + 2 <= MSY_SWIM_SENDS_MAX &&
         effects->words_count + 3 <= MSY_SWIM_WORDS_MAX) {
         peer->owed = false;
-        swim_tell_words(run, peer);
-        swim_tell_tally(run, peer);
+        swim_send_updates(run, peer);
+        swim_send_tally(run, peer);
     }
 }
 
-/* --- hearing --------------------------------------------------------------------------------- */
+/* --- Receiving updates --- */
 
-/* Something is said of ourselves. What is not so we refute, by a new incarnation; what we said in
- * an earlier run is not remembered here, and overruled in the same way. */
-static void swim_on_self(struct msy_swim *swim, const struct msy_word *word)
+/* Handles an update about this node. A false claim is refuted with a new incarnation. Incarnations
+ * from an earlier run are not persisted, and are overridden in the same way. */
+static void swim_on_self(struct msy_swim *swim, const struct msy_word *update)
 {
     const struct msy_swim_member *self = swim->self;
     uint64_t age_ms = swim->long_ms - self->born_ms;
-    bool ours = word->incarnation == self->word.incarnation && word->state == MSY_WORD_ALIVE &&
-                (uint64_t)word->age_s * 1000 <= age_ms + SWIM_AGE_ERROR_MS;
-    if (self->word.state == MSY_WORD_LEFT || word->incarnation < self->word.incarnation || ours ||
-        word->incarnation - self->word.incarnation > MSY_SWIM_JUMP_MAX) {
+    bool ours = update->incarnation == self->word.incarnation && update->state == MSY_WORD_ALIVE &&
+                (uint64_t)update->age_s * 1000 <= age_ms + SWIM_AGE_ERROR_MS;
+    if (self->word.state == MSY_WORD_LEFT || update->incarnation < self->word.incarnation || ours ||
+        update->incarnation - self->word.incarnation > MSY_SWIM_JUMP_MAX) {
         return;
     }
-    if (word->state == MSY_WORD_SUSPECT && swim->refutes == 0) {
+    if (update->state == MSY_WORD_SUSPECT && swim->refutes == 0) {
         msy_swim_ail(swim);
     }
-    swim->refutes = word->incarnation > swim->refutes ? word->incarnation : swim->refutes;
+    swim->refutes = update->incarnation > swim->refutes ? update->incarnation : swim->refutes;
 }
 
-static void swim_take(struct msy_swim_run *run, struct msy_swim_member *member,
-                      const struct msy_word *word, const struct msy_swim_peer *from)
+static void swim_apply(struct msy_swim_run *run, struct msy_swim_member *member,
+                       const struct msy_word *update, const struct msy_swim_peer *from)
 {
     struct msy_swim *swim = run->swim;
-    uint64_t age_ms = (uint64_t)word->age_s * 1000;
-    bool same = word->incarnation == member->word.incarnation;
-    bool begins = !same || word->state != member->word.state;
-    member->word = *word;
+    uint64_t age_ms = (uint64_t)update->age_s * 1000;
+    bool same = update->incarnation == member->word.incarnation;
+    bool begins = !same || update->state != member->word.state;
+    member->word = *update;
     member->word.age_s = 0;
-    /* Of one incarnation the oldest birth that was heard of counts. */
+    /* Within one incarnation, keep the earliest start time reported. */
     uint64_t born_ms = swim->long_ms - age_ms;
     member->born_ms = same && member->born_ms < born_ms ? member->born_ms : born_ms;
     member->since_ms = begins ? swim->now_ms : member->since_ms;
     member->silent_s = 0;
     member->asked_count = 0;
     msy_swim_changed(swim, member, from);
-    swim->members_at_ms = swim->now_ms; /* Its time starts again. */
+    swim->members_at_ms = swim->now_ms; /* Recompute the members' deadlines. */
     msy_swim_watch_told(run, member, age_ms);
     msy_swim_show(run, member);
 }
 
-/* Is the word news of a device that we know? */
-static bool swim_is_news(struct msy_swim_member *member, const struct msy_word *word)
+/* True if the update supersedes the known state of the member. */
+static bool swim_is_news(struct msy_swim_member *member, const struct msy_word *update)
 {
     const struct msy_word *own = &member->word;
-    if (own->incarnation != 0 && word->incarnation > own->incarnation + MSY_SWIM_JUMP_MAX) {
+    if (own->incarnation != 0 && update->incarnation > own->incarnation + MSY_SWIM_JUMP_MAX) {
         return false;
     }
-    return word->incarnation > own->incarnation ||
-           (word->incarnation == own->incarnation && word->state > own->state);
+    return update->incarnation > own->incarnation ||
+           (update->incarnation == own->incarnation && update->state > own->state);
 }
 
-/* The peer knows what we know; and if others accuse too, that shortens the time of the accused. */
-static void swim_agree(struct msy_swim *swim, struct msy_swim_member *member,
-                       const struct msy_word *word, const struct msy_swim_peer *from)
+/* Handles an update that matches the known state. Merges new accusers, which shorten the suspicion
+ * timeout, or records that the peer is up to date. */
+static void swim_merge(struct msy_swim *swim, struct msy_swim_member *member,
+                       const struct msy_word *update, const struct msy_swim_peer *from)
 {
     bool more = false;
-    if (word->incarnation != member->word.incarnation || word->state != member->word.state) {
+    if (update->incarnation != member->word.incarnation || update->state != member->word.state) {
         return;
     }
-    for (uint32_t i = 0; i < word->accusers_count && word->state == MSY_WORD_SUSPECT; i++) {
-        more = msy_swim_name(member, word->accusers[i]) || more;
+    for (uint32_t i = 0; i < update->accusers_count && update->state == MSY_WORD_SUSPECT; i++) {
+        more = msy_swim_name(member, update->accusers[i]) || more;
     }
     if (more) {
         msy_swim_changed(swim, member, from);
-    } else if (word->accusers_count >= member->word.accusers_count) {
+    } else if (update->accusers_count >= member->word.accusers_count) {
         member->told_by |= msy_swim_bit(from);
     }
 }
 
-static void swim_on_word(struct msy_swim_run *run, struct msy_swim_peer *from,
-                         const struct msy_word *word)
+static void swim_on_update(struct msy_swim_run *run, struct msy_swim_peer *from,
+                           const struct msy_word *update)
 {
     struct msy_swim *swim = run->swim;
-    struct msy_swim_member *member = msy_swim_get(swim, word->device);
+    struct msy_swim_member *member = msy_swim_get(swim, update->device);
     if (member == swim->self) {
-        swim_on_self(swim, word);
+        swim_on_self(swim, update);
         return;
     }
-    if ((uint64_t)word->age_s * 1000 >= MSY_SWIM_LEASE_MS ||
-        !swim_may(swim, from, word->device, true)) {
+    if ((uint64_t)update->age_s * 1000 >= MSY_SWIM_LEASE_MS ||
+        !swim_may_share(swim, from, update->device, true)) {
         return;
     }
     if (member == NULL) {
-        member = (uint64_t)word->age_s * 1000 < MSY_SWIM_TEACH_MS ? msy_swim_add(swim, word->device)
-                                                                  : NULL;
+        member = (uint64_t)update->age_s * 1000 < MSY_SWIM_TEACH_MS
+                     ? msy_swim_add(swim, update->device)
+                     : NULL;
     }
     if (member == NULL) {
         return;
     }
-    if (member->peer == from && word->incarnation > from->said) {
-        from->said = word->incarnation;
+    if (member->peer == from && update->incarnation > from->said) {
+        from->said = update->incarnation;
     }
-    if (member->peer == from && word->state != MSY_WORD_ALIVE && word->state != MSY_WORD_LEFT) {
-        return; /* It speaks. */
+    if (member->peer == from && update->state != MSY_WORD_ALIVE && update->state != MSY_WORD_LEFT) {
+        return; /* The sender is evidently neither suspect nor dead. */
     }
-    if (!swim_is_news(member, word)) {
-        swim_agree(swim, member, word, from);
+    if (!swim_is_news(member, update)) {
+        swim_merge(swim, member, update, from);
         return;
     }
-    if (word->state != MSY_WORD_ALIVE && member->peer != from &&
+    if (update->state != MSY_WORD_ALIVE && member->peer != from &&
         msy_swim_hears(swim, member->peer)) {
-        /* We hear it: only the device itself is told, and can refute. */
+        /* This node still hears the device, so it forwards the claim only to the device, which can
+         * refute it. */
         member->peer->warned = true;
-        member->peer->warning = *word;
+        member->peer->warning = *update;
         return;
     }
-    swim_take(run, member, word, from);
+    swim_apply(run, member, update, from);
 }
 
-static void swim_on_words(struct msy_swim_run *run, struct msy_swim_peer *from,
-                          const struct msy_words *words)
+static void swim_on_updates(struct msy_swim_run *run, struct msy_swim_peer *from,
+                            const struct msy_words *updates)
 {
-    struct msy_words rest = *words;
-    struct msy_word word;
-    from->member->patience_ms = words->patience_s < MSY_SWIM_PATIENCE_S_MAX
-                                    ? (uint64_t)words->patience_s * 1000
+    struct msy_words rest = *updates;
+    struct msy_word update;
+    from->member->patience_ms = updates->patience_s < MSY_SWIM_PATIENCE_S_MAX
+                                    ? (uint64_t)updates->patience_s * 1000
                                     : (uint64_t)MSY_SWIM_PATIENCE_S_MAX * 1000;
-    while (msy_words_next(&rest, &word)) {
-        swim_on_word(run, from, &word);
+    while (msy_words_next(&rest, &update)) {
+        swim_on_update(run, from, &update);
     }
 }
 
@@ -301,7 +307,8 @@ static void swim_on_sight(struct msy_swim_run *run, struct msy_swim_peer *from,
 {
     struct msy_swim_member *member = msy_swim_by_prefix(run->swim, sight->device);
     struct msy_swim_peer *peer = member != NULL ? member->peer : NULL;
-    if (peer != NULL && peer != from && swim_may(run->swim, from, member->word.device, false)) {
+    if (peer != NULL && peer != from &&
+        swim_may_share(run->swim, from, member->word.device, false)) {
         msy_swim_on_sight(run, from, peer, sight);
     }
 }
@@ -319,7 +326,7 @@ static void swim_on_tally(struct msy_swim *swim, struct msy_swim_peer *from,
         return;
     }
     if (theirs->count == 1) {
-        from->tallies = MSY_TALLY_BINS; /* To find out where. */
+        from->tallies = MSY_TALLY_BINS; /* Send per-bin checksums to locate the difference. */
         from->replies = false;
         return;
     }
@@ -327,14 +334,15 @@ static void swim_on_tally(struct msy_swim *swim, struct msy_swim_peer *from,
     memset(from->fill_from, 0, sizeof from->fill_from);
     if (!theirs->reply &&
         (from->tallied_ms == 0 || swim->now_ms - from->tallied_ms >= MSY_SWIM_LOOK_MS)) {
-        from->tallies = MSY_TALLY_BINS; /* Else it has ours. */
+        from->tallies = MSY_TALLY_BINS; /* The peer does not have our checksums yet. */
         from->replies = true;
     }
 }
 
-/* --- time ------------------------------------------------------------------------------------ */
+/* --- Timers --- */
 
-/* When something must be done for a member that is not watched. */
+/* Returns when an unmonitored member expires or its suspicion times out. Returns UINT64_MAX for a
+ * monitored member and for this node. */
 static uint64_t swim_member_at(const struct msy_swim *swim, const struct msy_swim_member *member)
 {
     uint64_t age_ms = swim->long_ms - member->born_ms;
@@ -361,7 +369,7 @@ static void swim_members_due(struct msy_swim_run *run)
                 msy_swim_forget(swim, i);
                 continue;
             }
-            member->word.state = MSY_WORD_DEAD; /* Its accuser never came to a verdict. */
+            member->word.state = MSY_WORD_DEAD; /* The suspicion timed out without a verdict. */
             member->since_ms = swim->now_ms;
             msy_swim_changed(swim, member, NULL);
         }
@@ -372,7 +380,8 @@ static void swim_members_due(struct msy_swim_run *run)
     swim->members_at_ms = next_ms;
 }
 
-/* A new incarnation of ours, after one that was doubted, or that grows old. */
+/* Starts a new incarnation of this node, to refute a claim or before the current incarnation
+ * expires. */
 static void swim_renew(struct msy_swim *swim)
 {
     struct msy_swim_member *self = swim->self;
@@ -404,19 +413,20 @@ static uint64_t swim_timer(const struct msy_swim *swim)
     for (uint32_t i = 0; i < swim->peers_count; i++) {
         const struct msy_swim_peer *peer = swim->peers[i];
         uint64_t at_ms = msy_swim_watch_at(swim, peer);
-        uint64_t tell_ms = swim_owes(swim, peer) ? peer->tell_at_ms : UINT64_MAX;
+        uint64_t tell_ms = swim_has_pending(swim, peer) ? peer->tell_at_ms : UINT64_MAX;
         next_ms = at_ms < next_ms ? at_ms : next_ms;
         next_ms = tell_ms < next_ms ? tell_ms : next_ms;
     }
     if (swim->peers_count > 0 && next_ms > swim->now_ms + swim->beat_ms / 2) {
-        next_ms = swim->now_ms + swim->beat_ms / 2; /* To notice how late we are. */
+        next_ms = swim->now_ms + swim->beat_ms / 2; /* Wake up often enough to detect local
+                                                       stalls. */
     }
     return next_ms > swim->now_ms ? next_ms : swim->now_ms;
 }
 
-/* --- events ---------------------------------------------------------------------------------- */
+/* --- Events --- */
 
-static void swim_look(struct msy_swim *swim)
+static void swim_compare_all(struct msy_swim *swim)
 {
     for (uint32_t i = 0; i < swim->peers_count; i++) {
         swim->peers[i]->tallies = 1;
@@ -440,7 +450,7 @@ static meshsync_status swim_event(struct msy_swim_run *run, const struct msy_swi
     switch (event->type) {
     case MSY_SWIM_TICK: msy_swim_watch(run); return MESHSYNC_OK;
     case MSY_SWIM_MET: return msy_swim_met(run, event);
-    case MSY_SWIM_LOOK: swim_look(swim); return MESHSYNC_OK;
+    case MSY_SWIM_LOOK: swim_compare_all(swim); return MESHSYNC_OK;
     case MSY_SWIM_LEAVE: swim_leave(swim); return MESHSYNC_OK;
     case MSY_SWIM_HEARD:
     case MSY_SWIM_WORDS:
@@ -454,7 +464,7 @@ static meshsync_status swim_event(struct msy_swim_run *run, const struct msy_swi
         peer->beat_ms = event->beat_ms > swim->beat_ms ? event->beat_ms : swim->beat_ms;
         msy_swim_heard(run, peer, event->heard_ms);
     } else if (event->type == MSY_SWIM_WORDS) {
-        swim_on_words(run, peer, event->words);
+        swim_on_updates(run, peer, event->words);
     } else if (event->type == MSY_SWIM_SIGHT) {
         swim_on_sight(run, peer, event->sight);
     } else {
@@ -463,8 +473,8 @@ static meshsync_status swim_event(struct msy_swim_run *run, const struct msy_swi
     return MESHSYNC_OK;
 }
 
-/* Time that goes back stands still. A wall clock that went on much further than the other shows
- * that the machine slept. */
+/* Advances the clocks, ignoring backward steps. If the wall clock advanced much further than the
+ * monotonic clock, the machine is assumed to have been suspended. */
 static void swim_clock(struct msy_swim *swim, const struct msy_swim_event *event)
 {
     uint64_t now_ms = event->now_ms > swim->now_ms ? event->now_ms : swim->now_ms;
@@ -473,11 +483,13 @@ static void swim_clock(struct msy_swim *swim, const struct msy_swim_event *event
     bool slept = swim->unix_ms != 0 && wall_ms > passed_ms + SWIM_SLEPT_MS_MIN;
     swim->long_ms += slept ? wall_ms : passed_ms;
     if (slept) {
-        swim_look(swim); /* Or the clock was set: then others know what we forget now. */
+        swim_compare_all(
+            swim); /* If the clock was merely set, peers restore the members that expire
+                            now. */
         swim->members_at_ms = now_ms;
     }
     if (swim->self->shown_unix_ms == 0) {
-        swim->self->shown_unix_ms = event->unix_ms; /* It was not known at the start. */
+        swim->self->shown_unix_ms = event->unix_ms; /* The time was unknown at initialization. */
     }
     swim->now_ms = now_ms;
     swim->unix_ms = event->unix_ms;
@@ -497,9 +509,9 @@ meshsync_status msy_swim_step(struct msy_swim *swim, const struct msy_swim_event
     swim_renew(swim);
     uint32_t first = swim->peers_count > 0
                          ? (uint32_t)msy_prng_below(&swim->prng, swim->peers_count)
-                         : 0; /* When not all find room, it is not always the same. */
+                         : 0; /* A random start is fair when the effects are full. */
     for (uint32_t i = 0; i < swim->peers_count; i++) {
-        swim_tell(&run, swim->peers[(first + i) % swim->peers_count]);
+        swim_flush(&run, swim->peers[(first + i) % swim->peers_count]);
     }
     swim->timer_ms = swim_timer(swim);
     *timer_at_ms = swim->timer_ms;
@@ -515,7 +527,7 @@ void msy_swim_gone(struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES]
     }
 }
 
-/* --- begin and end --------------------------------------------------------------------------- */
+/* --- Setup and teardown --- */
 
 meshsync_status msy_swim_init(struct msy_swim *swim, const struct msy_swim_options *options,
                               uint64_t now_ms, uint64_t unix_ms)
@@ -528,7 +540,7 @@ meshsync_status msy_swim_init(struct msy_swim *swim, const struct msy_swim_optio
     swim->unix_ms = unix_ms;
     swim->timer_ms = UINT64_MAX;
     swim->members_at_ms = UINT64_MAX;
-    swim->long_ms = 2 * (uint64_t)MSY_SWIM_LEASE_MS; /* So that no birth lies before zero. */
+    swim->long_ms = 2 * (uint64_t)MSY_SWIM_LEASE_MS; /* Keeps incarnation start times positive. */
     msy_prng_init(&swim->prng, options->seed);
     swim->self = msy_swim_add(swim, options->self);
     if (swim->self == NULL) {

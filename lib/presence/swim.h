@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which devices are alive. After SWIM (Das, Gupta, Motivala, 2002) with the local health of
- * Lifeguard (Dadgar, Phillips, Currey, 2018), for nodes that keep sessions anyway: each node
- * watches the peers that it is in session with, by their traffic. Of one that is silent it asks
- * others; then it accuses it, and after a while says that it is dead. Words about a device carry
- * its incarnation, which only the device itself raises: so it refutes what is wrong. Each word goes
- * once over each session.
+ * Membership and failure detection, following SWIM (Das, Gupta, Motivala, 2002) with Lifeguard's
+ * local health (Dadgar, Phillips, Currey, 2018). Nodes keep sessions open anyway, so session
+ * traffic replaces SWIM's direct probes.
  *
- * An incarnation ends by itself after MSY_SWIM_LEASE_MS, whatever is said of it; a device begins a
- * new one long before. So what is dead is forgotten everywhere, and no stale word brings it back.
+ * When a peer falls silent, the node probes it indirectly through other peers, then marks it as
+ * suspect, and finally declares it dead. Each membership update carries the device's incarnation
+ * number. Only the device itself increments that number, which is how it refutes a false claim. An
+ * update is sent once over each session.
  *
- * It is a machine without sockets and clocks: an event goes in, effects come out.
+ * An incarnation expires after MSY_SWIM_LEASE_MS regardless of its state, and a live device starts
+ * a new one well before that. Every node therefore eventually discards a dead device, and no stale
+ * update can bring it back.
+ *
+ * This is a state machine without sockets or clocks: each step takes an event and produces effects.
  */
 #ifndef MSY_PRESENCE_SWIM_H
 #define MSY_PRESENCE_SWIM_H
@@ -21,10 +24,10 @@
 #include "wire/message_member.h"
 
 struct msy_swim_ports {
-    /* May peer hear of device, or, told, is it to be believed that there is such a device? NULL:
-     * always. */
+    /* Decides whether updates about device may be sent to peer or, if `incoming` is set, accepted
+     * from peer. A NULL callback allows everything. */
     bool (*may)(void *user, const uint8_t peer[MSY_DEVICE_BYTES],
-                const uint8_t device[MSY_DEVICE_BYTES], bool told);
+                const uint8_t device[MSY_DEVICE_BYTES], bool incoming);
     void *user;
 };
 
@@ -32,36 +35,36 @@ struct msy_swim_options {
     struct msy_alloc *alloc;
     const uint8_t *self; /* MSY_DEVICE_BYTES, read during init. */
     uint64_t seed;
-    uint64_t beat_ms; /* A live peer is heard at least so often. */
+    uint64_t beat_ms; /* Heartbeat interval: the longest silence of a live peer. */
     struct msy_swim_ports ports;
 };
 
 enum msy_swim_event_type {
-    MSY_SWIM_TICK = 1,  /* It is now_ms; what was heard is known. */
-    MSY_SWIM_MET = 2,   /* device is in a new session, and a member of a space in common. */
-    MSY_SWIM_HEARD = 3, /* Bytes came from it at heard_ms. */
-    MSY_SWIM_WORDS = 4, /* It sent words, */
-    MSY_SWIM_SIGHT = 5, /* or sight, */
-    MSY_SWIM_TALLY = 6, /* or tally. */
+    MSY_SWIM_TICK = 1,  /* Runs failure detection. Report HEARD events first. */
+    MSY_SWIM_MET = 2,   /* device has a new session and shares a space with this node. */
+    MSY_SWIM_HEARD = 3, /* Data arrived from device at heard_ms. */
+    MSY_SWIM_WORDS = 4, /* device sent MEMBERS. */
+    MSY_SWIM_SIGHT = 5, /* device sent SIGHT. */
+    MSY_SWIM_TALLY = 6, /* device sent TALLY. */
     MSY_SWIM_LOOK = 7,  /* The members of a space changed. */
-    MSY_SWIM_LEAVE = 8  /* The node stops: all are told. */
+    MSY_SWIM_LEAVE = 8  /* This node is stopping and must notify all peers. */
 };
 
 struct msy_swim_event {
     enum msy_swim_event_type type;
     uint64_t now_ms;
     uint64_t unix_ms;
-    const uint8_t *device; /* Borrowed, as all below; not for TICK, LOOK and LEAVE. */
+    const uint8_t *device; /* Unset for TICK, LOOK and LEAVE. All pointers are borrowed. */
     uint64_t heard_ms;
-    uint64_t beat_ms; /* HEARD: it gives signs of life only so often; 0: as all do. */
-    bool mute;        /* MET: it does not know these messages. */
+    uint64_t beat_ms; /* HEARD: the peer's heartbeat interval, or 0 for the default. */
+    bool mute;        /* MET: the peer does not support the SWIM messages. */
     const struct msy_words *words;
     const struct msy_sight *sight;
     const struct msy_tally *tally;
 };
 
 enum msy_swim_send_type {
-    MSY_SWIM_SEND_WORDS = 1, /* words_count words from words_first on, and patience_s. */
+    MSY_SWIM_SEND_WORDS = 1, /* A MEMBERS message: a range of the step's updates. */
     MSY_SWIM_SEND_SIGHT = 2,
     MSY_SWIM_SEND_TALLY = 3
 };
@@ -78,62 +81,65 @@ struct msy_swim_send {
 struct msy_swim_turn {
     uint8_t device[MSY_DEVICE_BYTES];
     enum msy_word_state state;
-    bool returned; /* It is alive, and was dead or had left. */
+    bool returned; /* The device is alive after having been dead or having left. */
 };
 
-/* The caller's; emptied by each step. */
+/* Output of a step, owned by the caller. Each step resets it. */
 struct msy_swim_effects {
     uint32_t sends_count, words_count, turns_count;
     struct msy_swim_send sends[MSY_SWIM_SENDS_MAX];
     struct msy_word words[MSY_SWIM_WORDS_MAX];
-    struct msy_swim_turn turns[MSY_SWIM_TURNS_MAX]; /* What is shown of a device changed. */
+    struct msy_swim_turn turns[MSY_SWIM_TURNS_MAX]; /* Changes of a device's reported state. */
 };
 
-/* A device in session, or lost until it is clear what became of it. */
+/* A monitored device: it has a session, or lost its session and has no verdict yet. */
 struct msy_swim_peer {
     struct msy_swim_member *member;
-    uint64_t beat_ms; /* Between its signs of life. */
-    uint32_t slot;    /* Of live peers no two have the same. */
-    bool live;        /* In session. */
-    bool parted;      /* It, or we, ended the session with a word: it is watched no more. */
-    bool mute;        /* It takes no words. */
-    bool owed;        /* It is to be told something at tell_at_ms. */
-    bool alone;       /* It was accused while no other device was here. */
-    bool replies;     /* The tally that it is to be sent is a reply. */
-    bool warned;      /* It is to hear what is said of it: warning. */
+    uint64_t beat_ms; /* The peer's heartbeat interval. */
+    uint32_t slot;    /* Index for msy_swim_bit(); unique if below 64. */
+    bool live;        /* The peer has a session. */
+    bool parted;      /* The session was closed deliberately, so monitoring ends. */
+    bool mute;        /* The peer does not support the SWIM messages. */
+    bool owed;        /* A send is scheduled for tell_at_ms. */
+    bool alone;       /* Suspected while no other peer could be asked. */
+    bool replies;     /* The pending TALLY is a reply. */
+    bool warned;      /* `warning`, an update about this peer, must be sent to it. */
     struct msy_word warning;
-    enum msy_word_state verdict; /* What we see ourselves: ALIVE, SUSPECT or DEAD. */
-    uint64_t heard_ms;           /* By us, */
-    uint64_t seen_ms;            /* by anybody. */
-    uint64_t accused_ms;         /* By us; 0: not. */
+    enum msy_word_state verdict; /* Local verdict: ALIVE, SUSPECT or DEAD. */
+    uint64_t heard_ms;           /* When this node last heard from the peer. */
+    uint64_t seen_ms;            /* When another node last heard from the peer. */
+    uint64_t accused_ms;         /* When this node began to suspect the peer, or 0. */
     uint64_t ask_at_ms;
-    uint64_t tell_at_ms;                 /* Not before. */
-    uint32_t tallies;                    /* It is to be sent a tally of so many sums. */
-    uint64_t tallied_ms;                 /* When it was sent one of all; 0: never. */
-    uint64_t told;                       /* The last change that it was told. */
-    uint64_t said;                       /* The last incarnation that it told of itself. */
-    uint32_t told_s;                     /* Our patience, as it knows it. */
-    uint32_t fill;                       /* Bins of which it is told all, */
-    uint8_t fill_from[MSY_DEVICE_BYTES]; /* from this device on. */
-    uint32_t asked_count;                /* Others, since it is silent. */
+    uint64_t tell_at_ms;                 /* Earliest time of the next send. */
+    uint32_t tallies;                    /* Number of checksums in the pending TALLY, or 0. */
+    uint64_t tallied_ms;                 /* When a full TALLY was last sent, or 0 if never. */
+    uint64_t told;                       /* Number of the last table change processed for this
+                                            peer. */
+    uint64_t said;                       /* Latest incarnation that the peer reported for itself. */
+    uint32_t told_s;                     /* The grace period that was last sent to the peer. */
+    uint32_t fill;                       /* Bit mask of the bins whose members must all be sent. */
+    uint8_t fill_from[MSY_DEVICE_BYTES]; /* The device at which to resume sending bins. */
+    uint32_t asked_count;                /* Most peers probed in one round since the peer fell
+                                            silent. */
 };
 
 struct msy_swim_member {
-    struct msy_word word;          /* incarnation 0: nothing to tell. age_s is not kept. */
-    uint64_t born_ms;              /* Its incarnation, by long_ms. */
-    uint64_t since_ms;             /* Its state. */
-    uint64_t change;               /* Number of the last change; */
-    uint64_t told_by;              /* slots of peers that know it: they told it. */
-    uint32_t sum;                  /* Of the word, for tallies. */
-    enum msy_word_state shown;     /* 0: not yet. */
-    uint64_t shown_unix_ms;        /* Since when. */
-    uint64_t patience_ms;          /* That it asked for last. */
-    uint32_t silent_s;             /* For how long it was silent when we accused it, */
-    uint32_t asked_count;          /* and how many others were asked. */
-    struct msy_swim_peer *peer;    /* Owned; NULL: not watched. */
-    uint32_t in_space;             /* The port's: it was found to be in that space */
-    uint64_t in_look;              /* when so many changes of members were known. */
-    struct msy_swim_member *newer; /* By change. */
+    struct msy_word word;          /* Latest update; not gossiped if incarnation is 0. age_s is
+                                      unused. */
+    uint64_t born_ms;              /* Start of the incarnation, on the long_ms clock. */
+    uint64_t since_ms;             /* When the current state began. */
+    uint64_t change;               /* Number of the last table change to this member. */
+    uint64_t told_by;              /* Bit mask of the peers that already have this update. */
+    uint32_t sum;                  /* Checksum of the update, for TALLY. */
+    enum msy_word_state shown;     /* State reported to the application, or 0 if none yet. */
+    uint64_t shown_unix_ms;        /* When the reported state began. */
+    uint64_t patience_ms;          /* The grace period that the member last requested. */
+    uint32_t silent_s;             /* Length of its silence when this node suspected it. */
+    uint32_t asked_count;          /* Number of peers probed before this node suspected it. */
+    struct msy_swim_peer *peer;    /* Owned, or NULL if the member is not monitored. */
+    uint32_t in_space;             /* Cache for the caller: a space that the member belongs to. */
+    uint64_t in_look;              /* The caller's generation counter for that cache entry. */
+    struct msy_swim_member *newer; /* List ordered by change number. */
     struct msy_swim_member *older;
 };
 
@@ -143,36 +149,38 @@ struct msy_swim {
     struct msy_prng prng;
     uint64_t beat_ms;
     uint64_t now_ms, unix_ms;
-    uint64_t long_ms; /* Like now_ms, but goes on while the machine sleeps. */
+    uint64_t long_ms; /* Like now_ms, but also advances while the machine is suspended. */
     uint64_t timer_ms;
-    struct msy_swim_member **members; /* Owned, ascending by device. */
+    struct msy_swim_member **members; /* Owned; sorted by device. */
     uint32_t members_count, members_cap;
-    struct msy_swim_peer **peers; /* Lent by members, in order of arrival. */
+    struct msy_swim_peer **peers; /* Borrowed from the members, in order of arrival. */
     uint32_t peers_count, peers_cap;
-    struct msy_swim_member *self; /* One of members. */
+    struct msy_swim_member *self; /* This node's entry in members. */
     struct msy_swim_member *newest;
     uint64_t change;
-    uint64_t members_at_ms; /* No member's time comes before. */
-    uint64_t renew_at_ms;   /* By long_ms. */
+    uint64_t members_at_ms; /* Earliest deadline of any member. */
+    uint64_t renew_at_ms;   /* When to start a new incarnation, on the long_ms clock. */
     uint64_t refuted_ms;
-    uint64_t refutes; /* An incarnation of ours that was doubted; 0: none. */
-    uint32_t health;  /* 0: good; each more makes us slower to accuse. */
+    uint64_t refutes; /* Incarnation of this node that must be refuted, or 0. */
+    uint32_t health;  /* Lifeguard score: 0 is healthy, and higher values extend timeouts. */
     uint64_t health_at_ms;
-    uint32_t patience_s; /* What we ask of others. */
+    uint32_t patience_s; /* The grace period that this node requests from its peers. */
     uint64_t patience_until_ms;
-    uint64_t refused_count; /* Devices that there was no room for. */
-    bool unshown;           /* Some turn did not fit into the effects. */
+    uint64_t refused_count; /* Devices rejected because the table was full. */
+    bool unshown;           /* A state change did not fit in the effects. */
 };
 
 meshsync_status msy_swim_init(struct msy_swim *swim, const struct msy_swim_options *options,
                               uint64_t now_ms, uint64_t unix_ms);
 void msy_swim_fini(struct msy_swim *swim);
-/* *timer_at_ms: when a tick is due at the latest. Without memory a device stays unknown: that is
- * E_NO_MEMORY for MET, which may be said again. */
+/* Processes one event. Sets *timer_at_ms to the deadline for the next tick. If memory runs out, a
+ * new device stays unknown. For a MET event this returns E_NO_MEMORY, and the caller may repeat the
+ * event. */
 meshsync_status msy_swim_step(struct msy_swim *swim, const struct msy_swim_event *event,
                               struct msy_swim_effects *effects, uint64_t *timer_at_ms);
-/* The session with device ended: with a word of either side, or lost, which silence is too. It has
- * no effects, and may be said at any time; a tick must follow soon. */
+/* Reports that the session with device has ended. `lost` is true for a failure or timeout, and
+ * false for a deliberate close by either side. This produces no effects and may be called at any
+ * time, but a tick must follow soon. */
 void msy_swim_gone(struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES], bool lost);
 
 #endif

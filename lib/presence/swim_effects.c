@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Appends outgoing messages and state changes to the effects of a SWIM step. */
 #include "presence/swim_effects.h"
 
 #include <string.h>
@@ -17,8 +18,9 @@ struct msy_swim_send *msy_swim_send(struct msy_swim_run *run, const struct msy_s
     return send;
 }
 
-/* For a watched device our own sight counts; but its farewell is its own word. */
-static enum msy_word_state effects_seem(const struct msy_swim_member *member)
+/* Returns the state to report. For a monitored device the local verdict takes precedence, unless
+ * the device announced that it left. */
+static enum msy_word_state effects_state(const struct msy_swim_member *member)
 {
     if (member->peer == NULL || member->word.state == MSY_WORD_LEFT) {
         return (enum msy_word_state)member->word.state;
@@ -29,7 +31,7 @@ static enum msy_word_state effects_seem(const struct msy_swim_member *member)
 void msy_swim_show(struct msy_swim_run *run, struct msy_swim_member *member)
 {
     struct msy_swim_effects *effects = run->effects;
-    enum msy_word_state state = effects_seem(member);
+    enum msy_word_state state = effects_state(member);
     if (state == member->shown) {
         return;
     }
@@ -38,10 +40,10 @@ void msy_swim_show(struct msy_swim_run *run, struct msy_swim_member *member)
             run->swim->unshown = true;
             return;
         }
-        struct msy_swim_turn *turn = &effects->turns[effects->turns_count++];
-        memcpy(turn->device, member->word.device, sizeof turn->device);
-        turn->state = state;
-        turn->returned = state == MSY_WORD_ALIVE && member->shown >= MSY_WORD_DEAD;
+        struct msy_swim_turn *transition = &effects->turns[effects->turns_count++];
+        memcpy(transition->device, member->word.device, sizeof transition->device);
+        transition->state = state;
+        transition->returned = state == MSY_WORD_ALIVE && member->shown >= MSY_WORD_DEAD;
     }
     member->shown = state;
     member->shown_unix_ms = run->swim->unix_ms;

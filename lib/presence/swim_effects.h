@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a step of swim.c puts out: messages, and what changed in what is shown of a device. */
+/* The outputs of a SWIM step: messages to send, and changes of a device's reported state. */
 #ifndef MSY_PRESENCE_SWIM_EFFECTS_H
 #define MSY_PRESENCE_SWIM_EFFECTS_H
 
@@ -11,10 +11,10 @@ struct msy_swim_run {
     struct msy_swim_effects *effects;
 };
 
-/* NULL: no room in this step. */
+/* Adds a message for peer to the effects. Returns NULL if the effects are full. */
 struct msy_swim_send *msy_swim_send(struct msy_swim_run *run, const struct msy_swim_peer *peer,
                                     enum msy_swim_send_type type);
-/* What is shown of it may have changed. */
+/* Recomputes a member's reported state, and emits an effect if it changed. */
 void msy_swim_show(struct msy_swim_run *run, struct msy_swim_member *member);
 
 #endif

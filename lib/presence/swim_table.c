@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the SWIM member table as a sorted array, plus a list in order of last change. */
 #include "presence/swim_table.h"
 
 #include <string.h>
@@ -55,9 +56,9 @@ struct msy_swim_member *msy_swim_add(struct msy_swim *swim, const uint8_t device
         swim->refused_count += 1;
         return NULL;
     }
-    bool room = msy_array_grow(swim->alloc, &swim->members, &swim->members_cap,
-                               swim->members_count + 1, sizeof *swim->members);
-    struct msy_swim_member *member = room ? msy_new(swim->alloc, sizeof *member) : NULL;
+    bool grown = msy_array_grow(swim->alloc, &swim->members, &swim->members_cap,
+                                swim->members_count + 1, sizeof *swim->members);
+    struct msy_swim_member *member = grown ? msy_new(swim->alloc, sizeof *member) : NULL;
     if (member == NULL) {
         return NULL;
     }
@@ -97,13 +98,13 @@ void msy_swim_forget(struct msy_swim *swim, uint32_t at)
     msy_free(swim->alloc, member, sizeof *member);
 }
 
-static uint32_t table_sum(const struct msy_word *word)
+static uint32_t table_sum(const struct msy_word *update)
 {
     uint8_t hash[16];
     uint8_t rest[9];
-    msy_put_be64(rest, word->incarnation);
-    rest[8] = word->state;
-    const meshsync_bytes parts[2] = {{word->device, sizeof word->device}, {rest, sizeof rest}};
+    msy_put_be64(rest, update->incarnation);
+    rest[8] = update->state;
+    const meshsync_bytes parts[2] = {{update->device, sizeof update->device}, {rest, sizeof rest}};
     msy_hash(hash, sizeof hash, parts, 2);
     return msy_get_be32(hash);
 }
@@ -134,16 +135,16 @@ void msy_swim_accuser(const uint8_t accuser[MSY_DEVICE_BYTES],
 
 bool msy_swim_name(struct msy_swim_member *member, const uint8_t name[MSY_WORD_ACCUSER_BYTES])
 {
-    struct msy_word *word = &member->word;
-    for (uint32_t i = 0; i < word->accusers_count; i++) {
-        if (memcmp(word->accusers[i], name, MSY_WORD_ACCUSER_BYTES) == 0) {
+    struct msy_word *update = &member->word;
+    for (uint32_t i = 0; i < update->accusers_count; i++) {
+        if (memcmp(update->accusers[i], name, MSY_WORD_ACCUSER_BYTES) == 0) {
             return false;
         }
     }
-    if (word->accusers_count >= MSY_WORD_ACCUSERS_MAX) {
+    if (update->accusers_count >= MSY_WORD_ACCUSERS_MAX) {
         return false;
     }
-    memcpy(word->accusers[word->accusers_count], name, MSY_WORD_ACCUSER_BYTES);
-    word->accusers_count += 1;
+    memcpy(update->accusers[update->accusers_count], name, MSY_WORD_ACCUSER_BYTES);
+    update->accusers_count += 1;
     return true;
 }

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Watching. What we see ourselves of a peer:
+ * The SWIM failure detector. The local verdict on a peer changes as follows, with default timings:
  *
- *            silent for ACCUSE (7 s), whoever was asked       it did not refute in 1.5 to 2.5 s
+ *            silent for 7 s, despite indirect probes         no refutation in 1.5 to 2.5 s
  *    ALIVE ------------------------------------------> SUSPECT ------------------------> DEAD
  *      ^                                                  |                               |
- *      +------ it is heard, by us or others, or refutes --+-------------------------------+
+ *      +------- any node hears from it, or it refutes ----+-------------------------------+
  *
- * A node that was late itself does not count that time as the silence of others, and asks for
- * patience.
+ * If this node stalls, it does not count the stall as silence of its peers, and it asks them for a
+ * grace period.
  */
 #include "presence/swim_watch.h"
 
@@ -32,36 +32,36 @@ bool msy_swim_hears(const struct msy_swim *swim, const struct msy_swim_peer *pee
            swim->now_ms < peer->heard_ms + watch_quarters(peer, MSY_SWIM_TRUST_QUARTERS);
 }
 
-/* When it was heard last, by us or others. */
+/* Returns when any node last heard from the peer. */
 static uint64_t watch_last(const struct msy_swim_peer *peer)
 {
     return peer->heard_ms > peer->seen_ms ? peer->heard_ms : peer->seen_ms;
 }
 
-static uint64_t watch_accuse_at(const struct msy_swim *swim, const struct msy_swim_peer *peer)
+static uint64_t watch_suspect_at(const struct msy_swim *swim, const struct msy_swim_peer *peer)
 {
     return watch_last(peer) + peer->member->patience_ms +
            watch_quarters(peer, MSY_SWIM_ACCUSE_QUARTERS) * (1 + swim->health);
 }
 
-/* Can it tell us now whether it hears others? Where a link costs, silence says little of the peer,
- * and questions are not worth it. */
-static bool watch_can_ask(const struct msy_swim *swim, const struct msy_swim_peer *peer)
+/* True if the peer can serve an indirect probe now. Peers on metered links are excluded, because
+ * their silence means little and probes cost data. */
+static bool watch_can_probe(const struct msy_swim *swim, const struct msy_swim_peer *peer)
 {
     return msy_swim_hears(swim, peer) && peer->beat_ms <= swim->beat_ms;
 }
 
-/* How many others can. */
-static uint32_t watch_company(const struct msy_swim *swim, const struct msy_swim_peer *peer)
+/* Counts the other peers that can serve an indirect probe. */
+static uint32_t watch_witnesses(const struct msy_swim *swim, const struct msy_swim_peer *peer)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < swim->peers_count; i++) {
-        count += swim->peers[i] != peer && watch_can_ask(swim, swim->peers[i]) ? 1 : 0;
+        count += swim->peers[i] != peer && watch_can_probe(swim, swim->peers[i]) ? 1 : 0;
     }
     return count;
 }
 
-/* --- ourselves ------------------------------------------------------------------------------- */
+/* --- Local health --- */
 
 void msy_swim_ail(struct msy_swim *swim)
 {
@@ -82,9 +82,9 @@ void msy_swim_judge_self(struct msy_swim *swim)
         return;
     }
     uint64_t late_ms = now_ms - swim->timer_ms;
-    uint64_t patience_s = 2 * late_ms / 1000; /* The next time it may be worse. */
+    uint64_t patience_s = 2 * late_ms / 1000; /* The next stall may be longer. */
     for (uint32_t i = 0; i < swim->peers_count; i++) {
-        /* What they sent meanwhile waits to be read. */
+        /* Data that the peer sent during the stall has not been read yet. */
         struct msy_swim_peer *peer = swim->peers[i];
         peer->heard_ms = peer->heard_ms + late_ms < now_ms ? peer->heard_ms + late_ms : now_ms;
         peer->accused_ms += peer->accused_ms != 0 ? late_ms : 0;
@@ -95,7 +95,7 @@ void msy_swim_judge_self(struct msy_swim *swim)
     msy_swim_ail(swim);
 }
 
-/* --- which devices are watched --------------------------------------------------------------- */
+/* --- Monitored peers --- */
 
 static uint32_t watch_slot(const struct msy_swim *swim)
 {
@@ -112,9 +112,9 @@ static uint32_t watch_slot(const struct msy_swim *swim)
 
 static struct msy_swim_peer *watch_new(struct msy_swim *swim, struct msy_swim_member *member)
 {
-    bool room = msy_array_grow(swim->alloc, &swim->peers, &swim->peers_cap, swim->peers_count + 1,
-                               sizeof *swim->peers);
-    struct msy_swim_peer *peer = room ? msy_new(swim->alloc, sizeof *peer) : NULL;
+    bool grown = msy_array_grow(swim->alloc, &swim->peers, &swim->peers_cap, swim->peers_count + 1,
+                                sizeof *swim->peers);
+    struct msy_swim_peer *peer = grown ? msy_new(swim->alloc, sizeof *peer) : NULL;
     if (peer == NULL) {
         return NULL;
     }
@@ -132,7 +132,7 @@ meshsync_status msy_swim_met(struct msy_swim_run *run, const struct msy_swim_eve
     struct msy_swim *swim = run->swim;
     struct msy_swim_member *member = msy_swim_get(swim, event->device);
     if (member == swim->self) {
-        return MESHSYNC_OK; /* A clone of us: there is nothing to tell it. */
+        return MESHSYNC_OK; /* A clone of this node is not monitored. */
     }
     if (member == NULL) {
         member = msy_swim_add(swim, event->device);
@@ -144,7 +144,7 @@ meshsync_status msy_swim_met(struct msy_swim_run *run, const struct msy_swim_eve
     if (peer == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    /* Also when it is in session already: it may have restarted, and know nothing. */
+    /* Reset even a peer that had a session, because it may have restarted and lost its table. */
     uint32_t slot = peer->slot;
     memset(peer, 0, sizeof *peer);
     peer->slot = slot;
@@ -153,10 +153,10 @@ meshsync_status msy_swim_met(struct msy_swim_run *run, const struct msy_swim_eve
     peer->live = true;
     peer->mute = event->mute;
     peer->told = swim->change;
-    /* One side begins to compare. */
+    /* The side with the smaller key starts the TALLY exchange. */
     peer->tallies = memcmp(swim->self->word.device, event->device, MSY_DEVICE_BYTES) < 0 ? 1u : 0u;
     if (member->word.incarnation == 0) {
-        member->word.state = MSY_WORD_ALIVE; /* Only we know of it. */
+        member->word.state = MSY_WORD_ALIVE; /* Local state only: it is not gossiped. */
     }
     peer->verdict = MSY_WORD_ALIVE;
     msy_swim_heard(run, peer, swim->now_ms);
@@ -177,13 +177,13 @@ void msy_swim_unwatch(struct msy_swim_run *run, struct msy_swim_peer *peer)
     member->peer = NULL;
     msy_free(swim->alloc, peer, sizeof *peer);
     if (member->word.incarnation == 0 && member->word.state == MSY_WORD_ALIVE) {
-        member->word.state = MSY_WORD_LEFT; /* Of it we know only what we saw. */
+        member->word.state = MSY_WORD_LEFT; /* No update about this member ever arrived. */
     }
     swim->members_at_ms = swim->now_ms;
     msy_swim_show(run, member);
 }
 
-/* --- what is heard --------------------------------------------------------------------------- */
+/* --- Evidence of liveness --- */
 
 void msy_swim_heard(struct msy_swim_run *run, struct msy_swim_peer *peer, uint64_t heard_ms)
 {
@@ -221,7 +221,7 @@ void msy_swim_watch_told(struct msy_swim_run *run, struct msy_swim_member *membe
     if (peer == NULL) {
         return;
     }
-    if (member->word.state == MSY_WORD_ALIVE) { /* It spoke, if not to us. */
+    if (member->word.state == MSY_WORD_ALIVE) { /* Another node has heard from it. */
         uint64_t seen_ms = age_ms < run->swim->now_ms ? run->swim->now_ms - age_ms : 0;
         peer->seen_ms = seen_ms > peer->seen_ms ? seen_ms : peer->seen_ms;
         peer->verdict = MSY_WORD_ALIVE;
@@ -235,11 +235,12 @@ void msy_swim_watch_told(struct msy_swim_run *run, struct msy_swim_member *membe
     }
 }
 
-/* --- the silent ------------------------------------------------------------------------------ */
+/* --- Silent peers --- */
 
-/* Somebody else; while nobody hears it, three again and again: questions are cheap beside an
- * accusation, which all hear of. The peer itself was asked by the session. */
-static void watch_ask(struct msy_swim_run *run, struct msy_swim_peer *peer)
+/* Probes a silent peer indirectly: through one other peer at first, then through MSY_SWIM_ASKS_MAX
+ * per round. Probes are cheap compared with a suspicion, which is gossiped to every node. The
+ * session layer pings the peer directly. */
+static void watch_probe(struct msy_swim_run *run, struct msy_swim_peer *peer)
 {
     struct msy_swim *swim = run->swim;
     uint32_t asked = 0;
@@ -248,7 +249,7 @@ static void watch_ask(struct msy_swim_run *run, struct msy_swim_peer *peer)
     peer->ask_at_ms = swim->now_ms + watch_quarters(peer, 1);
     for (uint32_t i = 0; i < swim->peers_count && asked < asks; i++) {
         const struct msy_swim_peer *other = swim->peers[(first + i) % swim->peers_count];
-        if (other == peer || other->mute || !watch_can_ask(swim, other)) {
+        if (other == peer || other->mute || !watch_can_probe(swim, other)) {
             continue;
         }
         struct msy_swim_send *send = msy_swim_send(run, other, MSY_SWIM_SEND_SIGHT);
@@ -263,16 +264,17 @@ static void watch_ask(struct msy_swim_run *run, struct msy_swim_peer *peer)
     peer->asked_count = asked > peer->asked_count ? asked : peer->asked_count;
 }
 
-/* Tells the others, unless none is here: then this node may be cut off. */
-static void watch_accuse(struct msy_swim_run *run, struct msy_swim_peer *peer, uint32_t company)
+/* Marks the peer as suspect. The suspicion is gossiped only if other peers are reachable, because
+ * otherwise this node may be the one that is partitioned. */
+static void watch_suspect(struct msy_swim_run *run, struct msy_swim_peer *peer, uint32_t witnesses)
 {
     struct msy_swim *swim = run->swim;
     struct msy_swim_member *member = peer->member;
     uint8_t name[MSY_WORD_ACCUSER_BYTES];
     peer->accused_ms = swim->now_ms;
-    peer->alone = company == 0;
+    peer->alone = witnesses == 0;
     peer->verdict = peer->verdict == MSY_WORD_ALIVE ? MSY_WORD_SUSPECT : peer->verdict;
-    if (company > 0 && member->word.incarnation > 0 && member->word.state <= MSY_WORD_SUSPECT) {
+    if (witnesses > 0 && member->word.incarnation > 0 && member->word.state <= MSY_WORD_SUSPECT) {
         if (member->word.state == MSY_WORD_ALIVE) {
             member->word.state = MSY_WORD_SUSPECT;
             member->word.accusers_count = 0;
@@ -288,13 +290,14 @@ static void watch_accuse(struct msy_swim_run *run, struct msy_swim_peer *peer, u
     msy_swim_show(run, member);
 }
 
-/* How long an accused peer has to refute: the shorter, the more of those who can agree do. */
+/* Returns the suspicion timeout, which shrinks as more of the possible accusers confirm the
+ * suspicion. */
 static uint64_t watch_refute_ms(const struct msy_swim *swim, const struct msy_swim_peer *peer,
-                                uint32_t company)
+                                uint32_t witnesses)
 {
     static const uint32_t percent[MSY_WORD_ACCUSERS_MAX][MSY_WORD_ACCUSERS_MAX] = {
         {0, 0, 0}, {100, 0, 0}, {100, 37, 0}}; /* 1 - log(agree + 1) / log(can + 1). */
-    uint32_t can = company < MSY_WORD_ACCUSERS_MAX - 1 ? company : MSY_WORD_ACCUSERS_MAX - 1;
+    uint32_t can = witnesses < MSY_WORD_ACCUSERS_MAX - 1 ? witnesses : MSY_WORD_ACCUSERS_MAX - 1;
     uint32_t named = peer->member->word.accusers_count;
     uint32_t agree = named > 0 ? named - 1 : 0;
     uint64_t min_ms = watch_quarters(peer, MSY_SWIM_REFUTE_QUARTERS_MIN);
@@ -302,27 +305,28 @@ static uint64_t watch_refute_ms(const struct msy_swim *swim, const struct msy_sw
     return (min_ms + more_ms * percent[can][agree] / 100) * (1 + swim->health);
 }
 
-static uint64_t watch_condemn_at(const struct msy_swim *swim, const struct msy_swim_peer *peer,
-                                 uint32_t company)
+static uint64_t watch_dead_at(const struct msy_swim *swim, const struct msy_swim_peer *peer,
+                              uint32_t witnesses)
 {
     const struct msy_swim_member *member = peer->member;
     uint64_t since_ms = member->word.state == MSY_WORD_SUSPECT && !peer->alone &&
                                 member->since_ms < peer->accused_ms
                             ? member->since_ms
                             : peer->accused_ms;
-    return since_ms + watch_refute_ms(swim, peer, company);
+    return since_ms + watch_refute_ms(swim, peer, witnesses);
 }
 
-static void watch_condemn(struct msy_swim_run *run, struct msy_swim_peer *peer, uint32_t company)
+static void watch_declare_dead(struct msy_swim_run *run, struct msy_swim_peer *peer,
+                               uint32_t witnesses)
 {
     struct msy_swim_member *member = peer->member;
-    bool ours = member->word.incarnation == 0;
+    bool local_only = member->word.incarnation == 0;
     peer->verdict = MSY_WORD_DEAD;
-    peer->alone = company == 0 && !ours;
+    peer->alone = witnesses == 0 && !local_only;
     if (!peer->alone && member->word.state < MSY_WORD_DEAD) {
         member->word.state = MSY_WORD_DEAD;
         member->since_ms = run->swim->now_ms;
-        if (!ours) {
+        if (!local_only) {
             msy_swim_changed(run->swim, member, NULL);
         }
     }
@@ -332,7 +336,8 @@ static void watch_condemn(struct msy_swim_run *run, struct msy_swim_peer *peer, 
     }
 }
 
-/* Is there a verdict, and told to whom it may be told? */
+/* True if the peer was declared dead, and the verdict was either gossiped or reached in
+ * isolation. */
 static bool watch_is_done(const struct msy_swim_peer *peer)
 {
     return peer->verdict == MSY_WORD_DEAD && peer->accused_ms != 0 &&
@@ -343,25 +348,26 @@ static void watch_one(struct msy_swim_run *run, struct msy_swim_peer *peer)
 {
     struct msy_swim *swim = run->swim;
     uint64_t ask_ms = watch_quarters(peer, MSY_SWIM_ASK_QUARTERS);
-    uint32_t company = watch_company(swim, peer);
+    uint32_t witnesses = watch_witnesses(swim, peer);
     if (peer->parted) {
         msy_swim_unwatch(run, peer);
         return;
     }
     if (swim->now_ms < watch_last(peer) + ask_ms) {
         if (!peer->live && peer->seen_ms > peer->heard_ms) {
-            msy_swim_unwatch(run, peer); /* Others are in session with it. */
+            msy_swim_unwatch(run, peer); /* Other nodes have a session with it. */
         }
         return;
     }
-    if (peer->alone && company > 0) {
-        /* What we concluded alone is not told: it is found out again, with others to ask. */
+    if (peer->alone && witnesses > 0) {
+        /* A verdict reached in isolation is not gossiped. Repeat the detection now that other peers
+         * can be asked. */
         peer->alone = false;
         peer->accused_ms = 0;
         peer->heard_ms = swim->now_ms - ask_ms;
     }
     if (swim->now_ms >= peer->ask_at_ms) {
-        watch_ask(run, peer);
+        watch_probe(run, peer);
     }
     if (watch_is_done(peer)) {
         if (!peer->live && !peer->alone) {
@@ -369,11 +375,11 @@ static void watch_one(struct msy_swim_run *run, struct msy_swim_peer *peer)
         }
         return;
     }
-    if (peer->accused_ms == 0 && swim->now_ms >= watch_accuse_at(swim, peer)) {
-        watch_accuse(run, peer, company);
+    if (peer->accused_ms == 0 && swim->now_ms >= watch_suspect_at(swim, peer)) {
+        watch_suspect(run, peer, witnesses);
     }
-    if (peer->accused_ms != 0 && swim->now_ms >= watch_condemn_at(swim, peer, company)) {
-        watch_condemn(run, peer, company);
+    if (peer->accused_ms != 0 && swim->now_ms >= watch_dead_at(swim, peer, witnesses)) {
+        watch_declare_dead(run, peer, witnesses);
     }
 }
 
@@ -392,15 +398,16 @@ uint64_t msy_swim_watch_at(const struct msy_swim *swim, const struct msy_swim_pe
         return swim->now_ms;
     }
     if (!peer->live && peer->alone && peer->verdict == MSY_WORD_DEAD) {
-        return watch_company(swim, peer) > 0 ? swim->now_ms : UINT64_MAX; /* Until a peer comes. */
+        return watch_witnesses(swim, peer) > 0 ? swim->now_ms : UINT64_MAX; /* Wait for another
+                                                                             peer. */
     }
     if (swim->now_ms < silent_ms) {
         return !peer->live && peer->seen_ms > peer->heard_ms ? swim->now_ms : silent_ms;
     }
     if (!watch_is_done(peer)) {
         uint64_t at_ms = peer->accused_ms == 0
-                             ? watch_accuse_at(swim, peer)
-                             : watch_condemn_at(swim, peer, watch_company(swim, peer));
+                             ? watch_suspect_at(swim, peer)
+                             : watch_dead_at(swim, peer, watch_witnesses(swim, peer));
         next_ms = at_ms < next_ms ? at_ms : next_ms;
     }
     return next_ms;
