@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses, formats and resolves socket addresses, and expands wildcard addresses to those of the
+ * interfaces. */
 #include "net/address.h"
 
 #include <arpa/inet.h>
@@ -23,7 +25,7 @@ static meshsync_status address_parse_unix(const char *path, struct msy_address *
     size_t len = strlen(path);
     if (len == 0 || len >= sizeof name.sun_path) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "address: the path of a unix socket has 1 to %zu bytes, this has %zu",
+                        "address: a unix socket path must have 1 to %zu bytes, not %zu",
                         sizeof name.sun_path - 1, len);
     }
     memcpy(name.sun_path, path, len + 1);
@@ -52,9 +54,9 @@ static bool address_port(const char *text, uint16_t *port)
     return number <= UINT16_MAX;
 }
 
-/* The index of the interface after the % of a link-local address, given by name or number. 0: the
- * interface does not exist now; dialling then fails and is tried again, as with an unknown host
- * name. */
+/* Returns the index of the interface that follows the % in a link-local address, given by name or
+ * number. Returns 0 if the interface does not exist now. Dialling then fails and is retried, as for
+ * an unknown host name. */
 static uint32_t address_zone(const char *zone)
 {
     unsigned long number = 0;
@@ -67,7 +69,7 @@ static uint32_t address_zone(const char *zone)
     return index;
 }
 
-/* "fe80::1" or "fe80::1%eth0". */
+/* Parses an IPv6 host such as "fe80::1" or "fe80::1%eth0". */
 static bool address_number_v6(const char *host, struct sockaddr_in6 *v6)
 {
     char plain[INET6_ADDRSTRLEN];
@@ -107,7 +109,7 @@ meshsync_status msy_address_parse(const char *text, struct msy_address *address,
     memset(address, 0, sizeof *address);
     size_t len = text == NULL ? 0 : strlen(text);
     if (len == 0 || len >= MESHSYNC_ADDRESS_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "address: it has 1 to %d bytes, this has %zu",
+        return msy_fail(error, MESHSYNC_E_INVALID, "an address must have 1 to %d bytes, not %zu",
                         MESHSYNC_ADDRESS_BYTES_MAX - 1, len);
     }
     if (strncmp(text, address_unix, ADDRESS_UNIX_LEN) == 0) {
@@ -116,7 +118,7 @@ meshsync_status msy_address_parse(const char *text, struct msy_address *address,
     const char *colon = strrchr(text, ':');
     if (colon == NULL || !address_port(colon + 1, &address->port)) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "address \"%.120s\": it ends with a colon and a port of 0 to 65535", text);
+                        "address \"%.120s\": expected a colon and a port of 0 to 65535", text);
     }
     const char *host = text;
     size_t host_len = (size_t)(colon - text);
@@ -126,7 +128,7 @@ meshsync_status msy_address_parse(const char *text, struct msy_address *address,
         host_len -= 2;
     }
     if (host_len == 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "address \"%.120s\": it has no host", text);
+        return msy_fail(error, MESHSYNC_E_INVALID, "address \"%.120s\": missing host", text);
     }
     memcpy(address->host, host, host_len);
     address->host[host_len] = '\0';
@@ -134,7 +136,7 @@ meshsync_status msy_address_parse(const char *text, struct msy_address *address,
     bool v6 = address->numeric && address->sockaddr.ss_family == AF_INET6;
     if (bracketed != v6) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "address \"%.120s\": an IPv6 host, and nothing else, stands in brackets",
+                        "address \"%.120s\": use brackets for IPv6 hosts, and only for those",
                         text);
     }
     return MESHSYNC_OK;
@@ -162,9 +164,9 @@ meshsync_status msy_address_resolve(struct msy_address *address, meshsync_error 
 
 static void address_format_v4(const struct in_addr *host, uint16_t port, char *text)
 {
-    char words[INET_ADDRSTRLEN] = "";
-    (void)inet_ntop(AF_INET, host, words, sizeof words);
-    (void)snprintf(text, MESHSYNC_ADDRESS_BYTES_MAX, "%s:%u", words, (unsigned)ntohs(port));
+    char host_text[INET_ADDRSTRLEN] = "";
+    (void)inet_ntop(AF_INET, host, host_text, sizeof host_text);
+    (void)snprintf(text, MESHSYNC_ADDRESS_BYTES_MAX, "%s:%u", host_text, (unsigned)ntohs(port));
 }
 
 /* A link-local address is only usable together with its interface. */
@@ -190,7 +192,7 @@ void msy_address_format(const struct sockaddr *sockaddr, socklen_t len, char *te
         address_format_v4(&v4.sin_addr, v4.sin_port, text);
     } else if (sockaddr->sa_family == AF_INET6 && len >= sizeof(struct sockaddr_in6)) {
         struct sockaddr_in6 v6;
-        char words[INET6_ADDRSTRLEN] = "";
+        char host_text[INET6_ADDRSTRLEN] = "";
         char zone[IF_NAMESIZE + 1];
         memcpy(&v6, sockaddr, sizeof v6);
         if (IN6_IS_ADDR_V4MAPPED(&v6.sin6_addr)) {
@@ -199,9 +201,9 @@ void msy_address_format(const struct sockaddr *sockaddr, socklen_t len, char *te
             address_format_v4(&host, v6.sin6_port, text);
             return;
         }
-        (void)inet_ntop(AF_INET6, &v6.sin6_addr, words, sizeof words);
+        (void)inet_ntop(AF_INET6, &v6.sin6_addr, host_text, sizeof host_text);
         address_format_zone(&v6, zone);
-        (void)snprintf(text, MESHSYNC_ADDRESS_BYTES_MAX, "[%s%s]:%u", words, zone,
+        (void)snprintf(text, MESHSYNC_ADDRESS_BYTES_MAX, "[%s%s]:%u", host_text, zone,
                        (unsigned)ntohs(v6.sin6_port));
     } else if (sockaddr->sa_family == AF_UNIX) {
         struct sockaddr_un name = {0};
@@ -274,12 +276,13 @@ uint16_t msy_address_port_for(const struct sockaddr_storage *listener, const str
         memcpy(&b, host, sizeof b);
         same = any || IN6_ARE_ADDR_EQUAL(&a.sin6_addr, &b.sin6_addr);
     } else if (listener->ss_family == AF_INET6 && host->sa_family == AF_INET) {
-        same = any; /* Such sockets accept IPv4 and IPv6 (inbox.c). */
+        same = any; /* IPv6 listeners are dual-stack (see listener.c). */
     }
     return same ? ntohs(address_port_of(bound)) : 0;
 }
 
-/* Writes the address of one interface with a port. False if others cannot use it. */
+/* Formats the address of one interface with a port. Returns false if peers cannot use the
+ * address. */
 static bool address_of_interface(const struct ifaddrs *interface, uint16_t port, bool v6_too,
                                  char *text)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Addresses as text: "host:port", "[v6]:port", "unix:/path". */
+/* Converts between socket addresses and their text forms: "host:port", "[v6]:port" and
+ * "unix:/path". */
 #ifndef MSY_NET_ADDRESS_H
 #define MSY_NET_ADDRESS_H
 
@@ -18,25 +19,25 @@ struct msy_address {
     socklen_t sockaddr_len;
 };
 
-/* Reads an address from text. E_INVALID; the words say what is wrong with the text. */
+/* Parses an address. Returns E_INVALID, with an error message, if the text is malformed. */
 meshsync_status msy_address_parse(const char *text, struct msy_address *address,
                                   meshsync_error *error);
-/* Looks up a host name and takes the first result. Blocks, but not for numeric addresses and Unix
- * sockets. E_UNREACHABLE. */
+/* Resolves the host name and uses the first result. Blocks unless the address is numeric or a Unix
+ * socket. Returns E_UNREACHABLE on failure. */
 meshsync_status msy_address_resolve(struct msy_address *address, meshsync_error *error);
-/* Writes a socket address as text, which has MESHSYNC_ADDRESS_BYTES_MAX bytes. IPv4 addresses
- * inside IPv6 ones are written as IPv4. */
+/* Formats a socket address into text, which must hold MESHSYNC_ADDRESS_BYTES_MAX bytes. IPv4-mapped
+ * IPv6 addresses are written as IPv4. */
 void msy_address_format(const struct sockaddr *sockaddr, socklen_t len, char *text);
 /* Sets the port of a resolved address, which must not be a Unix socket. */
 void msy_address_set_port(struct msy_address *address, uint16_t port);
-/* True for the address that stands for all interfaces. */
+/* True for a wildcard address (0.0.0.0 or ::). */
 bool msy_address_is_any(const struct sockaddr *sockaddr);
-/* The port at which a socket bound to listener accepts links to host, an address of this machine.
- * 0: it accepts none. */
+/* Returns the port on which a socket bound to `listener` accepts connections to `host`, a local
+ * address. Returns 0 if it accepts none. */
 uint16_t msy_address_port_for(const struct sockaddr_storage *listener, const struct sockaddr *host);
-/* Lists the addresses at which others can reach a socket bound to sockaddr. If sockaddr stands for
- * all interfaces, these are the addresses of each interface; loopback addresses are listed only if
- * there are no others. */
+/* Lists the addresses at which peers can reach a socket bound to sockaddr, and returns their
+ * number. A wildcard expands to the address of each interface. Loopback addresses are listed only
+ * if there are no others. */
 uint32_t msy_address_expand(const struct sockaddr *sockaddr, socklen_t len,
                             char (*texts)[MESHSYNC_ADDRESS_BYTES_MAX], uint32_t texts_max);
 

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs each DNS lookup on a detached thread, and periodically resolves the host names of peers
+ * again. */
 #include "net/dns.h"
 
 #include <netdb.h>
@@ -9,15 +11,15 @@
 #include "system/clock.h"
 #include "system/thread.h"
 
-/* A running look-up of one name. */
+/* A DNS lookup in progress. */
 struct msy_lookup {
-    struct msy_alloc alloc;  /* Uses the C library, because the thread may outlive the node. */
-    struct msy_lookup *next; /* Only the loop's thread uses these members: */
-    bool tells;              /* The mesh machine gets all addresses. */
+    struct msy_alloc alloc;  /* Uses malloc, because the thread may outlive the node. */
+    struct msy_lookup *next; /* Only the loop thread uses this member and the next. */
+    bool tells;              /* Report every address to the mesh state machine. */
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
     struct msy_address address;
-    pthread_mutex_t lock;    /* Guards the rest. */
-    struct msy_network *net; /* NULL: the answer is not needed any more. */
+    pthread_mutex_t lock;    /* Guards the members below. */
+    struct msy_network *net; /* NULL if the lookup was abandoned. */
     bool done;
     int result; /* Result of getaddrinfo. */
     struct addrinfo *found;
@@ -45,18 +47,18 @@ static void *lookup_main(void *user)
     lookup->result = result;
     lookup->found = result == 0 ? found : NULL;
     lookup->done = true;
-    bool left = lookup->net == NULL;
-    if (!left) {
+    bool abandoned = lookup->net == NULL;
+    if (!abandoned) {
         msy_network_again(lookup->net);
     }
     (void)pthread_mutex_unlock(&lookup->lock);
-    if (left) {
+    if (abandoned) {
         lookup_free(lookup);
     }
     return NULL;
 }
 
-static struct msy_lookup *names_find(const struct msy_network *net, const char *text)
+static struct msy_lookup *dns_find(const struct msy_network *net, const char *text)
 {
     struct msy_lookup *lookup = net->lookups;
     while (lookup != NULL && strcmp(lookup->text, text) != 0) {
@@ -65,14 +67,15 @@ static struct msy_lookup *names_find(const struct msy_network *net, const char *
     return lookup;
 }
 
-/* Finds the running look-up of a name, or starts one. NULL: too many look-ups are running. */
-static struct msy_lookup *names_begin(struct msy_network *net, const char *text,
-                                      const struct msy_address *address)
+/* Finds the running lookup for a name, or starts one. Returns NULL if too many are running or
+ * resources are exhausted. */
+static struct msy_lookup *dns_begin(struct msy_network *net, const char *text,
+                                    const struct msy_address *address)
 {
     struct msy_alloc alloc;
     meshsync_error error;
     pthread_t thread;
-    struct msy_lookup *lookup = names_find(net, text);
+    struct msy_lookup *lookup = dns_find(net, text);
     if (lookup != NULL || net->lookups_count >= MSY_NAMES_AT_ONCE_MAX) {
         return lookup;
     }
@@ -99,12 +102,12 @@ static struct msy_lookup *names_begin(struct msy_network *net, const char *text,
 
 bool msy_names_ask(struct msy_network *net, const char *text, const struct msy_address *address)
 {
-    return names_begin(net, text, address) != NULL;
+    return dns_begin(net, text, address) != NULL;
 }
 
-/* Tells the mesh machine all addresses of a name. A name with only one address is dialled as it
- * is. */
-static void names_tell(struct msy_network *net, const struct addrinfo *found)
+/* Reports all addresses of a name to the mesh state machine. A name with a single address is not
+ * reported, because it is dialled by name. */
+static void dns_report(struct msy_network *net, const struct addrinfo *found)
 {
     uint32_t count = 0;
     for (const struct addrinfo *at = found;
@@ -118,7 +121,7 @@ static void names_tell(struct msy_network *net, const struct addrinfo *found)
     }
 }
 
-bool msy_names_take(struct msy_network *net, struct msy_named *named)
+bool msy_names_take(struct msy_network *net, struct msy_named *answer)
 {
     struct msy_lookup **at = &net->lookups;
     bool done = false;
@@ -134,12 +137,12 @@ bool msy_names_take(struct msy_network *net, struct msy_named *named)
     struct msy_lookup *lookup = *at;
     *at = lookup->next;
     net->lookups_count -= 1;
-    memcpy(named->text, lookup->text, sizeof named->text);
-    named->result = lookup->result;
-    named->found = lookup->found;
+    memcpy(answer->text, lookup->text, sizeof answer->text);
+    answer->result = lookup->result;
+    answer->found = lookup->found;
     lookup->found = NULL;
     if (lookup->tells) {
-        names_tell(net, named->found);
+        dns_report(net, answer->found);
     }
     lookup_free(lookup);
     return true;
@@ -154,7 +157,7 @@ void msy_names_leave(struct msy_network *net)
         bool done = lookup->done;
         lookup->net = NULL;
         if (!done) {
-            /* The thread returns to this library's code when it has its answer. */
+            /* The thread will return into this library's code, so prevent unloading. */
             msy_gateway_stay();
         }
         (void)pthread_mutex_unlock(&lookup->lock);
@@ -177,22 +180,22 @@ void msy_names_soon(struct msy_network *net)
 void msy_names_due(struct msy_network *net)
 {
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
-    bool names = false;
+    bool has_names = false;
     const uint64_t wait_ms = net->names_wait_ms > 0 ? net->names_wait_ms : MSY_NAMES_MS_MIN;
     for (uint32_t i = 0; msy_network_dial_at(net, i, text); i++) {
         struct msy_address address;
         meshsync_error error;
         if (msy_address_parse(text, &address, &error) == MESHSYNC_OK && !address.numeric &&
             !address.is_unix) {
-            names = true;
-            struct msy_lookup *lookup = names_begin(net, text, &address);
+            has_names = true;
+            struct msy_lookup *lookup = dns_begin(net, text, &address);
             if (lookup != NULL) {
                 lookup->tells = true;
             }
         }
     }
-    net->names = names;
+    net->names = has_names;
     net->names_looked_ms = msy_clock_mono_ms();
-    net->names_at_ms = names ? net->names_looked_ms + wait_ms : UINT64_MAX;
+    net->names_at_ms = has_names ? net->names_looked_ms + wait_ms : UINT64_MAX;
     net->names_wait_ms = wait_ms * 2 < MSY_NAMES_MS_MAX ? wait_ms * 2 : MSY_NAMES_MS_MAX;
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lists the port mapping protocols in this build and loads their libraries at run time. */
 #include "net/gateway.h"
 
 #include <dlfcn.h>
@@ -8,7 +9,7 @@ const struct msy_gateway_kind *msy_gateway_kind_at(size_t index)
 {
     static const struct msy_gateway_kind *const kinds[MSY_GATEWAY_KINDS + 1] = {
 #ifdef MSY_NATPMP_SONAME
-        &msy_gateway_natpmp, /* First, because routers answer it immediately or never. */
+        &msy_gateway_natpmp, /* First, because routers answer NAT-PMP immediately or never. */
 #endif
 #ifdef MSY_UPNP_SONAME
         &msy_gateway_upnp,
@@ -26,7 +27,8 @@ void *msy_gateway_load(const char *soname, const struct msy_gateway_call *calls,
             msy_gateway_unload(library);
             return NULL;
         }
-        memcpy(calls[i].pointer, &found, sizeof found); /* C allows no cast to a function. */
+        memcpy(calls[i].pointer, &found, sizeof found); /* ISO C forbids casting void * to a
+                                                           function pointer. */
     }
     return library;
 }
@@ -43,7 +45,7 @@ void msy_gateway_stay(void)
     static const char here = 0;
     Dl_info info;
     if (dladdr(&here, &info) != 0 && info.dli_fname != NULL) {
-        /* The name is NULL for the program itself, which stays loaded anyway. */
+        /* This may fail for the main program, which stays loaded anyway. */
         (void)dlopen(info.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE);
     }
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the callbacks of libuv say to the loop: that it has work, and that a handle is closed. */
+/* Helpers for libuv callbacks, which use them to flag pending work and to count closed handles. */
 #include "net/network.h"
 
 void msy_network_due(struct msy_network *net)

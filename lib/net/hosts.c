@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Detects changes of the machine's IP addresses and reports them to the mesh state machine. */
 #include "net/hosts.h"
 
 #include "net/address.h"
 #include "system/clock.h"
 
-typedef char hosts_text[MESHSYNC_ADDRESS_BYTES_MAX];
+typedef char local_text[MESHSYNC_ADDRESS_BYTES_MAX];
 
-static bool hosts_has(hosts_text *texts, uint32_t count, const char *text)
+static bool local_contains(local_text *texts, uint32_t count, const char *text)
 {
     uint32_t at = 0;
     while (at < count && strcmp(texts[at], text) != 0) {
@@ -15,20 +16,20 @@ static bool hosts_has(hosts_text *texts, uint32_t count, const char *text)
     return at < count;
 }
 
-/* True if peers were already told this address. */
-static bool hosts_had(struct msy_remember *remember, const char *text)
+/* True if this address was already advertised to peers. */
+static bool local_was_known(struct msy_remember *file, const char *text)
 {
-    hosts_text old;
+    local_text old;
     bool had = false;
-    for (uint32_t i = 0; !had && msy_remember_listen_at(remember, i, old); i++) {
+    for (uint32_t i = 0; !had && msy_remember_listen_at(file, i, old); i++) {
         had = strcmp(old, text) == 0;
     }
     return had;
 }
 
-/* Lists all addresses at which the listeners can be reached. *any: some listeners accept links on
- * all addresses. */
-static uint32_t hosts_list(struct msy_network *net, hosts_text *texts, bool *any)
+/* Lists all addresses at which the listeners can be reached. Sets *any if a listener is bound to a
+ * wildcard address. */
+static uint32_t local_list(struct msy_network *net, local_text *texts, bool *any)
 {
     struct sockaddr_storage name;
     uint32_t count = 0;
@@ -42,42 +43,42 @@ static uint32_t hosts_list(struct msy_network *net, hosts_text *texts, bool *any
     return count;
 }
 
-static void hosts_tell(struct msy_network *net, const char *text, bool gone)
+static void local_report(struct msy_network *net, const char *text, bool gone)
 {
     struct msy_mesh_event event = {.type = gone ? MSY_MESH_OUTSIDE : MSY_MESH_LISTENING,
                                    .text = text,
                                    .status = gone ? MESHSYNC_E_NOT_FOUND : MESHSYNC_OK};
     msy_log_write(net->port.log, MSY_LOG_INFO, "network", "%s at %s",
-                  gone ? "no longer reached" : "reached", text);
+                  gone ? "not reachable" : "reachable", text);
     msy_network_step(net, &event);
 }
 
 void msy_hosts_look(struct msy_network *net)
 {
-    struct msy_remember *remember = net->port.remember;
-    hosts_text now[MSY_REMEMBER_LISTENS_MAX];
-    hosts_text old;
+    struct msy_remember *file = net->port.remember;
+    local_text now[MSY_REMEMBER_LISTENS_MAX];
+    local_text old;
     bool any = false;
     bool changed = false;
-    uint32_t count = hosts_list(net, now, &any);
+    uint32_t count = local_list(net, now, &any);
     net->hosts_at_ms = any ? msy_clock_mono_ms() + MSY_HOSTS_MS : UINT64_MAX;
     if (!any || count == 0) {
         return; /* Nothing can change, or the addresses could not be read. */
     }
-    for (uint32_t i = 0; msy_remember_listen_at(remember, i, old); i++) {
-        if (!hosts_has(now, count, old)) {
-            hosts_tell(net, old, true);
+    for (uint32_t i = 0; msy_remember_listen_at(file, i, old); i++) {
+        if (!local_contains(now, count, old)) {
+            local_report(net, old, true);
             changed = true;
         }
     }
     for (uint32_t i = 0; i < count; i++) {
-        if (!hosts_had(remember, now[i])) {
-            hosts_tell(net, now[i], false);
+        if (!local_was_known(file, now[i])) {
+            local_report(net, now[i], false);
             changed = true;
         }
     }
     if (changed) {
-        msy_remember_listens(remember, now, count);
+        msy_remember_listens(file, now, count);
     }
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The inbox: what other threads tell the loop. */
+/* The inbox, through which other threads pass events and requests to the event loop. */
 #include "net/network.h"
 
 /* ---- Posts ---- */
@@ -25,7 +25,7 @@ struct msy_post *msy_post_new(struct msy_network *net, const struct msy_mesh_eve
     return post;
 }
 
-/* Call this under the lock. */
+/* The caller must hold net->lock. */
 static void inbox_wake(struct msy_network *net)
 {
     if (net->awake) {
@@ -44,8 +44,9 @@ void msy_post_append(struct msy_network *net, struct msy_post *post)
     inbox_wake(net);
 }
 
-/* Joins two commit events in a row into one. Call this under the lock. */
-static bool inbox_joins(struct msy_network *net, const struct msy_mesh_event *event)
+/* Merges a commit event into the last post if their LSN ranges are adjacent. Returns true if it
+ * did. The caller must hold net->lock. */
+static bool inbox_coalesce(struct msy_network *net, const struct msy_mesh_event *event)
 {
     if (event->type != MSY_MESH_COMMITTED || net->posts_first == NULL) {
         return false;
@@ -70,7 +71,7 @@ struct msy_post *msy_posts_take(struct msy_network *net)
 void msy_network_tell(struct msy_network *net, const struct msy_mesh_event *event)
 {
     (void)pthread_mutex_lock(&net->lock);
-    if (net->open && !inbox_joins(net, event)) {
+    if (net->open && !inbox_coalesce(net, event)) {
         struct msy_post *post = msy_post_new(net, event);
         if (post != NULL) {
             msy_post_append(net, post);
@@ -130,17 +131,17 @@ void msy_network_set_open(struct msy_network *net, bool open, bool awake)
     (void)pthread_mutex_unlock(&net->lock);
 }
 
-/* ---- What applications asked for (requests.c) ---- */
+/* ---- Accessors for the state that net/requests.c sets ---- */
 
 bool msy_network_listens_at(struct msy_network *net, uint32_t index, struct sockaddr_storage *name)
 {
     (void)pthread_mutex_lock(&net->lock);
-    bool there = index < net->listens_count;
-    if (there) {
+    bool exists = index < net->listens_count;
+    if (exists) {
         *name = net->listens[index];
     }
     (void)pthread_mutex_unlock(&net->lock);
-    return there;
+    return exists;
 }
 
 struct msy_ports *msy_network_ports(struct msy_network *net)
@@ -154,10 +155,10 @@ struct msy_ports *msy_network_ports(struct msy_network *net)
 bool msy_network_dial_at(struct msy_network *net, uint32_t index, char *text)
 {
     (void)pthread_mutex_lock(&net->lock);
-    bool there = index < net->dials_count;
-    if (there) {
+    bool exists = index < net->dials_count;
+    if (exists) {
         memcpy(text, net->dials[index], MESHSYNC_ADDRESS_BYTES_MAX);
     }
     (void)pthread_mutex_unlock(&net->lock);
-    return there;
+    return exists;
 }

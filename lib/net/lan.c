@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Opens the multicast sockets for LAN discovery, and sends and receives beacons on each
+ * interface. */
 #include "net/lan.h"
 
 #include <arpa/inet.h>
@@ -11,9 +13,9 @@
 
 enum { LAN_DATAGRAM_BYTES = 2048, LAN_READS_MAX = 16 };
 
-/* ---- Making it ---- */
+/* ---- Setup ---- */
 
-/* Accepts a multicast group with a port. IPv6 groups must be link-local. */
+/* True if address is a multicast group with a port. An IPv6 group must be link-local. */
 static bool lan_is_group(const struct msy_address *address, union msy_lan_name *group)
 {
     group->storage = address->sockaddr;
@@ -38,7 +40,7 @@ static meshsync_status lan_parse_only(struct msy_lan *lan, const char *interface
         memcpy(lan->only_name, interface, strlen(interface) + 1);
     } else {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "\"%.120s\" is neither an interface nor an address of one", interface);
+                        "\"%.120s\" is not an interface name or a local address", interface);
     }
     return MESHSYNC_OK;
 }
@@ -73,8 +75,8 @@ static bool lan_bind_socket(struct msy_lan_socket *at)
            bind(at->fd, (const struct sockaddr *)&here6, sizeof here6) == 0;
 }
 
-/* Binds the sockets to the given group, or to the default groups of IPv4 and IPv6. One of the two
- * default groups is enough. */
+/* Binds the sockets to the given group, or to the default groups for IPv4 and IPv6. Succeeds if at
+ * least one socket is bound. */
 static meshsync_status lan_bind_groups(struct msy_lan *lan, const char *group,
                                        meshsync_error *error)
 {
@@ -91,8 +93,8 @@ static meshsync_status lan_bind_groups(struct msy_lan *lan, const char *group,
         }
         if (!lan_is_group(&address, &at->group)) {
             return msy_fail(error, MESHSYNC_E_INVALID,
-                            "\"%.120s\" is no multicast group of the local network with a port, "
-                            "as 239.1.2.3:4567 or [ff12::1]:4567",
+                            "\"%.120s\" is not a local multicast group with a port, such as "
+                            "239.1.2.3:4567 or [ff12::1]:4567",
                             groups[i]);
         }
         if (lan_bind_socket(at)) {
@@ -106,7 +108,7 @@ static meshsync_status lan_bind_groups(struct msy_lan *lan, const char *group,
         }
     }
     return bound ? MESHSYNC_OK
-                 : msy_fail_errno(error, MESHSYNC_E_RESOURCE, reason, "lan: socket of %.60s",
+                 : msy_fail_errno(error, MESHSYNC_E_RESOURCE, reason, "lan: cannot bind %.60s",
                                   groups[0]);
 }
 
@@ -116,7 +118,7 @@ meshsync_status msy_lan_bind(struct msy_alloc *alloc, const char *group, const c
     struct msy_lan *made = (struct msy_lan *)msy_new(alloc, sizeof *made);
     *lan = NULL;
     if (made == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "lan: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "lan: out of memory");
     }
     for (uint32_t i = 0; i < MSY_LAN_SOCKETS; i++) {
         made->sockets[i].lan = made;
@@ -146,7 +148,7 @@ void msy_lan_drop(struct msy_alloc *alloc, struct msy_lan *lan)
 
 /* ---- Interfaces ---- */
 
-/* Copies an IPv4 or IPv6 address of the system; other addresses give family 0. */
+/* Copies an IPv4 or IPv6 socket address. Any other address yields family 0. */
 static union msy_lan_name lan_name(const struct sockaddr *given)
 {
     union msy_lan_name name;
@@ -169,8 +171,8 @@ static bool lan_same(const union msy_lan_name *a, const union msy_lan_name *b)
                : memcmp(&a->v6.sin6_addr, &b->v6.sin6_addr, sizeof a->v6.sin6_addr) == 0;
 }
 
-/* True if `at` belongs to a wanted interface. If the caller chose an interface by IPv4 address,
- * only this address counts for IPv4, and all addresses of its interface for IPv6. */
+/* True if `at` belongs to a selected interface. If the caller selected the interface by an IPv4
+ * address, IPv4 uses only that address, and IPv6 may use any address of the interface. */
 static bool lan_is_wanted(const struct msy_lan *lan, const struct ifaddrs *all,
                           const struct ifaddrs *at)
 {
@@ -193,8 +195,8 @@ static bool lan_is_wanted(const struct msy_lan *lan, const struct ifaddrs *all,
     return false;
 }
 
-/* True if beacons of this family can be sent from the address. For IPv6 this is the link-local
- * address: every interface has one, and the kernel would choose the same. */
+/* True if the socket can send beacons from this address. IPv6 uses the link-local address, which
+ * every interface has and which the kernel would also choose. */
 static bool lan_is_host(const struct msy_lan_socket *socket, const struct ifaddrs *at,
                         struct msy_lan_host *host)
 {
@@ -232,7 +234,7 @@ static bool lan_join(const struct msy_lan_socket *socket, const struct msy_lan_h
 }
 
 /* Joins the group on new interfaces. The kernel drops interfaces that are gone. */
-static void lan_look(struct msy_lan_socket *socket)
+static void lan_refresh(struct msy_lan_socket *socket)
 {
     struct ifaddrs *interfaces = NULL;
     struct msy_lan_host hosts[MSY_LAN_HOSTS_MAX];
@@ -256,7 +258,7 @@ static void lan_look(struct msy_lan_socket *socket)
 
 /* ---- Sending and receiving ---- */
 
-/* Writes the host of an address for the mesh machine: "192.168.1.5", "[fe80::1%eth0]". */
+/* Formats the host part of an address, for example "192.168.1.5" or "[fe80::1%eth0]". */
 static void lan_host_text(const union msy_lan_name *name, char *text)
 {
     msy_address_format(&name->any, sizeof *name, text);
@@ -266,7 +268,7 @@ static void lan_host_text(const union msy_lan_name *name, char *text)
     }
 }
 
-/* The port at which this node accepts links on a host address; 0: none. */
+/* Returns the port on which this node listens at a local address, or 0 if there is none. */
 static uint16_t lan_port(struct msy_network *net, const struct msy_lan_host *host)
 {
     struct sockaddr_storage listener;
@@ -281,7 +283,7 @@ void msy_lan_look(struct msy_lan *lan)
 {
     lan->due = false;
     for (uint32_t i = 0; i < MSY_LAN_SOCKETS; i++) {
-        lan_look(&lan->sockets[i]);
+        lan_refresh(&lan->sockets[i]);
     }
 }
 
@@ -306,12 +308,12 @@ bool msy_lan_ask(struct msy_network *net, uint32_t index)
     return true;
 }
 
-/* Sends from exactly this address, because the marks in the beacon depend on it. */
+/* Sets the source address explicitly, because the tags in the beacon depend on it. */
 static void lan_send_v6(const struct msy_lan *lan, meshsync_bytes bytes)
 {
     union {
         struct cmsghdr head;
-        char room[CMSG_SPACE(sizeof(struct in6_pktinfo))];
+        char buffer[CMSG_SPACE(sizeof(struct in6_pktinfo))];
     } control;
     const struct in6_pktinfo from = {.ipi6_addr = lan->from->name.v6.sin6_addr,
                                      .ipi6_ifindex = lan->from->interface};
@@ -370,7 +372,7 @@ static void lan_polled(uv_poll_t *poll, int status, int events)
     msy_network_due(net);
 }
 
-/* ---- On the loop ---- */
+/* ---- Event loop integration ---- */
 
 static void lan_closed(uv_handle_t *handle)
 {
@@ -403,7 +405,8 @@ bool msy_lan_open(struct msy_network *net, struct msy_lan *lan)
         }
         lan->polls_count += 1;
         net->handles += 1;
-        (void)uv_poll_start(&socket->poll, UV_READABLE, lan_polled); /* Flags are valid. */
+        (void)uv_poll_start(&socket->poll, UV_READABLE, lan_polled); /* Cannot fail: the flags are
+                                                                        valid. */
     }
     if (lan->polls_count == 0) {
         return false;

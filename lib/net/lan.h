@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The sockets for beacons on the local network (presence/beacon.c): one for IPv4 and one for IPv6.
- * Each joins a multicast group on all wanted interfaces. The node lists the interfaces again before
- * each round of beacons.
- */
+/* The multicast sockets for LAN discovery (presence/beacon.c), one for IPv4 and one for IPv6. Each
+ * joins its group on all selected interfaces. The interfaces are enumerated again before each round
+ * of beacons. */
 #ifndef MSY_NET_LAN_H
 #define MSY_NET_LAN_H
 
@@ -22,7 +20,7 @@ union msy_lan_name {
     struct sockaddr_storage storage;
 };
 
-/* A sender of beacons: an address of this machine and its interface. */
+/* A source of beacons: a local address and its interface. */
 struct msy_lan_host {
     union msy_lan_name name;
     unsigned interface;
@@ -30,10 +28,10 @@ struct msy_lan_host {
 
 struct msy_lan_socket {
     struct msy_lan *lan;
-    int fd; /* -1: not used. */
+    int fd; /* -1 if the socket is unused. */
     uv_poll_t poll;
     union msy_lan_name group;
-    struct msy_lan_host hosts[MSY_LAN_HOSTS_MAX]; /* The hosts whose interface has joined the
+    struct msy_lan_host hosts[MSY_LAN_HOSTS_MAX]; /* Addresses whose interface has joined the
                                                      group. */
     uint32_t hosts_count;
 };
@@ -41,28 +39,28 @@ struct msy_lan_socket {
 enum { MSY_LAN_SOCKETS = 2 };
 
 struct msy_lan {
-    struct msy_network *net; /* NULL until the loop's thread has it. */
+    struct msy_network *net; /* NULL until the loop thread takes over. */
     struct msy_lan_socket sockets[MSY_LAN_SOCKETS];
-    uint32_t polls_count;           /* Open handles of libuv. */
-    char only_name[IF_NAMESIZE];    /* The only interface to use, by its name */
-    union msy_lan_name only;        /* or by an address; family 0 and "": all interfaces. */
-    struct msy_lan_socket *sending; /* The socket whose beacon is being made. */
+    uint32_t polls_count;           /* Number of open libuv handles. */
+    char only_name[IF_NAMESIZE];    /* Name of the only interface to use, or "". */
+    union msy_lan_name only;        /* Address of the only interface to use, or family 0. */
+    struct msy_lan_socket *sending; /* The socket whose beacon is being built. */
     const struct msy_lan_host *from;
-    bool due; /* The mesh machine asked for beacons. */
+    bool due; /* The mesh state machine has requested a round of beacons. */
 };
 
-/* Opens the sockets and binds them to the port of their group. For group see meshsync_node_lan().
- * E_INVALID, E_RESOURCE. */
+/* Opens the sockets and binds them to the port of their group. See meshsync_node_lan() for `group`.
+ * Fails with E_INVALID, E_RESOURCE or E_NO_MEMORY. */
 meshsync_status msy_lan_bind(struct msy_alloc *alloc, const char *group, const char *interface,
                              struct msy_lan **lan, meshsync_error *error);
-/* Closes the sockets again, before the loop uses them. */
+/* Closes and frees sockets that the loop has not taken over. */
 void msy_lan_drop(struct msy_alloc *alloc, struct msy_lan *lan);
-/* On the loop's thread. */
+/* Call the remaining functions on the loop thread only. */
 bool msy_lan_open(struct msy_network *net, struct msy_lan *lan);
-/* Lists the hosts that send the beacons which are due. */
+/* Refreshes the list of local addresses for a round of beacons. */
 void msy_lan_look(struct msy_lan *lan);
-/* Asks the mesh machine for the beacon of a host by its index. msy_lan_send() must send it before
- * the next one is asked for. False after the last. */
+/* Requests the beacon for the local address at index from the mesh state machine. The beacon must
+ * be sent with msy_lan_send() before the next request. Returns false after the last address. */
 bool msy_lan_ask(struct msy_network *net, uint32_t index);
 void msy_lan_send(const struct msy_lan *lan, meshsync_bytes bytes);
 void msy_lan_close(struct msy_network *net);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Links: from dialling or accepting to the last byte. */
+/* Implements the life cycle of a link (a TCP or Unix socket connection): dial or accept, send,
+ * receive and close. */
 #include "net/link.h"
 
 #include <errno.h>
@@ -14,7 +15,7 @@
 #include "net/dns.h"
 #include "system/clock.h"
 
-/* ---- The table ---- */
+/* ---- Link table ---- */
 
 struct msy_link *msy_link_find(struct msy_network *net, uint32_t number)
 {
@@ -41,23 +42,24 @@ static void link_set_deadline(struct msy_link *link, uint64_t deadline_ms)
     link->deadline_ms = deadline_ms;
 }
 
-static void link_fail(struct msy_link *link, meshsync_status status, const char *words)
+static void link_fail(struct msy_link *link, meshsync_status status, const char *message)
 {
     if (!link->failed) {
         link->failed = true;
         link->status = status;
-        (void)snprintf(link->words, sizeof link->words, "%.*s", (int)sizeof link->words - 1, words);
+        (void)snprintf(link->words, sizeof link->words, "%.*s", (int)sizeof link->words - 1,
+                       message);
     }
     msy_link_mark(link);
 }
 
 static void link_fail_errno(struct msy_link *link, const char *what, int errno_value)
 {
-    char words[sizeof link->words];
+    char message[sizeof link->words];
     char text[64] = "";
-    const char *said = strerror_r(errno_value, text, sizeof text);
-    (void)snprintf(words, sizeof words, "%s: %s", what, said);
-    link_fail(link, MESHSYNC_E_UNREACHABLE, words);
+    const char *reason = strerror_r(errno_value, text, sizeof text);
+    (void)snprintf(message, sizeof message, "%s: %s", what, reason);
+    link_fail(link, MESHSYNC_E_UNREACHABLE, message);
 }
 
 static struct msy_link *link_new(struct msy_network *net, uint32_t number, const char *text)
@@ -101,13 +103,14 @@ static void link_poll_closed(uv_handle_t *handle)
     if (!link->destroyed && link->retry) {
         link->retry = false;
         link_connect(link);
-        msy_network_again(net); /* The loop would poll before it looks at what is due. */
+        msy_network_again(net); /* Otherwise the loop would block in poll before handling the
+                                   link. */
     }
     link_free(link);
-    msy_network_handle_gone(net); /* Must be last: with the last handle the node may be freed. */
+    msy_network_handle_gone(net); /* Must be last: closing the last handle may free the node. */
 }
 
-/* Closes the socket. The handle of libuv exists until its close callback. */
+/* Closes the socket. The libuv handle remains until its close callback runs. */
 static void link_drop_socket(struct msy_link *link)
 {
     if (link->poll_open) {
@@ -200,7 +203,8 @@ static void link_no_delay(int fd, int family)
     }
 }
 
-/* Begins to connect to one target. False, with the errno, if that failed immediately. */
+/* Starts connecting to one target. Returns false and sets *errno_value if that fails
+ * immediately. */
 static bool link_try(struct msy_link *link, uint32_t target, int *errno_value)
 {
     const struct sockaddr *to = (const struct sockaddr *)&link->targets[target];
@@ -254,9 +258,9 @@ static void link_resolved(struct msy_link *link, int result, const struct addrin
 {
     link->resolving = false;
     if (result != 0) {
-        char words[128];
-        (void)snprintf(words, sizeof words, "looking the name up: %s", gai_strerror(result));
-        link_fail(link, MESHSYNC_E_UNREACHABLE, words);
+        char message[128];
+        (void)snprintf(message, sizeof message, "DNS lookup failed: %s", gai_strerror(result));
+        link_fail(link, MESHSYNC_E_UNREACHABLE, message);
         return;
     }
     for (const struct addrinfo *at = found;
@@ -282,7 +286,7 @@ void msy_link_named(struct msy_network *net, const char *text, int result,
 static void link_resolve(struct msy_link *link, const struct msy_address *address)
 {
     if (!msy_names_ask(link->net, link->text, address)) {
-        link_fail(link, MESHSYNC_E_RESOURCE, "looking the name up: no thread for it now");
+        link_fail(link, MESHSYNC_E_RESOURCE, "DNS lookup failed: no thread available");
         return;
     }
     link->resolving = true;
@@ -335,7 +339,7 @@ void msy_link_send(struct msy_link *link, meshsync_bytes bytes)
         return;
     }
     if (msy_buf_append(&link->out, bytes.data, bytes.len) != MESHSYNC_OK) {
-        link_fail(link, MESHSYNC_E_NO_MEMORY, "no memory for what is to be sent");
+        link_fail(link, MESHSYNC_E_NO_MEMORY, "out of memory for sending");
     }
     msy_link_mark(link);
 }
@@ -396,11 +400,11 @@ bool msy_link_read(struct msy_link *link)
         return false;
     }
     if (got == 0) {
-        link_fail(link, MESHSYNC_E_UNREACHABLE, "closed by the other side");
+        link_fail(link, MESHSYNC_E_UNREACHABLE, "closed by the peer");
         return false;
     }
     if (link->closing) {
-        return true; /* The machine has closed the link, so its bytes are dropped. */
+        return true; /* The state machine has closed the link, so discard the data. */
     }
     struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES,
                                    .link = link->number,
@@ -429,9 +433,9 @@ static void link_polled(uv_poll_t *poll, int status, int events)
     msy_network_due(link->net);
 }
 
-/* ---- Settling ---- */
+/* ---- Processing pending work ---- */
 
-static void link_tell_up(struct msy_link *link)
+static void link_report_up(struct msy_link *link)
 {
     struct msy_mesh_event event = {.type = MSY_MESH_LINK_UP,
                                    .link = link->number,
@@ -442,15 +446,15 @@ static void link_tell_up(struct msy_link *link)
     msy_network_step(link->net, &event);
 }
 
-static void link_tell_down(struct msy_link *link)
+static void link_report_down(struct msy_link *link)
 {
     struct msy_mesh_event event = {.type = MSY_MESH_LINK_DOWN,
                                    .link = link->number,
                                    .status = link->status,
                                    .text = link->words};
-    bool told = link->closing;
+    bool was_closing = link->closing;
     link_destroy(link); /* Destroy the link first, because the step may dial the peer again. */
-    if (!told) {
+    if (!was_closing) {
         msy_network_step(link->net, &event);
     }
 }
@@ -459,7 +463,7 @@ static void link_advance(struct msy_link *link)
 {
     bool works = !link->failed && link->state >= MSY_LINK_UP;
     if (works && !link->told_up && !link->closing) {
-        link_tell_up(link);
+        link_report_up(link);
     }
     if (works) {
         link_flush(link);
@@ -468,20 +472,20 @@ static void link_advance(struct msy_link *link)
         link_fail(link, MESHSYNC_E_CANCELLED, "closed");
     } else if (!link->failed && link->closing && link->out.len == 0 && link->state == MSY_LINK_UP) {
         link->state = MSY_LINK_LINGERING;
-        (void)shutdown(link->fd, SHUT_WR); /* The next read reports a failure. */
+        (void)shutdown(link->fd, SHUT_WR); /* If this fails, the next read reports it. */
     }
 }
 
 void msy_link_settle(struct msy_link *link)
 {
-    link->is_dirty = false; /* Later marks count for the next round. */
-    link->refs += 1;        /* This function uses the link until its end. */
+    link->is_dirty = false; /* A later msy_link_mark() queues the link for the next round. */
+    link->refs += 1;        /* Keep the link allocated until this function returns. */
     if (!link->destroyed) {
         link_advance(link);
         link_watch(link);
     }
     if (!link->destroyed && link->failed) {
-        link_tell_down(link);
+        link_report_down(link);
     } else if (!link->destroyed && !link->closing && link->sent_since > 0) {
         struct msy_mesh_event event = {.type = MSY_MESH_LINK_DRAINED,
                                        .link = link->number,
@@ -503,8 +507,7 @@ uint64_t msy_link_deadlines(struct msy_network *net, uint64_t now_ms)
         }
         if (link->deadline_ms <= now_ms) {
             link_fail(link, MESHSYNC_E_UNREACHABLE,
-                      link->resolving ? "looking the name up: no name server answers"
-                                      : "no answer in time");
+                      link->resolving ? "DNS lookup failed: no name server answers" : "timed out");
         } else if (link->deadline_ms < next_ms) {
             next_ms = link->deadline_ms;
         }
@@ -542,7 +545,7 @@ void msy_link_accept(struct msy_network *net, int fd, const struct sockaddr_stor
     link->state = MSY_LINK_UP;
     link_no_delay(fd, from->ss_family);
     if (!link_open_poll(link)) {
-        link->closing = true; /* The machine does not know this link. */
+        link->closing = true; /* The state machine never learned of this link. */
     }
     msy_link_mark(link);
 }

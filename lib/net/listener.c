@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Binds listening sockets and accepts incoming connections on the event loop. */
 #include "net/listener.h"
 
 #include <errno.h>
@@ -38,7 +39,7 @@ meshsync_status msy_listener_bind(struct msy_address *address, int *fd, meshsync
     if (*fd < 0) {
         return msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "listen: socket");
     }
-    msy_inherit_note(*fd); /* Before the loop knows it: the process may fork at any time. */
+    msy_inherit_note(*fd); /* Register it now, because the process may fork at any time. */
     /* Errors do not matter: without the first option a restart has to wait, and the second is the
      * system's default. */
     (void)setsockopt(*fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
@@ -73,8 +74,8 @@ static void listener_polled(uv_poll_t *poll, int status, int events)
         if (fd >= 0) {
             msy_link_accept(net, fd, &from, from_len);
         } else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
-            /* Waiting connections stay in the backlog. Trying again immediately would only use
-             * processor time. */
+            /* Pending connections stay in the backlog. Retrying immediately would only waste CPU
+             * time. */
             pause = true;
         } else if (errno != EINTR && errno != ECONNABORTED) {
             break;
@@ -82,7 +83,7 @@ static void listener_polled(uv_poll_t *poll, int status, int events)
     }
     if (pause) {
         msy_log_write(net->port.log, MSY_LOG_WARN, "network",
-                      "no descriptors: accepting nobody for %d ms", MSY_LISTEN_PAUSE_MS);
+                      "out of descriptors; not accepting for %d ms", MSY_LISTEN_PAUSE_MS);
         (void)uv_poll_stop(&listener->poll);
         listener->resume_at_ms = msy_clock_mono_ms() + MSY_LISTEN_PAUSE_MS;
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Listeners: sockets that accept links. */
+/* Listening sockets, which accept incoming links. */
 #ifndef MSY_NET_LISTENER_H
 #define MSY_NET_LISTENER_H
 
@@ -11,15 +11,14 @@ struct msy_listener {
     struct msy_network *net;
     int fd;
     uv_poll_t poll;
-    uint64_t resume_at_ms;                      /* When to accept again; 0: accepting now. */
-    char unix_path[MESHSYNC_ADDRESS_BYTES_MAX]; /* Path of the Unix socket to remove at the end, or
-                                                   "". */
+    uint64_t resume_at_ms;                      /* When to resume accepting, or 0 if not paused. */
+    char unix_path[MESHSYNC_ADDRESS_BYTES_MAX]; /* Unix socket to unlink on close, or "". */
 };
 
-/* Makes a listening socket. May run on any thread. E_INVALID, E_RESOURCE. */
+/* Creates a listening socket. May be called on any thread. Returns E_RESOURCE on failure. */
 meshsync_status msy_listener_bind(struct msy_address *address, int *fd, meshsync_error *error);
-/* Begins to accept links on a socket, and takes ownership of the socket. False: no memory or
- * descriptors. */
+/* Starts accepting links on a socket, and takes ownership of the socket. Returns false if memory or
+ * descriptors run out. */
 bool msy_listener_open(struct msy_network *net, int fd);
 void msy_listener_close_all(struct msy_network *net);
 uint64_t msy_listener_deadlines(struct msy_network *net, uint64_t now_ms);

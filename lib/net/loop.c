@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Starts the loop, on a thread of its own or as its caller wants it, and waits for its end. */
+/* Creates, starts and closes a node's network. The event loop runs on a dedicated thread, belongs
+ * to the caller, or is stepped by the caller. */
 #include "base/error.h"
 #include "net/lan.h"
 #include "system/thread.h"
 
-/* ---- The thread of our own ---- */
+/* ---- Dedicated thread ---- */
 
 static void *net_main(void *user)
 {
@@ -21,7 +22,7 @@ static void net_on_async(uv_async_t *async)
     msy_network_due((struct msy_network *)async->data);
 }
 
-/* After each poll, when all callbacks have said what is due. */
+/* Runs after each poll, once all callbacks have flagged their work. */
 static void net_on_check(uv_check_t *check)
 {
     struct msy_network *net = (struct msy_network *)check->data;
@@ -78,7 +79,7 @@ static void net_stop_loop(struct msy_network *net)
 }
 
 /* Dials the addresses of the last run, so that a restarted node finds its mesh. */
-static void net_dial_remembered(struct msy_network *net)
+static void net_dial_saved(struct msy_network *net)
 {
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
     for (uint32_t i = 0; msy_remember_peer_at(net->port.remember, i, text); i++) {
@@ -87,8 +88,8 @@ static void net_dial_remembered(struct msy_network *net)
     }
 }
 
-/* Starts the loop, and the thread that runs it. After a failure nothing is left. */
-static meshsync_status net_start_turning(struct msy_network *net, enum msy_net_mode mode,
+/* Starts the loop and, if required, its thread. Releases both on failure. */
+static meshsync_status net_start_running(struct msy_network *net, enum msy_net_mode mode,
                                          struct uv_loop_s *loop, meshsync_error *error)
 {
     meshsync_status status = net_start_loop(net, mode, loop, error);
@@ -110,7 +111,7 @@ static meshsync_status net_start_turning(struct msy_network *net, enum msy_net_m
     return status;
 }
 
-/* Drops what was posted to a loop that does not start. */
+/* Discards the posts that were queued for a loop that failed to start. */
 static void net_drop_posts(struct msy_network *net)
 {
     struct msy_post *post = msy_posts_take(net);
@@ -125,20 +126,20 @@ static void net_drop_posts(struct msy_network *net)
 meshsync_status msy_network_start(struct msy_network *net, enum msy_net_mode mode,
                                   struct uv_loop_s *loop, meshsync_error *error)
 {
-    net_dial_remembered(net);
+    net_dial_saved(net);
     net->link_next = 2;
     net->turn_at_ms = UINT64_MAX;
     net->read_buffer = (uint8_t *)msy_new(net->port.alloc, MSY_LINK_READ_BYTES);
     if (net->read_buffer == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "network: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "network: out of memory");
     }
     net->verified = msy_verified_new(net->port.alloc, MSY_VERIFIED_SLOTS);
     msy_judges_init(&net->judges, net->port.alloc, net->verified);
-    /* From here on the inbox accepts commits, so that the machine misses none. */
+    /* The inbox accepts commit events from here on, so that the state machine misses none. */
     msy_network_set_open(net, true, false);
     meshsync_status status = msy_network_open_mesh(net, error);
     if (status == MESHSYNC_OK) {
-        status = net_start_turning(net, mode, loop, error);
+        status = net_start_running(net, mode, loop, error);
     }
     if (status != MESHSYNC_OK) {
         msy_network_set_open(net, false, false);
@@ -204,7 +205,7 @@ void msy_network_close(struct msy_network *net)
         (void)pthread_join(net->thread, NULL);
     }
     while (net->mode != MSY_NET_THREAD && net->phase != MSY_NET_ENDED) {
-        (void)uv_run(net->loop, UV_RUN_ONCE); /* The loop's owner is the caller. */
+        (void)uv_run(net->loop, UV_RUN_ONCE); /* The calling thread owns the loop. */
     }
     if (net->mode == MSY_NET_EXTERNAL) {
         (void)uv_loop_close(net->loop);
@@ -234,7 +235,7 @@ bool msy_network_here(const struct msy_network *net)
     return pthread_equal(pthread_self(), atomic_load(&net->self));
 }
 
-/* ---- Turned by hand ---- */
+/* ---- Loop stepped by the caller ---- */
 
 int msy_network_fd(const struct msy_network *net)
 {

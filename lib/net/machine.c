@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The mesh machine of a network. The loop's thread steps it, other threads look at it. */
+/* Opens, steps and closes the mesh state machine on the loop thread, and lets other threads query
+ * it under a lock. */
 #include "net/network.h"
 #include "system/clock.h"
 
-/* ---- On the loop's thread ---- */
+/* ---- On the loop thread ---- */
 
-/* Copies the peers' time for the writer, which must not wait for mesh_lock before each batch. */
+/* Publishes the peers' time for the writer thread, which must not wait for mesh_lock before each
+ * batch. */
 static void machine_publish_time(struct msy_network *net)
 {
-    struct msy_peer_time at_peers = {0};
+    struct msy_peer_time peer_time = {0};
     if (net->mesh != NULL) {
-        msy_mesh_get_peer_time(net->mesh, &at_peers);
+        msy_mesh_get_peer_time(net->mesh, &peer_time);
     }
     (void)pthread_mutex_lock(&net->lock);
-    net->at_peers = at_peers;
+    net->at_peers = peer_time;
     (void)pthread_mutex_unlock(&net->lock);
 }
 
@@ -62,7 +64,7 @@ void msy_network_step(struct msy_network *net, struct msy_mesh_event *event)
     (void)pthread_mutex_unlock(&net->mesh_lock);
     machine_publish_time(net);
     if (status == MESHSYNC_E_INTERNAL || status == MESHSYNC_E_NO_MEMORY) {
-        msy_log_write(net->port.log, MSY_LOG_ERROR, "network", "beginning anew: %s",
+        msy_log_write(net->port.log, MSY_LOG_ERROR, "network", "restarting: %s",
                       meshsync_strerror(status));
         msy_network_restart(net);
     }
@@ -89,7 +91,7 @@ bool msy_network_close_mesh(struct msy_network *net)
     return last.changes_in + last.changes_out != 0;
 }
 
-/* ---- Looking ---- */
+/* ---- Queries from any thread ---- */
 
 void msy_network_show(struct msy_network *net, struct msy_mesh *mesh)
 {
@@ -128,10 +130,10 @@ meshsync_status msy_network_member_at(struct msy_network *net, uint32_t index,
     return status;
 }
 
-void msy_network_get_peer_time(struct msy_network *net, struct msy_peer_time *at_peers)
+void msy_network_get_peer_time(struct msy_network *net, struct msy_peer_time *peer_time)
 {
     (void)pthread_mutex_lock(&net->lock);
-    *at_peers = net->at_peers;
+    *peer_time = net->at_peers;
     (void)pthread_mutex_unlock(&net->lock);
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* NAT-PMP (RFC 6886) with libnatpmp. The library sends and reads; this file waits, so that waiting
- * can be interrupted. Each request has its own socket, because the library would take a late answer
- * to the last request for the answer to this one. */
+/* Port mapping by NAT-PMP (RFC 6886), using libnatpmp. The library sends and receives, but this
+ * file does the waiting so that it can be interrupted. Each request has its own socket, because the
+ * library would mistake a late reply to the previous request for the current reply. */
 #include "net/gateway.h"
 
 #ifdef MSY_NATPMP_SONAME
@@ -75,7 +75,7 @@ static meshsync_status natpmp_begin(const struct natpmp_state *state,
     return MESHSYNC_OK;
 }
 
-/* Waits for the router's answer. The library repeats the request meanwhile. */
+/* Waits for the router's reply while the library retransmits the request. */
 static meshsync_status natpmp_answer(const struct natpmp_state *state,
                                      const struct msy_gateway *gateway, natpmp_t *natpmp,
                                      natpmpresp_t *answer)
@@ -90,8 +90,8 @@ static meshsync_status natpmp_answer(const struct natpmp_state *state,
             return MESHSYNC_E_UNREACHABLE;
         }
         int64_t wait_ms = (int64_t)left.tv_sec * 1000 + left.tv_usec / 1000 + 1;
-        int64_t most_ms = (int64_t)(until_ms - now_ms);
-        wait_ms = wait_ms < 0 ? 0 : wait_ms < most_ms ? wait_ms : most_ms;
+        int64_t max_ms = (int64_t)(until_ms - now_ms);
+        wait_ms = wait_ms < 0 ? 0 : wait_ms < max_ms ? wait_ms : max_ms;
         if (poll(polled, 2, (int)wait_ms) < 0 && errno != EINTR) {
             return MESHSYNC_E_UNREACHABLE;
         }
@@ -136,7 +136,7 @@ static meshsync_status natpmp_find(void *user, struct msy_gateway *gateway)
     return status;
 }
 
-/* Requests a mapping; lease_s 0 deletes it. */
+/* Requests a mapping, or deletes it if lease_s is 0. */
 static meshsync_status natpmp_ask(const struct natpmp_state *state,
                                   const struct msy_gateway *gateway, struct msy_mapping *mapping,
                                   uint32_t lease_s)
@@ -181,7 +181,8 @@ static void natpmp_unmap(void *user, const struct msy_gateway *gateway,
                          const struct msy_mapping *mapping)
 {
     struct msy_mapping gone = *mapping;
-    (void)natpmp_ask((const struct natpmp_state *)user, gateway, &gone, 0); /* Else it expires. */
+    (void)natpmp_ask((const struct natpmp_state *)user, gateway, &gone, 0); /* On failure the lease
+                                                                               expires. */
 }
 
 const struct msy_gateway_kind msy_gateway_natpmp = {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The network side of a node, as the node sees it: a libuv loop with links, listeners and the mesh
- * machine. The loop runs on its own thread, is the caller's loop, or is run by the caller step by
- * step. Any thread may call these functions. What the network needs of its node is in struct
- * msy_net_port, which the node fills in.
+ * The module header of the network layer: a libuv loop that runs links, listeners and the mesh
+ * state machine. The loop runs on its own thread, belongs to the caller, or is stepped by the
+ * caller. Any thread may call these functions. The network reaches its node only through struct
+ * msy_net_port.
  */
 #ifndef MSY_NET_NET_H
 #define MSY_NET_NET_H
@@ -20,7 +20,8 @@ enum msy_net_mode {
     MSY_NET_EXTERNAL = 3 /* The node's loop, which the caller runs step by step. */
 };
 
-/* The node of a network. All pointers are lent and must outlive the network. */
+/* The resources and callbacks that a node provides to its network. All pointers are borrowed and
+ * must outlive the network. */
 struct msy_net_port {
     struct msy_alloc *alloc;
     const struct msy_log *log;
@@ -30,39 +31,43 @@ struct msy_net_port {
     const struct msy_identity *identity;
     struct msy_remember *remember;
 
-    void *node; /* For the functions below. They never block. */
-    /* From any thread: tells the application. words may be NULL. */
+    void *node; /* Passed to the callbacks below, which never block. */
+    /* Notifies the application. May be called on any thread. `message` may be NULL. */
     void (*notice)(void *node, meshsync_event_type type, uint32_t space, const uint8_t *device,
-                   const char *words);
+                   const char *message);
 
-    /* On the loop's thread: */
-    /* Passes an effect to the replica machine (couple/couple.h). Not OK: it was not taken. */
+    /* The remaining callbacks run on the loop thread. */
+    /* Passes an effect to the replica state machine (couple/couple.h). An error means that the
+     * effect was not queued. */
     meshsync_status (*submit)(void *node, const struct msy_mesh_effect *effect);
-    /* True while so much waits for the replica machine that links must not be read. When that ends,
-     * the node calls msy_network_again(). */
+    /* Backpressure: true while the replica's queue is so long that links must not be read. The node
+     * calls msy_network_again() when that ends. */
     bool (*busy)(void *node);
-    /* What peers hold has changed. */
+    /* Signals that the set of changes held by peers has changed. */
     void (*held)(void *node);
-    /* Does the node's own work on this thread. committed: there was a commit. Returns when to call
-     * this again, monotonic ms; 0: as soon as the loop has done other work. */
+    /* Runs the node's own work. `committed` is set if there was a commit since the last call.
+     * Returns the monotonic time of the next call in ms, or 0 to be called again as soon as
+     * possible. */
     uint64_t (*turn)(void *node, bool committed);
-    /* Sessions have ended: end the replica machine, too. */
+    /* Asks the node to stop the replica state machine, because the sessions have ended. */
     void (*stop)(void *node);
-    /* True when the replica machine has ended. The node calls msy_network_again() then. */
+    /* True once the replica state machine has stopped. The node calls msy_network_again() when that
+     * happens. */
     bool (*stopped)(void *node);
-    /* Ends all work that still waits for peers. */
+    /* Cancels all work that is still waiting for peers. */
     void (*end)(void *node);
-    /* The loop has ended, and this was its last call. The node may free the network. */
+    /* The last callback: the loop has ended, and the node may free the network. */
     void (*ended)(void *node);
 };
 
 struct uv_loop_s;
 struct msy_network; /* Opaque. */
 
-/* E_NO_MEMORY, E_RESOURCE. */
+/* Creates a network that is not started yet. Fails with E_NO_MEMORY or E_RESOURCE. */
 meshsync_status msy_network_new(const struct msy_net_port *port, struct msy_network **net);
 void msy_network_free(struct msy_network *net);
-/* Shows peers and statistics of a mesh machine that a simulation runs; NULL: it has ended. */
+/* Attaches a mesh state machine that the simulator runs, so that its peers and statistics can be
+ * queried. NULL detaches it. */
 void msy_network_show(struct msy_network *net, struct msy_mesh *mesh);
 meshsync_status msy_network_start(struct msy_network *net, enum msy_net_mode mode,
                                   struct uv_loop_s *loop, meshsync_error *error);
@@ -72,17 +77,18 @@ enum msy_net_mode msy_network_mode(const struct msy_network *net);
 bool msy_network_here(const struct msy_network *net);
 /* Closes a started network, and returns when the loop has ended. */
 void msy_network_close(struct msy_network *net);
-/* Begins to close a started network. `ended` of the port tells the end. */
+/* Starts closing a started network. The `ended` callback signals completion. */
 void msy_network_close_async(struct msy_network *net);
 
-/* Sends an event to the mesh machine. The event is dropped if the network is not started. If there
- * is no memory, the node closes its sessions; new sessions then catch up, so no data is lost. */
+/* Posts an event to the mesh state machine. The event is dropped if the network is not started. If
+ * memory runs out, the node closes its sessions, and new sessions catch up without losing data. */
 void msy_network_tell(struct msy_network *net, const struct msy_mesh_event *event);
 void msy_network_committed(struct msy_network *net);
-/* Calls `turn` of the port, and continues whatever waits. */
+/* Wakes the loop, which runs the node's callback and resumes pending work. */
 void msy_network_again(struct msy_network *net);
 void msy_network_restart(struct msy_network *net);
-/* Restarts the mesh machine because the store is full. It takes nothing in for a while. */
+/* Restarts the mesh state machine because the store is full. The new instance accepts no changes
+ * for a while. */
 void msy_network_restart_full(struct msy_network *net);
 
 meshsync_status msy_network_listen(struct msy_network *net, const char *text, char *bound,
@@ -94,7 +100,7 @@ meshsync_status msy_network_map_ports(struct msy_network *net, const char *gatew
 meshsync_status msy_network_dial(struct msy_network *net, const char *text, meshsync_error *error);
 meshsync_status msy_network_undial(struct msy_network *net, const char *text,
                                    meshsync_error *error);
-/* Sets whether links cost money, also for later mesh machines. */
+/* Sets whether links are metered. The setting survives restarts of the mesh state machine. */
 void msy_network_meter(struct msy_network *net, meshsync_metered metered);
 uint64_t msy_network_metered(const struct msy_network *net);
 
@@ -105,25 +111,25 @@ meshsync_status msy_network_refusal_at(struct msy_network *net, uint32_t index, 
 meshsync_status msy_network_member_at(struct msy_network *net, uint32_t index,
                                       meshsync_member_info *info);
 void msy_network_get_stats(struct msy_network *net, struct msy_mesh_stats *stats);
-/* Calls msy_mesh_get_round(); E_NOT_FOUND while there is no mesh machine. */
+/* Calls msy_mesh_get_round(). Returns E_NOT_FOUND while there is no mesh state machine. */
 meshsync_status msy_network_get_round(struct msy_network *net, uint64_t id,
                                       struct msy_pace_round *round);
 /* Calls msy_couple_lacking(). */
 bool msy_network_lacking(struct msy_network *net, uint32_t space, const struct msy_tip *tip);
-/* The time of day at the peers. */
-void msy_network_get_peer_time(struct msy_network *net, struct msy_peer_time *at_peers);
-/* Calls msy_mesh_agreement(). Nobody agrees while there is no mesh machine. */
+/* Gets the estimate of the peers' wall-clock time. */
+void msy_network_get_peer_time(struct msy_network *net, struct msy_peer_time *peer_time);
+/* Calls msy_mesh_agreement(). Reports no agreeing peers while there is no mesh state machine. */
 void msy_network_agreement(struct msy_network *net, uint32_t space, uint64_t lsn,
                            struct msy_agreement *agreement);
-/* Calls msy_mesh_holders(). E_UNREACHABLE while there is no mesh machine. */
+/* Calls msy_mesh_holders(). Returns E_UNREACHABLE while there is no mesh state machine. */
 meshsync_status msy_network_holders(struct msy_network *net, uint32_t space,
                                     const struct msy_tip *tip, const uint8_t *peer,
                                     uint32_t *count);
 
-/* For MSY_NET_EXTERNAL only. */
+/* The remaining functions are for MSY_NET_EXTERNAL only. */
 int msy_network_fd(const struct msy_network *net);
 int msy_network_timeout_ms(const struct msy_network *net);
-/* May free the network. */
+/* Runs pending work without blocking. The network may be freed during the call. */
 void msy_network_process(struct msy_network *net);
 
 #endif

@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One turn of the loop: takes what other threads and sockets have brought, and performs what the
- * mesh machine asks for. Links, names and the others pass it their events (msy_network_step()); its
- * effects wait until this file performs them.
+ * One iteration of the event loop: collects input from other threads and from sockets, and performs
+ * the effects of the mesh state machine. Other files pass events to msy_network_step(), and the
+ * resulting effects are queued until this file performs them. This file also drives shutdown:
  *
- *    OPEN --close wanted--> CLOSING --links and ports gone, or too late; node stopped--> ENDING
- *                                              ENDING --last handle of libuv gone--> ENDED
+ *    OPEN    --> CLOSING   a close is requested
+ *    CLOSING --> ENDING    the replica has stopped, and links and port mappings are
+ *                          closed or have timed out
+ *    ENDING  --> ENDED     the last libuv handle is closed
  *
- * In CLOSING the mesh machine says goodbye to its peers and the replica machine finishes. In ENDING
- * the mesh machine and libuv's handles are closed. In ENDED the node may free the network.
+ * In CLOSING the mesh state machine sends BYE to its peers and the replica state machine finishes.
+ * In ENDING the mesh state machine and the libuv handles are closed. In ENDED the node may free the
+ * network.
  */
 #include "net/network.h"
 
@@ -70,13 +73,13 @@ static void net_perform_one(struct msy_network *net, const struct msy_mesh_effec
         return;
     case MSY_MESH_SUBMIT: net_submit(net, effect); return;
     case MSY_MESH_REMEMBER:
-        /* Without this note, the next session only costs a little more. */
+        /* Failure is harmless: the next session only costs a little more. */
         (void)port->submit(port->node, effect);
         return;
     case MSY_MESH_PEER: net_peer(net, effect); return;
     case MSY_MESH_SYNCED:
     case MSY_MESH_ALARM:
-    case MSY_MESH_MEMBER: return; /* Notices, performed above. */
+    case MSY_MESH_MEMBER: return; /* Notifications, already delivered above. */
     case MSY_MESH_TOLD:
         if (effect->status == MESHSYNC_OK) {
             msy_remember_told(port->remember, effect->device, effect->text);
@@ -108,7 +111,7 @@ static void net_perform(struct msy_network *net)
 
 /* ---- Events ---- */
 
-/* Takes what other threads have posted. */
+/* Processes the posts from other threads. */
 static void net_take_posts(struct msy_network *net)
 {
     struct msy_post *post = msy_posts_take(net);
@@ -117,12 +120,12 @@ static void net_take_posts(struct msy_network *net)
         bool good = post->listen_fd < 0 || msy_listener_open(net, post->listen_fd);
         if (!good) {
             net->port.notice(net->port.node, MESHSYNC_EVENT_ALARM, 0, NULL,
-                             "a listening socket had to be closed: no memory");
+                             "listening socket closed: out of memory");
         }
         if (post->lan != NULL && !msy_lan_open(net, post->lan)) {
             msy_lan_drop(net->port.alloc, post->lan);
             net->port.notice(net->port.node, MESHSYNC_EVENT_ALARM, 0, NULL,
-                             "the local network is not looked at: no memory");
+                             "LAN discovery failed: out of memory");
         }
         if (good && post->event.type != 0) {
             msy_network_step(net, &post->event);
@@ -137,13 +140,13 @@ static void net_take_posts(struct msy_network *net)
 }
 
 /* Passes the addresses of host names to the links that wait for them. */
-static void net_take_names(struct msy_network *net)
+static void net_take_lookups(struct msy_network *net)
 {
-    struct msy_named named;
-    while (msy_names_take(net, &named)) {
-        msy_link_named(net, named.text, named.result, named.found);
-        if (named.found != NULL) {
-            freeaddrinfo(named.found);
+    struct msy_named answer;
+    while (msy_names_take(net, &answer)) {
+        msy_link_named(net, answer.text, answer.result, answer.found);
+        if (answer.found != NULL) {
+            freeaddrinfo(answer.found);
         }
         net_perform(net);
     }
@@ -182,8 +185,8 @@ static void net_on_timer(uv_timer_t *timer)
     msy_network_settle((struct msy_network *)timer->data);
 }
 
-/* Sets the loop's timer for the first deadline. The time that libuv knows may be a little old, so
- * the timer may fire too early. Then nothing is due, and the timer is set again. */
+/* Sets the loop's timer to the earliest deadline. libuv's cached time may be slightly stale, so the
+ * timer can fire early. In that case nothing is due and the timer is set again. */
 static void net_arm_timer(struct msy_network *net)
 {
     uint64_t now_ms = msy_clock_mono_ms();
@@ -251,13 +254,13 @@ static bool net_round(struct msy_network *net)
     if (net->paused && !net->port.busy(net->port.node)) {
         msy_link_pause(net, false);
     }
-    net_take_names(net);
+    net_take_lookups(net);
     net_timers(net);
     net_settle_links(net);
     return net->dirty != NULL || restart || (net->lan != NULL && net->lan->due);
 }
 
-/* ---- Ending ---- */
+/* ---- Shutdown ---- */
 
 static void closing_begin(struct msy_network *net)
 {
@@ -268,11 +271,11 @@ static void closing_begin(struct msy_network *net)
     msy_lan_close(net);
     msy_ports_stop(msy_network_ports(net));
     msy_network_step(net, &stop);
-    net_perform(net); /* The last words to peers, which a closed link would not send. */
+    net_perform(net); /* Queue the final messages now, because a closing link drops new data. */
     for (struct msy_link *link = net->links; link != NULL; link = link->next) {
-        msy_link_close(link); /* Close the links that the machine left open. */
+        msy_link_close(link); /* Close any links that the state machine left open. */
     }
-    net->port.stop(net->port.node); /* It has the notes about the ended sessions now. */
+    net->port.stop(net->port.node); /* The final session records have been submitted by now. */
 }
 
 static void closing_handle_closed(uv_handle_t *handle)
@@ -280,8 +283,8 @@ static void closing_handle_closed(uv_handle_t *handle)
     msy_network_handle_gone((struct msy_network *)handle->data);
 }
 
-/* Frees the router ports, even if the routers were not told in time. */
-static void closing_leave_ports(struct msy_network *net)
+/* Releases the port mapper, even if it has not finished deleting its mappings. */
+static void closing_release_mapper(struct msy_network *net)
 {
     (void)pthread_mutex_lock(&net->lock);
     struct msy_ports *ports = net->ports;
@@ -291,12 +294,12 @@ static void closing_leave_ports(struct msy_network *net)
     msy_ports_leave(ports);
 }
 
-/* Closes the inbox, and returns the last posts to their senders. */
+/* Closes the inbox, processes the last posts and releases all resources of the loop. */
 static void closing_end(struct msy_network *net)
 {
     net_take_posts(net);
     msy_network_set_open(net, false, false);
-    closing_leave_ports(net);
+    closing_release_mapper(net);
     msy_names_leave(net);
     net_take_posts(net);
     msy_listener_close_all(net);
@@ -310,7 +313,7 @@ static void closing_end(struct msy_network *net)
     uv_close((uv_handle_t *)&net->async, closing_handle_closed);
 }
 
-/* Does the next step of closing. */
+/* Advances the shutdown, if one was requested. */
 static void net_closing(struct msy_network *net)
 {
     (void)pthread_mutex_lock(&net->lock);
@@ -327,10 +330,10 @@ static void net_closing(struct msy_network *net)
     }
 }
 
-/* ---- A turn ---- */
+/* ---- Loop iteration ---- */
 
 /* Lets the node do its own work on this thread. True when more work is left. */
-static bool net_turn(struct msy_network *net)
+static bool net_run_node(struct msy_network *net)
 {
     bool committed = net->turn_committed;
     net->turn_committed = false;
@@ -347,11 +350,11 @@ void msy_network_settle(struct msy_network *net)
     }
     net->settling = true;
     net->due = false;
-    net_perform(net); /* What the machine answered while libuv called back. */
+    net_perform(net); /* Effects that were queued during libuv callbacks. */
     for (int round = 0; round < MSY_SETTLE_ROUNDS_MAX && more; round++) {
         more = net_round(net);
     }
-    more = net_turn(net) || more;
+    more = net_run_node(net) || more;
     net_closing(net);
     net->settling = false;
     if (net->phase >= MSY_NET_ENDING) {

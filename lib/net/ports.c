@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The port mapping thread, which creates, renews and deletes mappings by NAT-PMP or UPnP. */
 #include "net/ports.h"
 
 #include <arpa/inet.h>
@@ -14,11 +15,11 @@
 #include "system/clock.h"
 #include "system/thread.h"
 
-/* ---- What is told ---- */
+/* ---- Reporting ---- */
 
-/* Reports a new or lost port to the mesh machine, the log and the event queues. Call this under the
- * lock. */
-static void ports_tell(struct msy_ports *ports, const char *text, uint32_t kind, bool lost)
+/* Reports a new or lost mapping to the mesh state machine, the log and the event queues. The caller
+ * must hold ports->lock. */
+static void ports_report(struct msy_ports *ports, const char *text, uint32_t kind, bool lost)
 {
     struct msy_mesh_event event = {.type = MSY_MESH_OUTSIDE,
                                    .text = text,
@@ -30,27 +31,26 @@ static void ports_tell(struct msy_ports *ports, const char *text, uint32_t kind,
     const struct msy_net_port *port = &ports->net->port;
     port->notice(port->node, lost ? MESHSYNC_EVENT_UNMAPPED : MESHSYNC_EVENT_MAPPED, 0, NULL, text);
     msy_log_write(ports->net->port.log, lost ? MSY_LOG_WARN : MSY_LOG_INFO, "ports",
-                  lost ? "%s no longer leads here" : "%s leads here, by %s", text,
-                  ports->kinds[kind]->name);
+                  lost ? "mapping %s was lost" : "%s mapped by %s", text, ports->kinds[kind]->name);
 }
 
 static void ports_lose(struct msy_ports *ports, struct msy_port *port)
 {
     (void)pthread_mutex_lock(&ports->lock);
     if (port->text[0] != '\0') {
-        ports_tell(ports, port->text, port->kind, true);
+        ports_report(ports, port->text, port->kind, true);
         port->text[0] = '\0';
     }
-    port->held = false; /* The port may lead to another machine by now. */
+    port->held = false; /* The router may have reassigned the port by now. */
     (void)pthread_mutex_unlock(&ports->lock);
 }
 
-/* Logs a failure only once until mapping works again. */
-static void ports_complain(struct msy_ports *ports, const char *words)
+/* Logs a failure, but only once until mapping succeeds again. */
+static void ports_warn_once(struct msy_ports *ports, const char *message)
 {
     (void)pthread_mutex_lock(&ports->lock);
     if (!ports->complained && ports->net != NULL) {
-        msy_log_write(ports->net->port.log, MSY_LOG_WARN, "ports", "%s; trying on", words);
+        msy_log_write(ports->net->port.log, MSY_LOG_WARN, "ports", "%s; retrying", message);
     }
     ports->complained = true;
     (void)pthread_mutex_unlock(&ports->lock);
@@ -66,8 +66,8 @@ static bool ports_stopping(struct msy_ports *ports)
     return stopping;
 }
 
-/* Lists the listeners to which the router can forward. */
-static void ports_look(struct msy_ports *ports)
+/* Adds an entry for each new listener to which the router can forward. */
+static void ports_scan_listeners(struct msy_ports *ports)
 {
     struct sockaddr_storage listener;
     const struct sockaddr_in inside = {.sin_family = AF_INET, .sin_addr = ports->gateway.inside};
@@ -114,7 +114,7 @@ static meshsync_status ports_map(struct msy_ports *ports, struct msy_port *port,
     port->until_ms = msy_clock_mono_ms() + (uint64_t)mapping.lease_s * 1000;
     if (port->text[0] == '\0') {
         memcpy(port->text, text, sizeof text);
-        ports_tell(ports, text, kind, false);
+        ports_report(ports, text, kind, false);
     }
     (void)pthread_mutex_unlock(&ports->lock);
     return MESHSYNC_OK;
@@ -125,7 +125,7 @@ static meshsync_status ports_try(struct msy_ports *ports, uint32_t kind, bool *m
 {
     meshsync_status status = ports->kinds[kind]->find(ports->states[kind], &ports->gateway);
     if (status == MESHSYNC_OK) {
-        ports_look(ports);
+        ports_scan_listeners(ports);
     }
     for (uint32_t i = 0; i < ports->ports_count && status == MESHSYNC_OK; i++) {
         if (!mapped[i]) {
@@ -159,21 +159,21 @@ static uint64_t ports_round(struct msy_ports *ports)
         wait_ms = mapped[i] && half_ms < wait_ms ? half_ms : wait_ms;
     }
     if (status != MESHSYNC_OK) {
-        ports_complain(ports, "no router lets others in by NAT-PMP or UPnP");
+        ports_warn_once(ports, "no router maps ports by NAT-PMP or UPnP");
         wait_ms = ports->retry_ms;
         ports->retry_ms = wait_ms * 2 < MSY_PORTS_LOOK_MS ? wait_ms * 2 : MSY_PORTS_LOOK_MS;
         return wait_ms;
     }
     ports->retry_ms = MSY_PORTS_RETRY_MS_MIN;
     if (ports->ports_count == 0) {
-        ports_complain(ports, "there is a router, but no listener that it could lead to");
+        ports_warn_once(ports, "found a router, but no listener it can forward to");
     } else {
         ports->complained = false;
     }
     return wait_ms;
 }
 
-/* Removes ports whose lease has ended. Returns the time until the next lease ends, at most
+/* Drops mappings whose lease has expired. Returns the time until the next expiry, at most
  * wait_ms. */
 static uint64_t ports_expire(struct msy_ports *ports, uint64_t wait_ms)
 {
@@ -221,7 +221,7 @@ static void *ports_main(void *user)
         uint64_t wait_ms = ports_round(ports);
         ports_sleep(ports, ports_expire(ports, wait_ms));
     }
-    /* Clear the signal to stop, because it would interrupt the following requests. */
+    /* Clear the stop signal, which would otherwise interrupt the requests below. */
     ports_sleep(ports, 0);
     for (uint32_t i = 0; i < ports->ports_count; i++) {
         if (ports->ports[i].held) {
@@ -232,18 +232,18 @@ static void *ports_main(void *user)
     }
     (void)pthread_mutex_lock(&ports->lock);
     ports->done = true;
-    bool left = ports->left;
+    bool detached = ports->left;
     if (ports->net != NULL) {
         msy_network_again(ports->net);
     }
     (void)pthread_mutex_unlock(&ports->lock);
-    if (left) {
+    if (detached) {
         ports_free(ports);
     }
     return NULL;
 }
 
-/* ---- For the node ---- */
+/* ---- Interface for the node ---- */
 
 static void ports_open_kinds(struct msy_ports *ports)
 {
@@ -268,7 +268,8 @@ static meshsync_status ports_check(const char *at, meshsync_error *error)
     if (at != NULL && (strlen(at) >= MSY_PORTS_AT_BYTES ||
                        (inet_pton(AF_INET, at, &host) != 1 && strncmp(at, "http://", 7) != 0))) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "\"%.120s\" is no router: its IPv4 address or its http:// description is",
+                        "invalid router \"%.120s\": expected an IPv4 address or an http:// UPnP "
+                        "description URL",
                         at);
     }
     return MESHSYNC_OK;
@@ -287,7 +288,7 @@ meshsync_status msy_ports_start(struct msy_network *net, const char *at, struct 
     struct msy_ports *ports = (struct msy_ports *)msy_new(&alloc, sizeof *ports);
     if (ports == NULL || pthread_mutex_init(&ports->lock, NULL) != 0) {
         msy_free(&alloc, ports, sizeof *ports);
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "ports: no memory");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "ports: out of memory");
     }
     ports->alloc = alloc;
     ports->net = net;
@@ -303,7 +304,7 @@ meshsync_status msy_ports_start(struct msy_network *net, const char *at, struct 
         status = msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "ports: no descriptor");
     } else if (ports->kinds_count == 0) {
         status = msy_fail(error, MESHSYNC_E_UNSUPPORTED,
-                          "ports: neither libnatpmp nor miniupnpc is on this machine");
+                          "ports: neither libnatpmp nor miniupnpc is installed");
     } else {
         status =
             msy_thread_start(&ports->thread, "meshsync-ports", false, ports_main, ports, error);
@@ -321,7 +322,7 @@ void msy_ports_wake(struct msy_ports *ports)
     const uint64_t one = 1;
     if (ports != NULL) {
         ssize_t written = write(ports->wake_fd, &one, sizeof one);
-        (void)written; /* Fails only if the thread is awake already. */
+        (void)written; /* Fails only if a wake-up is already pending. */
     }
 }
 
@@ -356,7 +357,7 @@ void msy_ports_leave(struct msy_ports *ports)
     pthread_t thread = ports->thread;
     ports->net = NULL;
     if (!done) {
-        msy_gateway_stay(); /* The thread returns to this library's code when its call returns. */
+        msy_gateway_stay(); /* The thread still runs this library's code, so prevent unloading. */
         ports->left = true;
         (void)pthread_detach(thread);
     }
@@ -369,17 +370,17 @@ void msy_ports_leave(struct msy_ports *ports)
 
 bool msy_ports_at(struct msy_ports *ports, uint32_t index, char *text)
 {
-    bool there = false;
+    bool exists = false;
     if (ports == NULL) {
         return false;
     }
     (void)pthread_mutex_lock(&ports->lock);
-    for (uint32_t i = 0; i < ports->ports_count && !there; i++) {
+    for (uint32_t i = 0; i < ports->ports_count && !exists; i++) {
         if (ports->ports[i].text[0] != '\0' && index-- == 0) {
             memcpy(text, ports->ports[i].text, MSY_PORTS_TEXT_BYTES);
-            there = true;
+            exists = true;
         }
     }
     (void)pthread_mutex_unlock(&ports->lock);
-    return there;
+    return exists;
 }

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Addresses that a node keeps for its next start, in DIR/addresses.txt, newest first: peers that it
- * reached or that invited it, addresses on which other devices listen, and its own listeners. A
- * node that has just joined would find no peer without this file, so the file is on disk before a
- * join is acknowledged. Threads that must not wait for a disk only note a change; the writer thread
- * saves it within a second.
+ * The address file, DIR/addresses.txt, which saves addresses for the node's next run. It lists,
+ * newest first, peers that the node reached or was invited by and addresses that other devices
+ * advertised. It also lists the node's own listeners.
+ *
+ * A node that has just joined would find no peer without this file, so the file is on disk before a
+ * join is acknowledged. Threads that must not block on the disk only update the lists, and the
+ * writer thread saves them within a second.
  */
 #ifndef MSY_NET_REMEMBER_H
 #define MSY_NET_REMEMBER_H
@@ -20,22 +22,22 @@
 
 #define MSY_REMEMBER_NAME "addresses.txt"
 
-/* An address on which a device says that it listens. */
+/* A listening address that a device advertised for itself. */
 struct msy_told {
     uint8_t device[32];
     char text[MESHSYNC_ADDRESS_BYTES_MAX];
 };
 
 struct msy_remember {
-    const struct msy_log *log; /* Borrowed; NULL: none. */
+    const struct msy_log *log; /* Borrowed; may be NULL. */
     char folder[4096];         /* An absolute path, because the host program may change its working
                                   directory. */
-    int unreadable;            /* The errno if the file cannot be read. The file then stays
-                                  unchanged. */
+    int unreadable;            /* errno if the file could not be read. It is then never
+                                  overwritten. */
     pthread_mutex_t file_lock; /* Guards the file and `failed`. Always taken before lock. */
     bool failed;               /* The last save failed; only the first failure in a row is
                                   logged. */
-    pthread_mutex_t lock;      /* Guards the rest. */
+    pthread_mutex_t lock;      /* Guards the members below. */
     bool changed;              /* Data changed after the last save. */
     bool no_peers;
     uint32_t peers_count;
@@ -48,42 +50,43 @@ struct msy_remember {
     char listens[MSY_REMEMBER_LISTENS_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
 };
 
-/* Reads the file and skips malformed lines. NULL: no memory. A file that cannot be read is reported
- * to log. */
+/* Loads the file, skipping malformed lines. An unreadable file is reported to log. Returns NULL if
+ * out of memory. */
 struct msy_remember *msy_remember_new(struct msy_alloc *alloc, const char *folder,
                                       const struct msy_log *log);
-/* Writes changes durably. Blocks on the disk. Logs the first failure in a row; the next call tries
- * again. */
+/* Saves pending changes durably, blocking on the disk. Logs only the first of consecutive failures.
+ * The next call retries. */
 meshsync_status msy_remember_save(struct msy_remember *remember, meshsync_error *error);
-/* Writes as many lines of the file as fit into text, which has size zeros: listeners, then peers,
- * the newest first. */
+/* Writes as many lines of the file as fit into text, which must be `size` zero bytes. Listeners
+ * come first, then peers from newest to oldest. */
 void msy_remember_export(struct msy_remember *remember, char *text, size_t size);
 /* Saves exported lines in the file of a folder. Modifies text. */
 meshsync_status msy_remember_import(struct msy_alloc *alloc, const char *folder, char *text,
                                     meshsync_error *error);
 /* Counts the addresses of other nodes in the file of a folder. */
 meshsync_status msy_remember_count(const char *folder, uint32_t *count, meshsync_error *error);
-/* Forgets all peers, and keeps none from now on. */
+/* Discards all peer addresses and stores none from now on. */
 void msy_remember_no_peers(struct msy_remember *remember);
-/* Saves changes, then frees remember. */
+/* Saves pending changes, then frees the object. */
 void msy_remember_free(struct msy_remember *remember, struct msy_alloc *alloc);
-/* Puts a peer first. The file changes only if this changes which peers are kept. */
+/* Adds a peer or moves it to the front. A mere change of order does not cause the file to be
+ * rewritten. */
 void msy_remember_peer(struct msy_remember *remember, const char *text);
 void msy_remember_forget(struct msy_remember *remember, const char *text);
-/* Adds an address of this node's listeners. first: forgets the older ones. */
+/* Adds a listening address of this node. If `first` is set, it replaces all earlier ones. */
 void msy_remember_listen(struct msy_remember *remember, const char *text, bool first);
 /* Replaces all addresses of this node's listeners. */
 void msy_remember_listens(struct msy_remember *remember, char (*texts)[MESHSYNC_ADDRESS_BYTES_MAX],
                           uint32_t count);
-/* msy_remember_told() adds an address on which a device says that it listens; msy_remember_untold()
- * removes it. */
+/* These functions add and remove an address that a device advertised for itself. */
 void msy_remember_told(struct msy_remember *remember, const uint8_t device[32], const char *text);
 void msy_remember_untold(struct msy_remember *remember, const char *text);
-/* Gets such an address by its index. False after the last. */
+/* Gets the advertised address at index. Returns false after the last. */
 bool msy_remember_told_at(struct msy_remember *remember, uint32_t index, struct msy_told *told);
-/* Gets a port on which the last run listened, by its index. 0 after the last. */
+/* Returns the port at index among those on which the last run listened, or 0 after the last. */
 uint16_t msy_remember_port_at(const struct msy_remember *remember, uint32_t index);
-/* Gets a peer by its index. False after the last. text has MESHSYNC_ADDRESS_BYTES_MAX bytes. */
+/* These functions get the peer or listening address at index, and return false after the last. text
+ * must hold MESHSYNC_ADDRESS_BYTES_MAX bytes. */
 bool msy_remember_peer_at(struct msy_remember *remember, uint32_t index, char *text);
 bool msy_remember_listen_at(struct msy_remember *remember, uint32_t index, char *text);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What an application asks of its network, from any thread: where to listen and whom to dial. */
+/* Handles application requests from any thread: listening, dialling, LAN discovery, port mapping
+ * and metering. */
 #include <errno.h>
 #include <netinet/in.h>
 
@@ -12,7 +13,7 @@
 
 /* ---- Listening ---- */
 
-/* Passes a socket to the loop, and its reachable addresses to the mesh machine. */
+/* Passes a socket to the loop, and its reachable addresses to the mesh state machine. */
 static meshsync_status listen_post(struct msy_network *net, int fd,
                                    const struct sockaddr_storage *name,
                                    char (*texts)[MESHSYNC_ADDRESS_BYTES_MAX], uint32_t count)
@@ -90,7 +91,7 @@ meshsync_status msy_network_listen(struct msy_network *net, const char *text, ch
         return status;
     }
     if (getsockname(fd, (struct sockaddr *)&name, &name_len) != 0) {
-        status = msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "listen: name of the socket");
+        status = msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "listen: getsockname");
         msy_inherit_close(fd);
         return status;
     }
@@ -107,7 +108,7 @@ meshsync_status msy_network_listen(struct msy_network *net, const char *text, ch
     return status;
 }
 
-/* ---- The local network ---- */
+/* ---- LAN discovery ---- */
 
 meshsync_status msy_network_lan(struct msy_network *net, const char *group, const char *interface,
                                 meshsync_error *error)
@@ -136,13 +137,13 @@ meshsync_status msy_network_lan(struct msy_network *net, const char *group, cons
     if (lan != NULL) {
         msy_lan_drop(net->port.alloc, lan);
         return msy_fail(error, status, "lan: %s",
-                        status == MESHSYNC_E_STATE ? "it is looked at already, or the node closes"
+                        status == MESHSYNC_E_STATE ? "already enabled, or the node is closing"
                                                    : meshsync_strerror(status));
     }
     return MESHSYNC_OK;
 }
 
-/* ---- Routers ---- */
+/* ---- Port mapping ---- */
 
 meshsync_status msy_network_map_ports(struct msy_network *net, const char *gateway,
                                       meshsync_error *error)
@@ -154,7 +155,7 @@ meshsync_status msy_network_map_ports(struct msy_network *net, const char *gatew
     (void)pthread_mutex_unlock(&net->lock);
     if (!may) {
         return msy_fail(error, MESHSYNC_E_STATE,
-                        "ports: the node is not started, closing, or maps them already");
+                        "ports: the node is not running, or already maps ports");
     }
     meshsync_status status = msy_ports_start(net, gateway, &ports, error);
     (void)pthread_mutex_lock(&net->lock);
@@ -183,7 +184,7 @@ static uint32_t dials_find(const struct msy_network *net, const char *text)
     return at;
 }
 
-/* Call this under the lock. */
+/* The caller must hold net->lock. */
 static meshsync_status dials_add(struct msy_network *net, const char *text)
 {
     if (net->dials_count >= MSY_ADDRESSES_MAX) {
@@ -204,8 +205,8 @@ meshsync_status msy_network_dial(struct msy_network *net, const char *text, mesh
     struct msy_mesh_event event = {.type = MSY_MESH_PEER_ADD, .text = text};
     meshsync_status status = msy_address_parse(text, &address, error);
     if (status == MESHSYNC_OK && !address.is_unix && address.port == 0) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "address \"%.120s\": nobody listens on port 0",
-                          text);
+        status =
+            msy_fail(error, MESHSYNC_E_INVALID, "address \"%.120s\": cannot dial port 0", text);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -215,7 +216,7 @@ meshsync_status msy_network_dial(struct msy_network *net, const char *text, mesh
     status = known ? MESHSYNC_OK : dials_add(net, text);
     (void)pthread_mutex_unlock(&net->lock);
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "dialling %.120s: %s", text, meshsync_strerror(status));
+        return msy_fail(error, status, "cannot dial %.120s: %s", text, meshsync_strerror(status));
     }
     if (!known) {
         /* Before the start this event is dropped; msy_network_feed() passes the address later. */
@@ -224,8 +225,8 @@ meshsync_status msy_network_dial(struct msy_network *net, const char *text, mesh
     return MESHSYNC_OK;
 }
 
-/* True if the mesh machine dials an address. It also dials addresses learned from peers. */
-static bool net_shows(struct msy_network *net, const char *text)
+/* True if the mesh state machine lists the address, which it may have learned from a peer. */
+static bool net_lists_address(struct msy_network *net, const char *text)
 {
     meshsync_peer_info info = {.size = sizeof info};
     bool found = false;
@@ -238,7 +239,7 @@ static bool net_shows(struct msy_network *net, const char *text)
 meshsync_status msy_network_undial(struct msy_network *net, const char *text, meshsync_error *error)
 {
     struct msy_mesh_event event = {.type = MSY_MESH_PEER_REMOVE, .text = text};
-    bool shown = net_shows(net, text);
+    bool shown = net_lists_address(net, text);
     (void)pthread_mutex_lock(&net->lock);
     uint32_t at = dials_find(net, text);
     bool known = at < net->dials_count;
@@ -255,12 +256,12 @@ meshsync_status msy_network_undial(struct msy_network *net, const char *text, me
     return MESHSYNC_OK;
 }
 
-/* ---- Links that cost ---- */
+/* ---- Metered links ---- */
 
 void msy_network_meter(struct msy_network *net, meshsync_metered metered)
 {
     const struct msy_mesh_event event = {.type = MSY_MESH_METER, .id = (uint64_t)metered};
-    atomic_store(&net->metered, (uint64_t)metered); /* For later mesh machines. */
+    atomic_store(&net->metered, (uint64_t)metered); /* Survives restarts of the state machine. */
     msy_network_tell(net, &event);
 }
 

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A new mesh machine in place of one that failed, or that the store had no room for. */
+/* Restarts the mesh state machine, with backoff, after it has failed or the store has become
+ * full. */
 #include "net/link.h"
 #include "net/ports.h"
 #include "system/clock.h"
 
-/* Ends the mesh machine, after its links. After progress the next wait is the shortest again. */
+/* Destroys all links and closes the mesh state machine. Resets the backoff if the state machine
+ * made progress. */
 static void restart_end(struct msy_network *net)
 {
     msy_link_destroy_all(net);
@@ -13,43 +15,44 @@ static void restart_end(struct msy_network *net)
     }
 }
 
-/* Each wait is longer than the last, up to a limit. */
-static uint64_t restart_longer(uint64_t last_ms, uint64_t ms_max)
+/* Returns the next delay of an exponential backoff, capped at ms_max. */
+static uint64_t restart_backoff(uint64_t last_ms, uint64_t ms_max)
 {
     return msy_min_u64(last_ms == 0 ? MSY_ANEW_MS_MIN : last_ms * 2, ms_max);
 }
 
-/* Waits if the last failure was recent. A new machine would dial all peers and probably fail
- * again. */
+/* Delays the restart if the previous failure was recent, because a new instance would dial all
+ * peers and probably fail again. */
 static void restart_pause(struct msy_network *net)
 {
     const uint64_t now_ms = msy_clock_mono_ms();
     const bool soon = net->anew_at_ms != 0 && now_ms - net->anew_at_ms < MSY_ANEW_MS_MAX;
-    /* Nothing tells when memory is back, and meanwhile the node dials nobody. */
+    /* Cap the delay: nothing signals that memory is available again, and the node dials no peers
+     * meanwhile. */
     const uint64_t ms_max = msy_min_u64(net->port.options->retry_ms_max, MSY_ANEW_MS_MAX);
     net->anew_at_ms = now_ms;
-    net->anew_wait_ms = soon ? restart_longer(net->anew_wait_ms, ms_max) : 0;
+    net->anew_wait_ms = soon ? restart_backoff(net->anew_wait_ms, ms_max) : 0;
     if (soon) {
         net->anew_until_ms = now_ms + net->anew_wait_ms;
         msy_log_write(net->port.log, MSY_LOG_WARN, "network",
-                      "failed again: peers again in %llu ms",
+                      "failed again; reconnecting in %llu ms",
                       (unsigned long long)net->anew_wait_ms);
     }
 }
 
-/* The next machine takes nothing in for a while. It serves peers all the same: what is only here
- * must get out, and nothing can be compacted before it has. */
+/* Makes the next instance refuse incoming changes for a while. It still serves peers, because
+ * changes that exist only here must be replicated before anything can be compacted. */
 static void restart_full(struct msy_network *net)
 {
     const uint64_t now_ms = msy_clock_mono_ms();
     if (now_ms < net->full_until_ms) {
-        return; /* More of what the last machine had brought. */
+        return; /* A late report about changes that the previous instance received. */
     }
     const bool soon = now_ms - net->full_until_ms < MSY_ANEW_MS_MAX;
-    net->full_wait_ms = restart_longer(soon ? net->full_wait_ms : 0, MSY_ANEW_MS_MAX);
+    net->full_wait_ms = restart_backoff(soon ? net->full_wait_ms : 0, MSY_ANEW_MS_MAX);
     net->full_until_ms = now_ms + net->full_wait_ms;
     msy_log_write(net->port.log, MSY_LOG_WARN, "network",
-                  "the store takes no more: changes of peers again in %llu ms",
+                  "the store is full; receiving changes again in %llu ms",
                   (unsigned long long)net->full_wait_ms);
 }
 
@@ -87,7 +90,7 @@ void msy_network_renew(struct msy_network *net, bool full)
 {
     meshsync_error error;
     bool failed = net->mesh != NULL;
-    restart_end(net); /* This also drops links that came while there was no machine. */
+    restart_end(net); /* This also drops links accepted while no instance was running. */
     if (full) {
         restart_full(net);
     } else if (failed) {
@@ -100,7 +103,7 @@ void msy_network_renew(struct msy_network *net, bool full)
     }
     meshsync_status status = msy_network_open_mesh(net, &error);
     if (status != MESHSYNC_OK) {
-        msy_log_write(net->port.log, MSY_LOG_ERROR, "network", "no machine: %s", error.message);
+        msy_log_write(net->port.log, MSY_LOG_ERROR, "network", "cannot restart: %s", error.message);
         net->mesh_timer_ms = msy_clock_mono_ms() + MSY_DIAL_BACKOFF_MS_MIN; /* Try again. */
         return;
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* UPnP Internet gateway devices with miniupnpc. Its calls block for seconds when a router does not
- * answer, and cannot be interrupted. If necessary, net/ports.c closes without waiting for its
- * thread. */
+/* Port mapping by UPnP IGD, using miniupnpc. Its calls cannot be interrupted, and block for seconds
+ * if a router does not answer. net/ports.c therefore detaches its thread at shutdown if
+ * necessary. */
 #include "net/gateway.h"
 
 #ifdef MSY_UPNP_SONAME
@@ -16,11 +16,12 @@
 enum {
     UPNP_HOPS_MAX = 2,
     UPNP_TRIES_MAX = 4,
-    UPNP_PORT_FIRST = 49152, /* The first port that is free for any use. */
+    UPNP_PORT_FIRST = 49152, /* Start of the dynamic port range. */
     UPNP_PORTS_COUNT = 65536 - UPNP_PORT_FIRST,
-    UPNP_TAKEN = 718,           /* Error codes of the standard: the port leads elsewhere, */
-    UPNP_TAKEN_OTHERWISE = 729, /* it is mapped by other means than UPnP, for example by hand, */
-    UPNP_PERMANENT_ONLY = 725   /* and the router supports only permanent mappings. */
+    UPNP_TAKEN = 718,           /* UPnP error: the port is mapped to another host. */
+    UPNP_TAKEN_OTHERWISE = 729, /* UPnP error: the port is mapped by other means, such as
+                                   manually. */
+    UPNP_PERMANENT_ONLY = 725   /* UPnP error: the router supports only permanent mappings. */
 };
 
 struct upnp_state {
@@ -94,15 +95,15 @@ static void upnp_discover(struct upnp_state *state)
                                (int)sizeof state->inside);
 #endif
     state->free_devices(devices);
-    /* 2: the router itself has a private outer address. Peers in that outer network can still use
-     * it. */
+    /* Result 2 means that the router's external address is private. Peers in that outer network can
+     * still use it. */
     state->found = chosen != 0;
     if (chosen != 1 && chosen != 2) {
         upnp_forget(state);
     }
 }
 
-/* Gets this node's address towards the router, and the router's public address. */
+/* Gets this node's address on the router's network, and the router's external address. */
 static bool upnp_addresses(const struct upnp_state *state, struct msy_gateway *gateway)
 {
     char outside[64] = "";
