@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Admits the guests of limited-use tickets, and revokes the guests that joined with a withdrawn
+ * ticket. */
 #include "replica/access_admit.h"
 
 #include "base/error.h"
@@ -9,24 +11,26 @@
 #include "state/state.h"
 
 enum {
-    DOOR_PATIENCE_MS = 2000,      /* So long the maker of a ticket has for itself, */
-    DOOR_TURN_MS = 500,           /* and so long each of the others in its turn. */
-    DOOR_TURNS = 16,              /* A turn follows from both ids. */
-    DOOR_RECORD_BYTES_MAX = 1024, /* A decision that names no changes. */
-    DOOR_REVOKED_MAX = 1024,      /* Late guests in one change; the next batch revokes the rest. */
-    DOOR_LINKS_MAX = 16           /* Devices that one user added, each by the one before. */
+    ADMIT_HEAD_START_MS = 2000,    /* Head start of the ticket's issuer over the other members. */
+    ADMIT_SLOT_MS = 500,           /* Length of each other member's time slot. */
+    ADMIT_SLOTS = 16,              /* Number of slots; the two device ids select the slot. */
+    ADMIT_RECORD_BYTES_MAX = 1024, /* Enough for an access decision that references no changes. */
+    ADMIT_REVOKED_MAX = 1024,      /* Late guests revoked per change; the next batch does the
+                                     rest. */
+    ADMIT_LINKS_MAX = 16           /* Longest chain of linked devices that is followed. */
 };
 
-/* ---- Whom a device belongs to ---- */
+/* ---- Device ownership ---- */
 
-/* The first device of those that were linked, one by the other. */
-static meshsync_status door_owner(struct msy_replica *replica, uint32_t space, uint8_t device[32])
+/* Replaces `device` with the first device in its chain of linked devices. That first device
+ * identifies the owner. */
+static meshsync_status admit_owner(struct msy_replica *replica, uint32_t space, uint8_t device[32])
 {
     struct msy_ruling ruling;
     struct msy_ruling_invite invite;
     meshsync_status status = MESHSYNC_OK;
     msy_ruling_init(&ruling, replica->alloc);
-    for (uint32_t i = 0; i < DOOR_LINKS_MAX && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = 0; i < ADMIT_LINKS_MAX && status == MESHSYNC_OK; i++) {
         status = msy_ruling_read(&ruling, replica->txn, space, device);
         if (status != MESHSYNC_OK || !ruling.own || !ruling.has_invite) {
             break;
@@ -41,42 +45,42 @@ static meshsync_status door_owner(struct msy_replica *replica, uint32_t space, u
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-static meshsync_status door_same_owner(struct msy_replica *replica, uint32_t space,
-                                       const uint8_t one[32], const uint8_t other[32], bool *same)
+static meshsync_status admit_same_owner(struct msy_replica *replica, uint32_t space,
+                                        const uint8_t one[32], const uint8_t other[32], bool *same)
 {
     uint8_t first[32];
     uint8_t second[32];
     memcpy(first, one, sizeof first);
     memcpy(second, other, sizeof second);
-    meshsync_status status = door_owner(replica, space, first);
+    meshsync_status status = admit_owner(replica, space, first);
     if (status == MESHSYNC_OK) {
-        status = door_owner(replica, space, second);
+        status = admit_owner(replica, space, second);
     }
     *same = memcmp(first, second, sizeof first) == 0;
     return status;
 }
 
-/* ---- Who may come in ---- */
+/* ---- Eligibility ---- */
 
-/* One who waits. */
-struct door_guest {
+/* A device that awaits admission. */
+struct admit_guest {
     const uint8_t *device;
-    uint8_t key[32]; /* Of its invitation. */
+    uint8_t key[32]; /* Key of the invitation that the guest used. */
     struct msy_ruling_invite invite;
-    uint32_t actions; /* That it gets. */
-    bool may;         /* This device may let it in, now or later. */
+    uint32_t actions; /* Actions to grant to the guest. */
+    bool may;         /* This device may admit the guest, now or later. */
 };
 
-static meshsync_status door_judge(struct msy_replica *replica, struct msy_space_state *space,
-                                  struct door_guest *guest)
+static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_space_state *space,
+                                      struct admit_guest *guest)
 {
     const uint8_t *self = msy_identity_public(replica->identity);
     const struct msy_ruling_invite *invite = &guest->invite;
-    struct msy_access maker = {0};
+    struct msy_access issuer = {0};
     struct msy_access own = {0};
     bool open = false;
     bool same = true;
-    meshsync_status status = msy_standing_now(replica, space, invite->author, &maker);
+    meshsync_status status = msy_standing_now(replica, space, invite->author, &issuer);
     if (status == MESHSYNC_OK) {
         status = msy_standing_now(replica, space, self, &own);
     }
@@ -86,21 +90,22 @@ static meshsync_status door_judge(struct msy_replica *replica, struct msy_space_
                msy_judge_used(judge, guest->key) < invite->uses;
     }
     if (status == MESHSYNC_OK && invite->own) {
-        status = door_same_owner(replica, space->number, self, invite->author, &same);
+        status = admit_same_owner(replica, space->number, self, invite->author, &same);
     }
     const bool own_may = own.member && (invite->own || (own.actions & MSY_ACTION_INVITE) != 0);
     guest->may = open && own_may && same;
-    guest->actions = invite->actions & maker.actions & own.actions;
+    guest->actions = invite->actions & issuer.actions & own.actions;
     return status;
 }
 
-/* Does a device wait for a decision of this one? *guest then says what is to be decided. */
-static meshsync_status door_look_at(struct msy_replica *replica, struct msy_space_state *space,
-                                    const uint8_t device[32], struct door_guest *guest)
+/* Checks whether `device` awaits an admission that this device may grant. If so, sets guest->may
+ * and fills in the details of the grant. */
+static meshsync_status admit_check(struct msy_replica *replica, struct msy_space_state *space,
+                                   const uint8_t device[32], struct admit_guest *guest)
 {
     struct msy_ruling ruling;
     struct msy_access access;
-    *guest = (struct door_guest){.device = device};
+    *guest = (struct admit_guest){.device = device};
     meshsync_status status = msy_standing_now(replica, space, device, &access);
     if (status != MESHSYNC_OK || access.member || access.why == MSY_ACCESS_REMOVED) {
         return status;
@@ -118,13 +123,13 @@ static meshsync_status door_look_at(struct msy_replica *replica, struct msy_spac
         (guest->invite.expires_ms != 0 && replica->now_ms > guest->invite.expires_ms)) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    return status == MESHSYNC_OK ? door_judge(replica, space, guest) : status;
+    return status == MESHSYNC_OK ? admit_evaluate(replica, space, guest) : status;
 }
 
-/* ---- Letting in ---- */
+/* ---- Admission ---- */
 
-static meshsync_status door_let_in(struct msy_replica *replica, struct msy_space_state *space,
-                                   const struct door_guest *guest)
+static meshsync_status admit_grant(struct msy_replica *replica, struct msy_space_state *space,
+                                   const struct admit_guest *guest)
 {
     struct msy_decision decision = {.own = guest->invite.own,
                                     .has_invite = true,
@@ -132,7 +137,7 @@ static meshsync_status door_let_in(struct msy_replica *replica, struct msy_space
                                     .level = MSY_FOLD_LEVEL_OTHERS};
     struct msy_buf array;
     memcpy(decision.invite, guest->key, sizeof decision.invite);
-    msy_buf_init(&array, replica->alloc, DOOR_RECORD_BYTES_MAX);
+    msy_buf_init(&array, replica->alloc, ADMIT_RECORD_BYTES_MAX);
     meshsync_status status = msy_decision_write(&decision, &array);
     if (status == MESHSYNC_OK) {
         const struct msy_own_record record = {"access", guest->device, msy_buf_bytes(&array), true};
@@ -142,10 +147,10 @@ static meshsync_status door_let_in(struct msy_replica *replica, struct msy_space
     return status;
 }
 
-/* ---- Waiting ---- */
+/* ---- Waiting guests ---- */
 
-static struct msy_guest *door_find(struct msy_replica *replica, uint32_t space,
-                                   const uint8_t device[32])
+static struct msy_guest *admit_find(struct msy_replica *replica, uint32_t space,
+                                    const uint8_t device[32])
 {
     for (uint32_t i = 0; i < replica->guests_count; i++) {
         struct msy_guest *guest = &replica->guests[i];
@@ -156,30 +161,30 @@ static struct msy_guest *door_find(struct msy_replica *replica, uint32_t space,
     return NULL;
 }
 
-/* When this device lets a guest in, if nobody has until then. */
-static uint64_t door_due_ms(const struct msy_replica *replica, const struct door_guest *guest)
+/* Returns the time at which this device admits the guest, unless another member does so first. */
+static uint64_t admit_due_ms(const struct msy_replica *replica, const struct admit_guest *guest)
 {
     const uint8_t *self = msy_identity_public(replica->identity);
-    const uint64_t turn = (msy_get_be64(self) ^ msy_get_be64(guest->device)) % DOOR_TURNS;
+    const uint64_t turn = (msy_get_be64(self) ^ msy_get_be64(guest->device)) % ADMIT_SLOTS;
     return memcmp(self, guest->invite.author, sizeof guest->invite.author) == 0
                ? replica->now_ms
-               : replica->now_ms + DOOR_PATIENCE_MS + turn * DOOR_TURN_MS;
+               : replica->now_ms + ADMIT_HEAD_START_MS + turn * ADMIT_SLOT_MS;
 }
 
-/* Finds all who wait, after records changed. Where there are more than are kept, the others are
- * found when these are in. */
-static meshsync_status door_look(struct msy_replica *replica, struct msy_space_state *space)
+/* Collects the waiting guests after the control records have changed. Guests that do not fit in the
+ * list are found once the listed guests have been admitted. */
+static meshsync_status admit_collect(struct msy_replica *replica, struct msy_space_state *space)
 {
     uint8_t device[32] = {0};
     meshsync_status status = msy_ruling_next(replica->txn, space->number, "member", device);
     while (status == MESHSYNC_OK && replica->guests_count < MSY_GUESTS_MAX) {
-        struct door_guest guest;
-        if (door_find(replica, space->number, device) == NULL) {
-            status = door_look_at(replica, space, device, &guest);
+        struct admit_guest guest;
+        if (admit_find(replica, space->number, device) == NULL) {
+            status = admit_check(replica, space, device, &guest);
             if (status == MESHSYNC_OK && guest.may) {
                 struct msy_guest *kept = &replica->guests[replica->guests_count++];
                 *kept = (struct msy_guest){.space = space->number,
-                                           .due_ms = door_due_ms(replica, &guest)};
+                                           .due_ms = admit_due_ms(replica, &guest)};
                 memcpy(kept->device, device, sizeof kept->device);
             }
         }
@@ -193,15 +198,16 @@ static meshsync_status door_look(struct msy_replica *replica, struct msy_space_s
 /* ---- Guests on withdrawn tickets ---- */
 
 /* Adds the revocation of a late guest to a request, and raises an alarm. */
-static meshsync_status door_revoke(struct msy_replica *replica, struct msy_space_state *space,
-                                   const uint8_t device[32], struct msy_request *request)
+static meshsync_status admit_revoke(struct msy_replica *replica, struct msy_space_state *space,
+                                    const uint8_t device[32], struct msy_request *request)
 {
     const struct msy_decision out = {.out = true, .level = MSY_FOLD_LEVEL_OTHERS};
     struct msy_ruling ruling;
     msy_ruling_init(&ruling, replica->alloc);
     meshsync_status status = msy_ruling_read(&ruling, replica->txn, space->number, device);
-    /* Nothing counts of a guest that arrived in this batch. One that was a member here before keeps
-     * its changes, because this node may have confirmed them for compaction. */
+    /* All changes of a guest that arrived in this batch are excluded. A guest that this node
+     * already treated as a member keeps its changes, because this node may have acknowledged them
+     * in a checkpoint. */
     if (status == MESHSYNC_OK && (space->judge == NULL || space->judge_unsure ||
                                   msy_judge_now(space->judge, device).member)) {
         status = msy_ruling_from(&ruling, replica->txn, space->number, msy_judging_latest(space),
@@ -218,8 +224,9 @@ static meshsync_status door_revoke(struct msy_replica *replica, struct msy_space
                : status;
 }
 
-/* An administrator's node revokes the late guests of the tickets that it withdrew. */
-static meshsync_status door_revoke_late(struct msy_replica *replica, struct msy_space_state *space)
+/* On an administrator's node, revokes the guests that joined with a ticket after this administrator
+ * had withdrawn it. */
+static meshsync_status admit_revoke_late(struct msy_replica *replica, struct msy_space_state *space)
 {
     const uint8_t *self = msy_identity_public(replica->identity);
     const uint8_t *device = NULL;
@@ -233,9 +240,9 @@ static meshsync_status door_revoke_late(struct msy_replica *replica, struct msy_
     struct msy_judge *judge = msy_judging_latest(space);
     msy_request_init(&request, replica->alloc);
     status = msy_guests_find(judge, replica->txn, space->number, MSY_GUESTS_LATE_OWN, self);
-    while (status == MESHSYNC_OK && request.intents_count < DOOR_REVOKED_MAX &&
+    while (status == MESHSYNC_OK && request.intents_count < ADMIT_REVOKED_MAX &&
            (device = msy_guests_next(judge, MSY_GUESTS_LATE_OWN, device)) != NULL) {
-        status = door_revoke(replica, space, device, &request);
+        status = admit_revoke(replica, space, device, &request);
     }
     if (status == MESHSYNC_OK && request.intents_count > 0) {
         status = msy_commit_own(replica, space, &request, &tip);
@@ -244,32 +251,33 @@ static meshsync_status door_revoke_late(struct msy_replica *replica, struct msy_
     return status;
 }
 
-/* ---- The end of a batch ---- */
+/* ---- End of a batch ---- */
 
-static bool door_open(const struct msy_space_state *space)
+static bool admit_enabled(const struct msy_space_state *space)
 {
     return space != NULL && space->row.version == 2 && !space->erased && !space->row.left &&
            !space->row.joining;
 }
 
-/* Lets in whose time has come, and forgets who is in or may not come in any more. */
-static meshsync_status door_due(struct msy_replica *replica)
+/* Removes the guests whose waiting time is over from the list, and admits those that are still
+ * eligible. */
+static meshsync_status admit_due(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->guests_count && status == MESHSYNC_OK;) {
         struct msy_guest kept = replica->guests[i];
         struct msy_space_state *space = msy_replica_space(replica, kept.space);
-        struct door_guest guest = {.may = false};
-        if (door_open(space) && replica->now_ms < kept.due_ms) {
+        struct admit_guest guest = {.may = false};
+        if (admit_enabled(space) && replica->now_ms < kept.due_ms) {
             i++;
             continue;
         }
         replica->guests[i] = replica->guests[--replica->guests_count];
-        if (door_open(space)) {
-            status = door_look_at(replica, space, kept.device, &guest);
+        if (admit_enabled(space)) {
+            status = admit_check(replica, space, kept.device, &guest);
         }
         if (status == MESHSYNC_OK && guest.may) {
-            status = door_let_in(replica, space, &guest);
+            status = admit_grant(replica, space, &guest);
         }
     }
     return status;
@@ -280,15 +288,15 @@ meshsync_status msy_door_pass(struct msy_replica *replica)
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
-        if (door_open(space) && space->door_controls != space->controls) {
+        if (admit_enabled(space) && space->door_controls != space->controls) {
             space->door_controls = space->controls;
-            status = door_revoke_late(replica, space);
-            status = status == MESHSYNC_OK ? door_look(replica, space) : status;
+            status = admit_revoke_late(replica, space);
+            status = status == MESHSYNC_OK ? admit_collect(replica, space) : status;
         }
     }
     if (status == MESHSYNC_OK && replica->guests_count > 0) {
-        status = door_due(replica);
+        status = admit_due(replica);
     }
-    /* Until a damaged record is mended nobody is let in. */
+    /* No guest is admitted until the damaged record has been repaired. */
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }

@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The door of a space of version 2: who comes by a ticket for a number of devices is let in by a
- * decision of a member that may invite. The maker of the ticket does that at once. Others wait a
- * few seconds, each for another time, and do it if nobody has.
+ * Admission to a version 2 space. A device that joins with a limited-use ticket must be admitted by
+ * a member with the invite permission.
  *
- * An unlimited ticket needs no decision, so a backdated member record admits even after the ticket
- * was withdrawn. The withdrawing administrator's node revokes such a device on arrival.
+ * The ticket's issuer admits the device immediately. Each other member waits a few seconds, with a
+ * different delay per member, and admits the device only if no member has done so yet.
+ *
+ * An unlimited ticket needs no access decision, so a backdated member record admits a device even
+ * after the ticket was withdrawn. The node of the administrator who withdrew the ticket revokes
+ * such a device when its record arrives.
  */
 #ifndef MSY_REPLICA_ACCESS_ADMIT_H
 #define MSY_REPLICA_ACCESS_ADMIT_H
 
 #include "replica/machine.h"
 
-/* At the end of a batch: looks who waits, and lets in whose time has come. */
+/* Finds the waiting guests and admits those whose delay has elapsed. Call at the end of a batch. */
 meshsync_status msy_door_pass(struct msy_replica *replica);
 
 #endif

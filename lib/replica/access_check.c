@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks each intent of a local commit against this device's permissions, and builds the error
+ * message if the intent is refused. */
 #include "replica/access_check.h"
 
 #include "base/error.h"
@@ -7,8 +9,10 @@
 #include "replica/refusal.h"
 #include "state/state.h"
 
-/* A verified removal counts even while its causes are missing. A peer's report never does. */
-static meshsync_status rights_see_note(struct msy_commit *at)
+/* Applies the stored refusal note to the commit. A revocation with a verified signature takes
+ * effect even while its dependencies are missing. A mere report from a peer never blocks a
+ * write. */
+static meshsync_status check_refusal_note(struct msy_commit *at)
 {
     struct msy_refusal_note note;
     meshsync_refusal now = {.size = sizeof now};
@@ -22,7 +26,7 @@ static meshsync_status rights_see_note(struct msy_commit *at)
         at->rights = (struct msy_access){.why = MSY_ACCESS_REMOVED, .level = MSY_FOLD_LEVEL_OTHERS};
         return status;
     }
-    note.reason = MESHSYNC_REFUSAL_NONE; /* Obsolete: spare later commits the check. */
+    note.reason = MESHSYNC_REFUSAL_NONE; /* The note is obsolete; later commits can skip it. */
     return status == MESHSYNC_OK ? msy_refusal_write(at->replica->txn, at->space->number, &note)
                                  : status;
 }
@@ -30,38 +34,40 @@ static meshsync_status rights_see_note(struct msy_commit *at)
 meshsync_status msy_rights_begin(struct msy_commit *at)
 {
     const uint8_t *device = msy_identity_public(at->replica->identity);
-    const struct msy_access unjudged = {.member = true, .actions = MSY_ACTIONS_ALL, .level = 0};
+    const struct msy_access unrestricted = {.member = true, .actions = MSY_ACTIONS_ALL, .level = 0};
     const bool joining = at->space->row.joining;
     meshsync_status status = MESHSYNC_OK;
-    at->rights = unjudged;
+    at->rights = unrestricted;
     if (at->space->row.version == 2 && (!joining || at->space->changes > 0)) {
         status = msy_standing_now(at->replica, at->space, device, &at->rights);
     }
-    /* A joining device may write, and so may one whose records are damaged: its changes are
-     * evaluated later. */
+    /* A device may write while it is joining or while its control records are damaged. Its changes
+     * are evaluated later. */
     if (status == MESHSYNC_E_STORE_CORRUPT ||
         (status == MESHSYNC_OK && joining && at->rights.why != MSY_ACCESS_REMOVED)) {
-        at->rights = unjudged;
+        at->rights = unrestricted;
         status = MESHSYNC_OK;
     }
-    return status == MESHSYNC_OK ? rights_see_note(at) : status;
+    return status == MESHSYNC_OK ? check_refusal_note(at) : status;
 }
 
 /* ---- Messages ---- */
 
-/* " by NAME on DAY" of the change at an LSN; nothing if that is not to be known. */
-static void rights_by(const struct msy_commit *at, uint64_t lsn, char words[MSY_REFUSAL_BY_BYTES])
+/* Formats " by NAME on DAY" for the change at `lsn`, or an empty string if the author is
+ * unknown. */
+static void check_format_author(const struct msy_commit *at, uint64_t lsn,
+                                char text[MSY_REFUSAL_BY_BYTES])
 {
     struct msy_store_txn *txn = at->replica->txn;
     uint8_t device[32];
     uint64_t at_ms = 0;
-    words[0] = 0;
+    text[0] = 0;
     if (lsn != 0 && msy_access_author(txn, at->space->number, lsn, device, &at_ms) == MESHSYNC_OK) {
-        msy_refusal_by(txn, at->space->number, device, at_ms, words);
+        msy_refusal_by(txn, at->space->number, device, at_ms, text);
     }
 }
 
-static meshsync_status rights_out(const struct msy_commit *at, meshsync_error *error)
+static meshsync_status check_not_member(const struct msy_commit *at, meshsync_error *error)
 {
     meshsync_refusal now = {.size = sizeof now};
     meshsync_status status = msy_refusal_now(at->replica, at->space, &now);
@@ -72,7 +78,7 @@ static meshsync_status rights_out(const struct msy_commit *at, meshsync_error *e
 }
 
 /* Warns once for each reason, so that a busy writer does not flood the log. */
-static meshsync_status rights_warn(const struct msy_commit *at)
+static meshsync_status check_warn(const struct msy_commit *at)
 {
     meshsync_refusal now = {.size = sizeof now};
     meshsync_status status = msy_refusal_now(at->replica, at->space, &now);
@@ -84,14 +90,14 @@ static meshsync_status rights_warn(const struct msy_commit *at)
     return status;
 }
 
-static meshsync_status rights_refuse(const struct msy_commit *at, const struct msy_intent *intent,
-                                     const char *verb, meshsync_error *error)
+static meshsync_status check_refuse(const struct msy_commit *at, const struct msy_intent *intent,
+                                    const char *verb, meshsync_error *error)
 {
     char by[MSY_REFUSAL_BY_BYTES];
     if (!at->rights.member) {
-        return rights_out(at, error);
+        return check_not_member(at, error);
     }
-    rights_by(at, at->rights.decision_lsn, by);
+    check_format_author(at, at->rights.decision_lsn, by);
     if (intent->collection.len == 0) {
         return msy_fail(error, MESHSYNC_E_REFUSED, "you may not %s in \"%s\"%s%s", verb,
                         at->space->row.name, by[0] != 0 ? ": decided" : "", by);
@@ -101,10 +107,10 @@ static meshsync_status rights_refuse(const struct msy_commit *at, const struct m
                     at->space->row.name, by[0] != 0 ? ": decided" : "", by);
 }
 
-/* ---- What an intent needs ---- */
+/* ---- Permissions required by an intent ---- */
 
-/* An invitation for devices of one's own needs nothing but to be in. */
-static bool rights_own_invite(const struct msy_intent *intent)
+/* Returns true if the intent invites the user's own devices, which any member may do. */
+static bool check_own_invite(const struct msy_intent *intent)
 {
     struct msy_decision_invite invite;
     meshsync_bytes array;
@@ -112,10 +118,9 @@ static bool rights_own_invite(const struct msy_intent *intent)
            invite.own;
 }
 
-/* Schemas, tags, policies, erasures and names. */
-static meshsync_status rights_check_record(const struct msy_commit *at,
-                                           const struct msy_intent *intent, bool removes,
-                                           meshsync_error *error)
+/* Checks a write to a schema, tag, policy, erasure or device name record. */
+static meshsync_status check_record(const struct msy_commit *at, const struct msy_intent *intent,
+                                    bool removes, meshsync_error *error)
 {
     const struct msy_fold_answer own = {
         .member = at->rights.member, .actions = at->rights.actions, .level = at->rights.level};
@@ -124,7 +129,7 @@ static meshsync_status rights_check_record(const struct msy_commit *at,
         return MESHSYNC_OK;
     }
     if (needs == MSY_ACTION_READ) {
-        return rights_out(at, error);
+        return check_not_member(at, error);
     }
     if (needs == MSY_POWER_POLICY && own.member) {
         const struct msy_judge *judge = msy_judging_latest(at->space);
@@ -132,14 +137,14 @@ static meshsync_status rights_check_record(const struct msy_commit *at,
         return msy_fail(error, MESHSYNC_E_REFUSED, "only an administrator of \"%s\"%s may %s",
                         at->space->row.name, lenient ? ", or a member with all rights," : "",
                         msy_control_is(intent->path, "erased")
-                            ? "erase values for good"
+                            ? "erase values"
                             : "change the policy of a collection");
     }
-    return rights_refuse(at, intent, needs == MSY_ACTION_TAG ? "change tags" : "change collections",
-                         error);
+    return check_refuse(at, intent, needs == MSY_ACTION_TAG ? "change tags" : "change collections",
+                        error);
 }
 
-static meshsync_status rights_check_upgrade(const struct msy_commit *at, meshsync_error *error)
+static meshsync_status check_upgrade(const struct msy_commit *at, meshsync_error *error)
 {
     const struct msy_space_row_descriptor *row = &at->space->row;
     char founder[MSY_DEVICE_WORDS_BYTES];
@@ -159,23 +164,22 @@ meshsync_status msy_rights_check(const struct msy_commit *at, const struct msy_i
     const uint32_t actions = at->rights.member ? at->rights.actions : 0;
     const bool control = intent->collection.len == 0;
     if (!control && actions == MSY_ACTIONS_ALL) {
-        return at->unadmitted && !at->space->warned ? rights_warn(at) : MESHSYNC_OK;
+        return at->unadmitted && !at->space->warned ? check_warn(at) : MESHSYNC_OK;
     }
     if (control &&
         (msy_control_is(intent->path, "member") || msy_control_is(intent->path, "ahead"))) {
-        return MESHSYNC_OK; /* Whoever writes that says it of himself. */
+        return MESHSYNC_OK; /* A device writes these records on its own behalf. */
     }
     if (control && msy_control_is(intent->path, "invite")) {
-        return at->rights.member &&
-                       ((actions & MSY_ACTION_INVITE) != 0 || rights_own_invite(intent))
+        return at->rights.member && ((actions & MSY_ACTION_INVITE) != 0 || check_own_invite(intent))
                    ? MESHSYNC_OK
-                   : rights_refuse(at, intent, "invite others", error);
+                   : check_refuse(at, intent, "invite others", error);
     }
     if (control && msy_control_is(intent->path, "upgrade")) {
-        return rights_check_upgrade(at, error);
+        return check_upgrade(at, error);
     }
     if (control && msy_control_is(intent->path, "access")) {
-        return at->rights.member ? MESHSYNC_OK : rights_out(at, error);
+        return at->rights.member ? MESHSYNC_OK : check_not_member(at, error);
     }
     struct msy_exact exact;
     bool removes = intent->type == MSY_INTENT_DELETE || intent->type == MSY_INTENT_SET_REMOVE ||
@@ -183,14 +187,14 @@ meshsync_status msy_rights_check(const struct msy_commit *at, const struct msy_i
                    (intent->type == MSY_INTENT_EXACT && msy_exact_read(intent->context, &exact) &&
                     (exact.kind == MSY_OP_ERASE || exact.kind == MSY_OP_RESET));
     if (control) {
-        return rights_check_record(at, intent, removes, error);
+        return check_record(at, intent, removes, error);
     }
     if (!removes && (actions & MSY_ACTION_WRITE) == 0) {
-        return rights_refuse(at, intent, "write", error);
+        return check_refuse(at, intent, "write", error);
     }
-    /* What is written into a map may take the place of what lives above and below. */
+    /* A write to a map may supersede values at ancestor and descendant paths. */
     removes = removes || at->collection->type == MESHSYNC_MAP;
     return !removes || (actions & MSY_ACTION_DELETE) != 0
                ? MESHSYNC_OK
-               : rights_refuse(at, intent, "delete from", error);
+               : check_refuse(at, intent, "delete from", error);
 }

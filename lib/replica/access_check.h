@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Refuses what this device may not write, before it has any effect. In spaces of version 1 whoever
- * is in may write everything. */
+/* Permission checks for local commits: a write that this device may not make is refused before it
+ * has any effect. In a version 1 space, every member may write anything. */
 #ifndef MSY_REPLICA_ACCESS_CHECK_H
 #define MSY_REPLICA_ACCESS_CHECK_H
 
 #include "replica/machine.h"
 
-/* Before the first op of a change: what this device may do now. */
+/* Loads this device's current permissions into `at`. Call before the first op of a change. */
 meshsync_status msy_rights_begin(struct msy_commit *at);
-/* at->collection is that of the intent. E_REFUSED, with words. */
+/* Returns E_REFUSED with an error message if this device may not perform the intent. at->collection
+ * must be the intent's collection. */
 meshsync_status msy_rights_check(const struct msy_commit *at, const struct msy_intent *intent,
                                  meshsync_error *error);
 

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Excludes or reinstates changes: updates their exclusion marks, rebuilds the leaves that they
+ * touched from the log, and adjusts the digests. */
 #include "replica/access_exclude.h"
 
 #include <stdlib.h>
@@ -13,35 +15,35 @@
 #include "state/state.h"
 
 enum {
-    /* Bytes of the changes that are marked at one time, which bounds the list of their paths. */
+    /* Total size of the changes marked in one part. This bounds the list of their paths. */
     EXCLUDE_PART_BYTES = 4 << 20,
-    /* Leaves made anew before they are written, and the memory of the write set is used again. */
+    /* Number of rebuilt leaves after which the write set is flushed and its memory reused. */
     EXCLUDE_LEAVES = 512
 };
 
 /* A path that the marked changes touched. */
 struct exclude_path {
-    meshsync_bytes key; /* In the table of state; in the arena. */
-    bool below;         /* And all below it. */
+    meshsync_bytes key; /* Key in the state table; stored in the arena. */
+    bool below;         /* All descendant paths are affected too. */
 };
 
 struct exclude {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    bool anew;                   /* All count as before. */
-    bool changed;                /* Some leaf is another one now. */
-    struct msy_exclusion *marks; /* Of this part: only changes that were marked otherwise. */
+    bool anew;                   /* Only rebuild the leaves; no exclusion mark changes. */
+    bool changed;                /* At least one leaf has changed. */
+    struct msy_exclusion *marks; /* The changes of the current part whose mark has flipped. */
     uint32_t marks_count, marks_cap;
     struct exclude_path *paths;
     uint32_t paths_count, paths_cap;
     struct msy_arena arena;
     struct msy_without without;
-    struct msy_leaf_entry *before; /* Of the leaf at hand. */
+    struct msy_leaf_entry *before; /* Entries of the current leaf before the rebuild. */
     uint32_t before_cap;
-    struct msy_change *change; /* Scratch, for the hashes of some ops. */
+    struct msy_change *change; /* Scratch space for hashing individual ops. */
     struct msy_buf hashes;
-    uint32_t leaves;    /* Made anew and not written yet. */
-    struct msy_buf due; /* Of their timed values that came back: be64 LSN, be64 due time. */
+    uint32_t leaves;    /* Number of leaves rebuilt but not yet written. */
+    struct msy_buf due; /* Restored values with a TTL: be64 LSN, be64 expiry time. */
 };
 
 /* ---- Marking ---- */
@@ -53,7 +55,7 @@ static int exclude_order(const void *mark, const void *lsn)
     return its < sought ? -1 : its > sought;
 }
 
-/* Did the change count in the leaves that are stored? */
+/* Returns true if the stored leaves include the effects of the change at `lsn`. */
 static bool exclude_counted(const void *user, uint64_t lsn, bool holds)
 {
     const struct exclude *at = (const struct exclude *)user;
@@ -88,7 +90,7 @@ static meshsync_status exclude_mark(struct exclude *at, const struct msy_exclusi
     return at->anew ? MESHSYNC_OK : msy_holes_mark(txn, at->space->number, mark->lsn, mark->counts);
 }
 
-/* Nothing was in a leaf that is made from its first change on. */
+/* A leaf that is rebuilt from scratch starts without the effects of any change. */
 static bool exclude_counted_none(const void *user, uint64_t lsn, bool holds)
 {
     (void)user;
@@ -124,9 +126,9 @@ static meshsync_status exclude_digest(struct exclude *at, uint32_t collection,
     return msy_apply_digest(at->replica, at->space->number, collection, &dot, hash, add);
 }
 
-/* ---- The paths ---- */
+/* ---- Affected paths ---- */
 
-static meshsync_status exclude_note(struct exclude *at, meshsync_bytes key, bool below)
+static meshsync_status exclude_add_path(struct exclude *at, meshsync_bytes key, bool below)
 {
     uint8_t *kept = (uint8_t *)msy_arena_take(&at->arena, key.len);
     if (kept == NULL || !msy_array_grow(at->replica->alloc, &at->paths, &at->paths_cap,
@@ -147,14 +149,14 @@ static meshsync_status exclude_op(struct exclude *at, const struct msy_exclusion
     uint8_t key[MSY_KEY_BYTES_MAX];
     struct msy_back_said said;
     msy_back_read(found, op, &said);
-    /* What a removal means does not depend on forks of its own author. */
+    /* The meaning of a CLEAR does not depend on forks of its own author. */
     if (at->anew ? said.kind == MSY_OP_CLEAR
                  : msy_control_always(found->collections[op->collection], said.path)) {
         return MESHSYNC_OK;
     }
     meshsync_status status =
-        exclude_note(at, msy_key_state(key, at->space->number, collection, said.path),
-                     said.kind == MSY_OP_CLEAR);
+        exclude_add_path(at, msy_key_state(key, at->space->number, collection, said.path),
+                         said.kind == MSY_OP_CLEAR);
     if (status != MESHSYNC_OK || at->anew || at->space->row.totals ||
         (said.kind != MSY_OP_ADD && said.kind != MSY_OP_RESET)) {
         return status;
@@ -166,7 +168,7 @@ static meshsync_status exclude_op(struct exclude *at, const struct msy_exclusion
                : status;
 }
 
-/* Notes the paths of a change that was marked. */
+/* Records the paths that a marked change touched. */
 static meshsync_status exclude_change(struct exclude *at, const struct msy_exclusion *mark)
 {
     struct msy_back_change *found = NULL;
@@ -187,11 +189,12 @@ static meshsync_status exclude_change(struct exclude *at, const struct msy_exclu
     return status;
 }
 
-/* ---- The leaves ---- */
+/* ---- Rebuilding leaves ---- */
 
-/* A dot that came back is stored as apply does it. */
-static meshsync_status exclude_came(struct exclude *at, meshsync_bytes key,
-                                    struct msy_leaf_entry *entry)
+/* Completes the entry of a restored dot as apply.c would store it, and adds the dot to the
+ * digest. */
+static meshsync_status exclude_dot_added(struct exclude *at, meshsync_bytes key,
+                                         struct msy_leaf_entry *entry)
 {
     const meshsync_bytes path = {key.data + MSY_STATE_PREFIX_BYTES,
                                  key.len - MSY_STATE_PREFIX_BYTES};
@@ -237,8 +240,8 @@ static meshsync_status exclude_came(struct exclude *at, meshsync_bytes key,
                           true);
 }
 
-static meshsync_status exclude_went(struct exclude *at, meshsync_bytes key,
-                                    const struct msy_leaf_entry *entry)
+static meshsync_status exclude_dot_removed(struct exclude *at, meshsync_bytes key,
+                                           const struct msy_leaf_entry *entry)
 {
     struct msy_back_change *found = NULL;
     meshsync_status status = msy_back_change(&at->without.back, entry->lsn, &found);
@@ -255,9 +258,10 @@ static int exclude_compare(const struct msy_leaf_entry *a, const struct msy_leaf
     return a->index < b->index ? -1 : a->index > b->index;
 }
 
-/* The dots that came and went. Both lists are in the same order. */
-static meshsync_status exclude_differ(struct exclude *at, meshsync_bytes key, struct msy_leaf *leaf,
-                                      uint32_t before_count)
+/* Handles the dots that the rebuild added to or removed from a leaf. The old and new entries are
+ * sorted in the same order. */
+static meshsync_status exclude_diff(struct exclude *at, meshsync_bytes key, struct msy_leaf *leaf,
+                                    uint32_t before_count)
 {
     meshsync_status status = MESHSYNC_OK;
     uint32_t i = 0;
@@ -267,11 +271,11 @@ static meshsync_status exclude_differ(struct exclude *at, meshsync_bytes key, st
                     : k == leaf->entries_count ? -1
                                                : exclude_compare(&at->before[i], &leaf->entries[k]);
         if (order < 0) {
-            status = exclude_went(at, key, &at->before[i]);
+            status = exclude_dot_removed(at, key, &at->before[i]);
         } else if (order > 0) {
-            status = exclude_came(at, key, &leaf->entries[k]);
+            status = exclude_dot_added(at, key, &leaf->entries[k]);
         } else {
-            leaf->entries[k] = at->before[i]; /* With all that a leaf has of it. */
+            leaf->entries[k] = at->before[i]; /* Keep the complete stored entry. */
         }
         at->changed = at->changed || order != 0;
         i += order <= 0 ? 1 : 0;
@@ -280,8 +284,8 @@ static meshsync_status exclude_differ(struct exclude *at, meshsync_bytes key, st
     return status;
 }
 
-/* Writes what was made anew. What the store lent ends with that. */
-static meshsync_status exclude_settle(struct exclude *at)
+/* Writes the rebuilt leaves. This invalidates all bytes borrowed from the store. */
+static meshsync_status exclude_flush(struct exclude *at)
 {
     struct msy_writeset *set = &at->replica->set;
     meshsync_status status = msy_writeset_flush_leaves(set);
@@ -306,7 +310,8 @@ static meshsync_status exclude_leaf(struct exclude *at, meshsync_bytes key)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    const uint64_t last_lsn = leaf->leaf.last_lsn; /* The way back leads over all changes. */
+    const uint64_t last_lsn = leaf->leaf.last_lsn; /* The path's history includes excluded
+                                                      changes. */
     const uint32_t count = leaf->leaf.entries_count;
     if (!msy_array_grow(at->replica->alloc, &at->before, &at->before_cap, count,
                         sizeof *at->before)) {
@@ -323,13 +328,14 @@ static meshsync_status exclude_leaf(struct exclude *at, meshsync_bytes key)
     leaf->leaf.last_lsn = last_lsn != 0 ? last_lsn : at->without.newest;
     leaf->dirty = true;
     if (status == MESHSYNC_OK) {
-        status = exclude_differ(at, key, &leaf->leaf, count);
+        status = exclude_diff(at, key, &leaf->leaf, count);
     }
     at->leaves += 1;
-    return status == MESHSYNC_OK && at->leaves >= EXCLUDE_LEAVES ? exclude_settle(at) : status;
+    return status == MESHSYNC_OK && at->leaves >= EXCLUDE_LEAVES ? exclude_flush(at) : status;
 }
 
-/* The next stored leaf at or behind a key, below a prefix. E_END. */
+/* Advances `key` to the first stored leaf at or after it that has `prefix`. Returns E_END if there
+ * is none. */
 static meshsync_status exclude_next(const struct exclude *at, meshsync_bytes prefix,
                                     uint8_t key[MSY_KEY_BYTES_MAX + 1], size_t *key_len)
 {
@@ -347,7 +353,8 @@ static meshsync_status exclude_next(const struct exclude *at, meshsync_bytes pre
     return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
 }
 
-/* Leaves are there for all paths that were ever written, so none is added meanwhile. */
+/* Rebuilds all leaves with `prefix`. Every path that was ever written has a leaf, so the rebuild
+ * adds no leaves during the scan. */
 static meshsync_status exclude_below(struct exclude *at, meshsync_bytes prefix)
 {
     uint8_t key[MSY_KEY_BYTES_MAX + 1];
@@ -373,7 +380,7 @@ static int exclude_path_order(const void *a, const void *b)
     return order != 0 ? order : (int)right->below - (int)left->below;
 }
 
-/* Makes each leaf anew once. */
+/* Rebuilds each affected leaf exactly once. */
 static meshsync_status exclude_leaves(struct exclude *at)
 {
     const struct exclude_path *done = NULL;
@@ -391,12 +398,13 @@ static meshsync_status exclude_leaves(struct exclude *at)
         done = path;
         status = path->below ? exclude_below(at, path->key) : exclude_leaf(at, path->key);
     }
-    return status == MESHSYNC_OK ? exclude_settle(at) : status;
+    return status == MESHSYNC_OK ? exclude_flush(at) : status;
 }
 
 /* ---- Parts ---- */
 
-/* Marks some changes and makes the state follow. */
+/* Marks the next part of the changes and updates the state. Sets *taken to the number of marks
+ * consumed. */
 static meshsync_status exclude_part(struct exclude *at, const struct msy_exclusion *marks,
                                     uint32_t count, uint32_t *taken)
 {
@@ -420,8 +428,9 @@ static meshsync_status exclude_part(struct exclude *at, const struct msy_exclusi
     return status == MESHSYNC_OK ? exclude_leaves(at) : status;
 }
 
-/* Feeds that have shown what is marked now must say so. */
-static meshsync_status exclude_tell(struct exclude *at, const struct msy_exclusion *marks)
+/* Stores an invalidation mark for the change feeds that may already have reported the marked
+ * changes. */
+static meshsync_status exclude_invalidate(struct exclude *at, const struct msy_exclusion *marks)
 {
     const struct msy_replica *replica = at->replica;
     meshsync_bytes value;
@@ -452,29 +461,29 @@ static meshsync_status exclude_all(struct exclude *at, const struct msy_exclusio
     msy_change_init(at->change, replica->alloc);
     at->without.counted = at->anew ? exclude_counted_none : exclude_counted;
     at->without.user = at;
-    /* While the space had version 1, kills that came before their dots were not kept. */
+    /* While the space had version 1, a kill reference that arrived before its dot was dropped. */
     const struct msy_judge *judge = msy_judging_latest(at->space);
     at->without.early_dropped = judge != NULL && msy_judge_upgraded(judge);
-    meshsync_status status = at->anew ? MESHSYNC_OK : exclude_tell(at, marks);
-    if (status == MESHSYNC_OK) { /* The log leads from the stored leaves to all others. */
+    meshsync_status status = at->anew ? MESHSYNC_OK : exclude_invalidate(at, marks);
+    if (status == MESHSYNC_OK) { /* The rebuild starts from the stored leaves, so flush them. */
         status = msy_writeset_flush_leaves(&replica->set);
     }
     for (uint32_t done = 0, taken = 0; done < count && status == MESHSYNC_OK; done += taken) {
         status = exclude_part(at, marks + done, count - done, &taken);
     }
     if (status == MESHSYNC_OK && at->anew && at->changed) {
-        status = exclude_tell(at, marks);
+        status = exclude_invalidate(at, marks);
     }
     if (at->space->control_changed) {
-        at->space->controls += 1; /* What was kept of control records may be wrong. */
+        at->space->controls += 1; /* Invalidate the caches of control records. */
     }
     return status;
 }
 
-/* Is there anything to mark? */
-static meshsync_status exclude_due(const struct msy_replica *replica,
-                                   const struct msy_space_state *space,
-                                   const struct msy_exclusion *marks, uint32_t count, bool *due)
+/* Sets *due if any of the marks differs from the stored mark. */
+static meshsync_status exclude_needed(const struct msy_replica *replica,
+                                      const struct msy_space_state *space,
+                                      const struct msy_exclusion *marks, uint32_t count, bool *due)
 {
     meshsync_status status = MESHSYNC_OK;
     *due = false;
@@ -498,8 +507,8 @@ static meshsync_status exclude_run(struct msy_replica *replica, struct msy_space
     if (status == MESHSYNC_OK) {
         status = exclude_all(&at, marks, count);
     }
-    replica->mended = true;   /* There is something to commit. */
-    msy_repair_drop(replica); /* It would compare with what counted before. */
+    replica->mended = true;   /* The batch must be committed. */
+    msy_repair_drop(replica); /* A running repair would use the old exclusion marks. */
     if (at.change != NULL) {
         msy_change_fini(at.change);
         msy_free(replica->alloc, at.change, sizeof *at.change);
@@ -518,7 +527,7 @@ meshsync_status msy_exclude(struct msy_replica *replica, struct msy_space_state 
                             const struct msy_exclusion *marks, uint32_t count)
 {
     bool due = false;
-    meshsync_status status = exclude_due(replica, space, marks, count, &due);
+    meshsync_status status = exclude_needed(replica, space, marks, count, &due);
     return status == MESHSYNC_OK && due ? exclude_run(replica, space, marks, count, false) : status;
 }
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Changes of the log begin or cease to count. The log keeps them all, so the leaves that they
- * touched are made anew from it, and the digests follow. Who may write is decided elsewhere.
- */
+/* Excludes changes from the state, or reinstates them. The log keeps excluded changes, so the
+ * leaves that they touched can be rebuilt from it and the digests adjusted. replica/access_update.h
+ * decides which changes are authorized. */
 #ifndef MSY_REPLICA_ACCESS_EXCLUDE_H
 #define MSY_REPLICA_ACCESS_EXCLUDE_H
 
@@ -10,17 +9,23 @@
 
 struct msy_exclusion {
     uint64_t lsn;
-    bool counts; /* From now on. */
+    bool counts; /* True if the change is now authorized. */
 };
 
-/* Marks changes of the space, ascending by LSN, within the transaction of the step; those that are
- * marked so already cost a look each. Whatever the batch has applied is seen. Time and memory
- * follow the paths that the changes touched, and their history. Nothing that the write set lent, or
- * kept, may be used afterwards. E_NOT_FOUND: the space has no change at an LSN. */
+/*
+ * Sets the exclusion marks of changes of `space` and updates the state, within the step's
+ * transaction. `marks` must be sorted by LSN. A change that already has the given mark costs one
+ * lookup. Changes applied earlier in the batch are taken into account.
+ *
+ * Time and memory depend on the number of touched paths and the length of their histories. The call
+ * invalidates all memory borrowed from or copied into the write set. Returns E_NOT_FOUND if the
+ * space has no change at one of the LSNs.
+ */
 meshsync_status msy_exclude(struct msy_replica *replica, struct msy_space_state *space,
                             const struct msy_exclusion *marks, uint32_t count);
-/* Makes the leaves that some changes touched anew, all of which count as before: what removals mean
- * has changed. Of the marks only the LSNs are used. All else is as above. */
+/* Like msy_exclude(), but changes no marks and uses only the LSNs in `marks`. Rebuilds the leaves
+ * that these changes touched, because a fork has changed the meaning of range deletes and
+ * resets. */
 meshsync_status msy_exclude_anew(struct msy_replica *replica, struct msy_space_state *space,
                                  const struct msy_exclusion *marks, uint32_t count);
 

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Records the events of a batch that require permissions to be re-evaluated, and defines which
+ * permissions each op requires. */
 #include "replica/access_track.h"
 
 #include "base/array.h"
 #include "replica/common.h"
 
-/* Is it one of the records that judges are made of? */
-static bool judging_makes(meshsync_bytes path)
+/* Returns true if control records at `path` are an input of the permission snapshot. */
+static bool track_affects_permissions(meshsync_bytes path)
 {
     return msy_control_is(path, "access") || msy_control_is(path, "genesis") ||
            msy_control_is(path, "invite") || msy_control_is(path, "member");
@@ -36,7 +38,7 @@ uint32_t msy_judging_needs(meshsync_bytes collection, meshsync_bytes path, bool 
     return removes ? MSY_ACTION_DELETE : MSY_ACTION_WRITE;
 }
 
-static bool judging_has_control(const struct msy_change *change)
+static bool track_has_control(const struct msy_change *change)
 {
     for (uint32_t i = 0; i < change->collections_count; i++) {
         if (change->collections[i].len == 0) {
@@ -46,8 +48,8 @@ static bool judging_has_control(const struct msy_change *change)
     return false;
 }
 
-/* Do all changes without control records count, of a device with these rights? */
-static bool judging_frees(struct msy_fold_answer answer)
+/* Returns true if these permissions authorize every change that has no control records. */
+static bool track_allows_all_data(struct msy_fold_answer answer)
 {
     const uint32_t edits = MSY_ACTION_WRITE | MSY_ACTION_DELETE;
     return answer.member && (answer.actions & edits) == edits;
@@ -61,7 +63,7 @@ struct msy_judge *msy_judging_latest(const struct msy_space_state *space)
 void msy_judging_touch(struct msy_space_state *space, meshsync_bytes path)
 {
     if (space->row.version == 2 && !space->judge_stale) {
-        space->judge_stale = judging_makes(path);
+        space->judge_stale = track_affects_permissions(path);
     }
 }
 
@@ -80,21 +82,22 @@ void msy_judging_forked(struct msy_space_state *space)
     space->judge_stale = space->judge_stale || space->judge_forked;
 }
 
-/* Answers are kept beside those of msy_replica_is_member(), which was asked just before. */
-static bool judging_is_free(struct msy_replica *replica, const struct msy_space_state *space,
-                            const uint8_t device[32])
+/* Returns true if all data changes of `device` are authorized. The result is cached in the slot
+ * that the preceding call of msy_replica_is_member() filled. */
+static bool track_is_unrestricted(struct msy_replica *replica, const struct msy_space_state *space,
+                                  const uint8_t device[32])
 {
     uint64_t at = msy_get_be64(device) ^ space->number;
     struct msy_access_slot *slot = &replica->access[at & (MSY_DEVICE_CACHE_SLOTS - 1)];
     if (space->judge == NULL || slot->space != space->number || slot->controls == 0 ||
         memcmp(slot->device, device, sizeof slot->device) != 0) {
         return space->judge != NULL && msy_judge_steady(space->judge, device) &&
-               judging_frees(msy_judge_now(space->judge, device));
+               track_allows_all_data(msy_judge_now(space->judge, device));
     }
     if (slot->judged != space->judged) {
         slot->judged = space->judged;
         slot->free = msy_judge_steady(space->judge, device) &&
-                     judging_frees(msy_judge_now(space->judge, device));
+                     track_allows_all_data(msy_judge_now(space->judge, device));
     }
     return slot->free;
 }
@@ -103,8 +106,8 @@ meshsync_status msy_judging_note(struct msy_replica *replica, struct msy_space_s
                                  const uint8_t device[32], uint64_t lsn)
 {
     if (space->row.version != 2 ||
-        (!judging_has_control(&replica->change) && judging_is_free(replica, space, device))) {
-        return MESHSYNC_OK; /* If that is no longer so at the end, all its changes are looked at. */
+        (!track_has_control(&replica->change) && track_is_unrestricted(replica, space, device))) {
+        return MESHSYNC_OK; /* The device is rechecked if its permissions change. */
     }
     if (!msy_array_grow(replica->alloc, &space->noted, &space->noted_cap, space->noted_count + 1,
                         sizeof *space->noted)) {

@@ -1,28 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a batch leaves to be judged at its end (replica/access_update.h), noted where it happens. */
+/* Tracks, during a batch, the changes and control records whose authorization must be evaluated at
+ * the end of the batch (replica/access_update.h). */
 #ifndef MSY_REPLICA_ACCESS_TRACK_H
 #define MSY_REPLICA_ACCESS_TRACK_H
 
 #include "replica/machine.h"
 
-/* The newest judge that was made for a space; NULL: none was. */
+/* Returns the newest permission snapshot of the space, or NULL if none has been built. */
 struct msy_judge *msy_judging_latest(const struct msy_space_state *space);
-/* An op of a control record is applied: it may be one that the judge is made of. */
+/* Call when a control op at `path` is applied. Marks the permission snapshot as stale if it depends
+ * on that record. */
 void msy_judging_touch(struct msy_space_state *space, meshsync_bytes path);
-/* The founder's record "upgrade" is applied: the space has version 2 from here on. */
+/* Call when the founder's "upgrade" record is applied. Switches the space to version 2. */
 meshsync_status msy_judging_upgrade(struct msy_replica *replica, struct msy_space_state *space);
-/* A fork was found: changes have other names than those that the judge knows. */
+/* Call when a fork is detected. A fork changes the chain ids that the permission snapshot uses. */
 void msy_judging_forked(struct msy_space_state *space);
-/* replica->change was applied, which a device signed. */
+/* Call after applying replica->change, which `device` signed. Queues the change for evaluation
+ * unless it is known to be authorized. */
 meshsync_status msy_judging_note(struct msy_replica *replica, struct msy_space_state *space,
                                  const uint8_t device[32], uint64_t lsn);
 
-/* Powers are the actions of a device (enum msy_action), and one more to change policies. */
+/* Powers are a device's actions (enum msy_action) plus the right to change policies. */
 enum { MSY_POWER_POLICY = MSY_ACTIONS_ALL + 1, MSY_POWERS_ALL = 2 * MSY_POWER_POLICY - 1 };
-/* judge: the one that gave the answer; NULL: none did. */
+/* Returns the powers that `answer` grants. `judge` is the permission snapshot that produced the
+ * answer, or NULL if there is none. */
 uint32_t msy_judging_powers(const struct msy_judge *judge, struct msy_fold_answer answer);
-/* The power that the author of an op needs; 0: the op counts whoever wrote it. Commits and changes
- * of peers are both judged by this. */
+/* Returns the power that the author of an op needs, or 0 if the op is authorized regardless of its
+ * author. The same rule applies to local commits and to changes from peers. */
 uint32_t msy_judging_needs(meshsync_bytes collection, meshsync_bytes path, bool removes);
 
 #endif

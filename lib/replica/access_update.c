@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Rebuilds a space's permission snapshot at the end of a batch, finds the changes whose
+ * authorization has changed, and raises the related alarms. */
 #include "replica/access_update.h"
 
 #include <stdlib.h>
@@ -9,27 +11,27 @@
 #include "replica/access_track.h"
 #include "replica/common.h"
 
-enum { STANDING_EDITS = MSY_ACTION_WRITE | MSY_ACTION_DELETE };
+enum { UPDATE_EDITS = MSY_ACTION_WRITE | MSY_ACTION_DELETE };
 
-/* One space at the end of a batch. */
-struct standing_look {
+/* State for re-evaluating one space at the end of a batch. */
+struct update_scan {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    struct msy_judge *before; /* NULL: what the log notes follows from no judge. */
+    struct msy_judge *before; /* The snapshot behind the exclusion marks, or NULL if unknown. */
     struct msy_judge *after;
-    uint8_t (*devices)[32]; /* About which the two differ; ascending. Owned. */
+    uint8_t (*devices)[32]; /* Devices on which the snapshots differ; sorted. Owned. */
     uint32_t devices_count, devices_cap;
     struct msy_exclusion *marks; /* Owned. */
     uint32_t marks_count, marks_cap;
     bool joining; /* This device has not been admitted yet. */
     bool unsure;  /* A change could not be read. */
-    bool lost;    /* One that is forgotten here should not count. */
+    bool lost;    /* A compacted change should now be excluded. */
 };
 
-/* ---- What a change needs ---- */
+/* ---- Evaluating one change ---- */
 
-/* All powers that its author must have; 0: it counts in any case. */
-static uint32_t standing_needs(const struct msy_change *change)
+/* Returns the powers that the author of `change` needs, or 0 if the change is always authorized. */
+static uint32_t update_needs(const struct msy_change *change)
 {
     uint32_t needs = 0;
     for (uint32_t i = 0; i < change->ops_count; i++) {
@@ -43,128 +45,130 @@ static uint32_t standing_needs(const struct msy_change *change)
     return needs;
 }
 
-/* A joining device sees its own writes, and those of the devices that it invited. */
-static bool standing_joins(const struct standing_look *look, const uint8_t device[32])
+/* Returns true if the changes of `device` are provisionally authorized. A joining device sees its
+ * own writes and the writes of the devices that it invited. */
+static bool update_is_provisional(const struct update_scan *scan, const uint8_t device[32])
 {
-    return look->joining && !msy_judge_now(look->after, device).member &&
-           (memcmp(device, msy_identity_public(look->replica->identity), 32) == 0 ||
-            msy_guests_has(look->after, MSY_GUESTS_EXPECTED, device));
+    return scan->joining && !msy_judge_now(scan->after, device).member &&
+           (memcmp(device, msy_identity_public(scan->replica->identity), 32) == 0 ||
+            msy_guests_has(scan->after, MSY_GUESTS_EXPECTED, device));
 }
 
-/* Marks the change at an LSN if the log notes something else of it. */
-static meshsync_status standing_judge(struct standing_look *look, uint64_t lsn,
-                                      struct msy_fold_answer answer)
+/* Evaluates the change at `lsn`, and queues a new mark if the stored mark differs. */
+static meshsync_status update_evaluate(struct update_scan *scan, uint64_t lsn,
+                                       struct msy_fold_answer answer)
 {
-    struct msy_replica *replica = look->replica;
+    struct msy_replica *replica = scan->replica;
     struct msy_record record;
-    const uint32_t powers = msy_judging_powers(look->after, answer);
+    const uint32_t powers = msy_judging_powers(scan->after, answer);
     bool counts = powers == MSY_POWERS_ALL;
     bool counted = true;
-    meshsync_status status = msy_history_counts(replica->txn, look->space->number, lsn, &counted);
+    meshsync_status status = msy_history_counts(replica->txn, scan->space->number, lsn, &counted);
     if (status == MESHSYNC_OK && !counts) {
         status = msy_history_record(replica->txn, lsn, &record);
         if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
-            look->lost = look->lost || (powers & STANDING_EDITS) != STANDING_EDITS;
+            scan->lost = scan->lost || (powers & UPDATE_EDITS) != UPDATE_EDITS;
             return MESHSYNC_OK;
         }
         if (status == MESHSYNC_OK) {
             status = msy_change_parse(&replica->change, record.change, NULL);
         }
         if (status == MESHSYNC_OK) {
-            const uint32_t needs = standing_needs(&replica->change);
+            const uint32_t needs = update_needs(&replica->change);
             counts = (powers & needs) == needs;
-            look->lost = look->lost || (counted && msy_record_lacks_ops(&record) &&
-                                        (!counts || (powers & STANDING_EDITS) == 0));
+            scan->lost = scan->lost || (counted && msy_record_lacks_ops(&record) &&
+                                        (!counts || (powers & UPDATE_EDITS) == 0));
         }
     }
-    if (status == MESHSYNC_E_STORE_CORRUPT) { /* Once it is mended all is looked at again. */
-        look->unsure = true;
+    if (status == MESHSYNC_E_STORE_CORRUPT) { /* Everything is re-evaluated after the repair. */
+        scan->unsure = true;
         return MESHSYNC_OK;
     }
     if (status != MESHSYNC_OK || counts == counted) {
         return status;
     }
-    if (!msy_array_grow(replica->alloc, &look->marks, &look->marks_cap, look->marks_count + 1,
-                        sizeof *look->marks)) {
+    if (!msy_array_grow(replica->alloc, &scan->marks, &scan->marks_cap, scan->marks_count + 1,
+                        sizeof *scan->marks)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    look->marks[look->marks_count] = (struct msy_exclusion){.lsn = lsn, .counts = counts};
-    look->marks_count += 1;
+    scan->marks[scan->marks_count] = (struct msy_exclusion){.lsn = lsn, .counts = counts};
+    scan->marks_count += 1;
     return MESHSYNC_OK;
 }
 
-/* ---- Changes that were there before ---- */
+/* ---- Existing changes ---- */
 
-static int standing_order(const void *a, const void *b)
+static int update_order(const void *a, const void *b)
 {
     return memcmp(a, b, 32);
 }
 
-/* Lists the devices about which the judges differ. The later one knows all that the other knew. */
-static meshsync_status standing_compare(struct standing_look *look)
+/* Lists the devices whose permissions differ between the two snapshots. The newer snapshot contains
+ * every device of the older snapshot. */
+static meshsync_status update_compare(struct update_scan *scan)
 {
     const uint8_t *device = NULL;
-    for (uint32_t i = 0; (device = msy_judge_device(look->after, i)) != NULL; i++) {
-        if (look->before != NULL && msy_judge_same(look->before, look->after, device) &&
-            (!look->space->judge_forked || msy_judge_steady(look->after, device))) {
+    for (uint32_t i = 0; (device = msy_judge_device(scan->after, i)) != NULL; i++) {
+        if (scan->before != NULL && msy_judge_same(scan->before, scan->after, device) &&
+            (!scan->space->judge_forked || msy_judge_steady(scan->after, device))) {
             continue;
         }
-        if (!msy_array_grow(look->replica->alloc, &look->devices, &look->devices_cap,
-                            look->devices_count + 1, sizeof *look->devices)) {
+        if (!msy_array_grow(scan->replica->alloc, &scan->devices, &scan->devices_cap,
+                            scan->devices_count + 1, sizeof *scan->devices)) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        memcpy(look->devices[look->devices_count++], device, sizeof *look->devices);
+        memcpy(scan->devices[scan->devices_count++], device, sizeof *scan->devices);
     }
     return MESHSYNC_OK;
 }
 
-/* Changes of a chain, behind `behind` and up to `last`, which have one answer. */
-static meshsync_status standing_stretch(struct standing_look *look, const uint8_t device[32],
-                                        const struct msy_actor *chain, uint64_t behind,
-                                        uint64_t last)
+/* Evaluates the changes of a chain with sequence numbers in (behind, last]. The device has the same
+ * permissions throughout this range. */
+static meshsync_status update_range(struct update_scan *scan, const uint8_t device[32],
+                                    const struct msy_actor *chain, uint64_t behind, uint64_t last)
 {
-    const struct msy_fold_answer now = msy_judge_at(look->after, device, chain, last);
-    const uint32_t powers = msy_judging_powers(look->after, now);
+    const struct msy_fold_answer now = msy_judge_at(scan->after, device, chain, last);
+    const uint32_t powers = msy_judging_powers(scan->after, now);
     meshsync_status status = MESHSYNC_OK;
-    if (powers == MSY_POWERS_ALL && !msy_store_holed(look->replica->txn)) {
-        return MESHSYNC_OK; /* All count, and do already: so an upgrade reads no change. */
+    if (powers == MSY_POWERS_ALL && !msy_store_holed(scan->replica->txn)) {
+        return MESHSYNC_OK; /* All are and were authorized, so an upgrade reads no changes. */
     }
-    if (look->before != NULL && !look->space->judge_forked) { /* Else chains had other names. */
-        const struct msy_fold_answer then = msy_judge_at(look->before, device, chain, last);
-        if (then.member == now.member && msy_judging_powers(look->before, then) == powers) {
+    if (scan->before != NULL && !scan->space->judge_forked) { /* A fork changes the chain ids. */
+        const struct msy_fold_answer then = msy_judge_at(scan->before, device, chain, last);
+        if (then.member == now.member && msy_judging_powers(scan->before, then) == powers) {
             return MESHSYNC_OK;
         }
     }
     for (uint64_t seq = behind + 1; seq <= last && status == MESHSYNC_OK; seq++) {
         uint64_t lsn = 0;
-        status = msy_history_find(look->replica->txn, look->space->number, chain, seq, NULL, &lsn);
+        status = msy_history_find(scan->replica->txn, scan->space->number, chain, seq, NULL, &lsn);
         if (status == MESHSYNC_OK) {
-            status = standing_judge(look, lsn, now);
+            status = update_evaluate(scan, lsn, now);
         }
     }
     return status;
 }
 
-/* From a tip back through the chains of its device. */
-static meshsync_status standing_walk(struct standing_look *look, const uint8_t device[32],
-                                     struct msy_tip tip)
+/* Re-evaluates the chains of `device`, walking backward from `tip`. */
+static meshsync_status update_walk(struct update_scan *scan, const uint8_t device[32],
+                                   struct msy_tip tip)
 {
     struct msy_epoch epoch;
     meshsync_status status = MESHSYNC_OK;
     for (;;) {
-        status = msy_history_epoch(look->replica->txn, look->space->number, &tip.actor, &epoch);
+        status = msy_history_epoch(scan->replica->txn, scan->space->number, &tip.actor, &epoch);
         if (status != MESHSYNC_OK || memcmp(epoch.device, device, sizeof epoch.device) != 0) {
             return status;
         }
         while (tip.seq >= epoch.first_seq && status == MESHSYNC_OK) {
             uint64_t behind = epoch.first_seq - 1;
-            uint64_t cut = msy_judge_cut(look->after, device, &tip.actor, tip.seq);
+            uint64_t cut = msy_judge_cut(scan->after, device, &tip.actor, tip.seq);
             behind = cut > behind ? cut : behind;
-            if (look->before != NULL) {
-                cut = msy_judge_cut(look->before, device, &tip.actor, tip.seq);
+            if (scan->before != NULL) {
+                cut = msy_judge_cut(scan->before, device, &tip.actor, tip.seq);
                 behind = cut > behind ? cut : behind;
             }
-            status = standing_stretch(look, device, &tip.actor, behind, tip.seq);
+            status = update_range(scan, device, &tip.actor, behind, tip.seq);
             tip.seq = behind;
         }
         if (status != MESHSYNC_OK || !epoch.has_predecessor) {
@@ -174,26 +178,26 @@ static meshsync_status standing_walk(struct standing_look *look, const uint8_t d
     }
 }
 
-static meshsync_status standing_look_back(struct standing_look *look)
+static meshsync_status update_scan_old(struct update_scan *scan)
 {
-    struct msy_replica *replica = look->replica;
+    struct msy_replica *replica = scan->replica;
     struct msy_vector vector;
     struct msy_epoch epoch;
     uint32_t at = 0;
-    meshsync_status status = standing_compare(look);
-    if (status != MESHSYNC_OK || look->devices_count == 0) {
+    meshsync_status status = update_compare(scan);
+    if (status != MESHSYNC_OK || scan->devices_count == 0) {
         return status;
     }
     msy_vector_init(&vector, replica->alloc);
-    status = msy_history_vector(replica->txn, look->space->number, &vector);
+    status = msy_history_vector(replica->txn, scan->space->number, &vector);
     for (uint32_t i = 0; i < vector.count && status == MESHSYNC_OK; i++) {
         status =
-            msy_history_epoch(replica->txn, look->space->number, &vector.tips[i].actor, &epoch);
+            msy_history_epoch(replica->txn, scan->space->number, &vector.tips[i].actor, &epoch);
         if (status == MESHSYNC_OK &&
-            msy_array_find(look->devices, look->devices_count, sizeof *look->devices, epoch.device,
-                           standing_order, &at) &&
-            !standing_joins(look, epoch.device)) {
-            status = standing_walk(look, epoch.device, vector.tips[i]);
+            msy_array_find(scan->devices, scan->devices_count, sizeof *scan->devices, epoch.device,
+                           update_order, &at) &&
+            !update_is_provisional(scan, epoch.device)) {
+            status = update_walk(scan, epoch.device, vector.tips[i]);
         }
     }
     msy_vector_fini(&vector);
@@ -202,13 +206,13 @@ static meshsync_status standing_look_back(struct standing_look *look)
 
 /* ---- New changes ---- */
 
-/* Those whose authors may not do everything, or were not known to. */
-static meshsync_status standing_look_new(struct standing_look *look)
+/* Evaluates the new changes whose authors were not known to have full permissions. */
+static meshsync_status update_scan_new(struct update_scan *scan)
 {
-    struct msy_replica *replica = look->replica;
+    struct msy_replica *replica = scan->replica;
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < look->space->noted_count && status == MESHSYNC_OK; i++) {
-        const uint64_t lsn = look->space->noted[i];
+    for (uint32_t i = 0; i < scan->space->noted_count && status == MESHSYNC_OK; i++) {
+        const uint64_t lsn = scan->space->noted[i];
         uint8_t device[32];
         struct msy_record record;
         struct msy_tip tip;
@@ -217,7 +221,7 @@ static meshsync_status standing_look_new(struct standing_look *look)
             status = msy_control_header(&record, &replica->scratch_header);
         }
         if (status == MESHSYNC_E_STORE_CORRUPT) {
-            look->unsure = true;
+            scan->unsure = true;
             status = MESHSYNC_OK;
             continue;
         }
@@ -227,72 +231,73 @@ static meshsync_status standing_look_new(struct standing_look *look)
         tip.actor = replica->scratch_header.actor;
         tip.seq = replica->scratch_header.seq;
         memcpy(tip.hash, record.hash, sizeof tip.hash);
-        status = msy_replica_device(replica, look->space->number, &tip.actor, device);
+        status = msy_replica_device(replica, scan->space->number, &tip.actor, device);
         if (status == MESHSYNC_OK) {
-            status = msy_history_name(replica->txn, look->space->number, &tip);
+            status = msy_history_name(replica->txn, scan->space->number, &tip);
         }
-        if (status == MESHSYNC_OK && !standing_joins(look, device)) {
+        if (status == MESHSYNC_OK && !update_is_provisional(scan, device)) {
             status =
-                standing_judge(look, lsn, msy_judge_at(look->after, device, &tip.actor, tip.seq));
+                update_evaluate(scan, lsn, msy_judge_at(scan->after, device, &tip.actor, tip.seq));
         }
     }
     return status;
 }
 
-/* ---- What this device is told ---- */
+/* ---- Alarms ---- */
 
-/* Raises an alarm, whose words the caller writes. NULL: no memory. */
-static meshsync_error *standing_alarm(const struct standing_look *look)
+/* Raises an alarm and returns its error for the caller to fill in, or NULL if out of memory. */
+static meshsync_error *update_alarm(const struct update_scan *scan)
 {
-    struct msy_replica_effect *effect = msy_replica_effect(look->replica, MSY_REPLICA_ALARM);
+    struct msy_replica_effect *effect = msy_replica_effect(scan->replica, MSY_REPLICA_ALARM);
     if (effect == NULL) {
         return NULL;
     }
-    effect->space = look->space->number;
-    look->replica->stats.alarms += 1;
+    effect->space = scan->space->number;
+    scan->replica->stats.alarms += 1;
     return &effect->error;
 }
 
-/* This device was in, and is so no more. */
-static meshsync_status standing_tell(struct standing_look *look)
+/* Raises an alarm if this device has just lost its membership. */
+static meshsync_status update_alarm_revoked(struct update_scan *scan)
 {
-    struct msy_replica *replica = look->replica;
+    struct msy_replica *replica = scan->replica;
     const uint8_t *device = msy_identity_public(replica->identity);
-    if (look->before == NULL || !msy_judge_now(look->before, device).member ||
-        msy_judge_now(look->after, device).member) {
+    if (scan->before == NULL || !msy_judge_now(scan->before, device).member ||
+        msy_judge_now(scan->after, device).member) {
         return MESHSYNC_OK;
     }
-    meshsync_error *words = standing_alarm(look);
-    if (words == NULL) {
+    meshsync_error *error = update_alarm(scan);
+    if (error == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    (void)msy_fail(words, MESHSYNC_E_REFUSED,
-                   "this device is not in \"%s\" any more: what it writes counts nowhere",
-                   look->space->row.name);
+    (void)msy_fail(error, MESHSYNC_E_REFUSED,
+                   "this device is not in \"%s\" any more: its writes are excluded",
+                   scan->space->row.name);
     return MESHSYNC_OK;
 }
 
-/* Members that could not talk have let in more devices than a ticket says. Nobody can tell which of
- * them was meant, so all stay in and people are told. */
-static meshsync_status standing_tell_overuse(struct standing_look *look)
+/* Raises an alarm if members that were partitioned from each other have admitted more devices than
+ * a ticket allows. There is no way to tell which devices were intended, so all of them remain
+ * members. */
+static meshsync_status update_alarm_overuse(struct update_scan *scan)
 {
-    for (uint32_t i = 0; i < look->devices_count && look->before != NULL; i++) {
-        const uint8_t *device = look->devices[i];
+    for (uint32_t i = 0; i < scan->devices_count && scan->before != NULL; i++) {
+        const uint8_t *device = scan->devices[i];
         struct msy_judge_overuse over;
-        if (msy_judge_now(look->before, device).member ||
-            !msy_judge_now(look->after, device).member ||
-            !msy_judge_overuse(look->after, device, &over)) {
+        if (msy_judge_now(scan->before, device).member ||
+            !msy_judge_now(scan->after, device).member ||
+            !msy_judge_overuse(scan->after, device, &over)) {
             continue;
         }
-        meshsync_error *words = standing_alarm(look);
-        if (words == NULL) {
+        meshsync_error *error = update_alarm(scan);
+        if (error == NULL) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        (void)msy_fail(words, MESHSYNC_E_REFUSED,
-                       "a ticket for %llu has let in %llu devices to \"%s\", among them %016llx by "
-                       "%016llx: revoke those that were not meant",
+        (void)msy_fail(error, MESHSYNC_E_REFUSED,
+                       "a ticket for %llu has admitted %llu devices to \"%s\", including %016llx "
+                       "by %016llx: revoke the unwanted ones",
                        (unsigned long long)over.uses, (unsigned long long)over.used,
-                       look->space->row.name, (unsigned long long)msy_get_be64(device),
+                       scan->space->row.name, (unsigned long long)msy_get_be64(device),
                        (unsigned long long)msy_get_be64(over.opener));
     }
     return MESHSYNC_OK;
@@ -301,8 +306,8 @@ static meshsync_status standing_tell_overuse(struct standing_look *look)
 meshsync_status msy_standing_alarm_guest(struct msy_replica *replica, struct msy_space_state *space,
                                          const uint8_t device[32], const char *how)
 {
-    const struct standing_look look = {.replica = replica, .space = space};
-    meshsync_error *error = standing_alarm(&look);
+    const struct update_scan scan = {.replica = replica, .space = space};
+    meshsync_error *error = update_alarm(&scan);
     if (error == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -311,122 +316,127 @@ meshsync_status msy_standing_alarm_guest(struct msy_replica *replica, struct msy
     return MESHSYNC_OK;
 }
 
-/* A guest dates its own member record, so an unlimited ticket that has ended may still admit it. */
-static meshsync_status standing_tell_late(struct standing_look *look)
+/* Raises an alarm for each guest that joined with a withdrawn or expired ticket. A guest timestamps
+ * its own member record, so such a ticket can still admit it if the ticket is unlimited. */
+static meshsync_status update_alarm_late(struct update_scan *scan)
 {
-    struct msy_replica *replica = look->replica;
-    const uint32_t space = look->space->number;
+    struct msy_replica *replica = scan->replica;
+    const uint32_t space = scan->space->number;
     const uint8_t *device = NULL;
     meshsync_status status =
-        msy_guests_find(look->after, replica->txn, space, MSY_GUESTS_LATE, NULL);
-    if (status == MESHSYNC_OK && msy_guests_next(look->after, MSY_GUESTS_LATE, NULL) != NULL) {
-        status = msy_guests_find(look->before, replica->txn, space, MSY_GUESTS_LATE, NULL);
+        msy_guests_find(scan->after, replica->txn, space, MSY_GUESTS_LATE, NULL);
+    if (status == MESHSYNC_OK && msy_guests_next(scan->after, MSY_GUESTS_LATE, NULL) != NULL) {
+        status = msy_guests_find(scan->before, replica->txn, space, MSY_GUESTS_LATE, NULL);
     }
     while (status == MESHSYNC_OK &&
-           (device = msy_guests_next(look->after, MSY_GUESTS_LATE, device)) != NULL) {
-        if (!msy_guests_has(look->before, MSY_GUESTS_LATE, device)) {
+           (device = msy_guests_next(scan->after, MSY_GUESTS_LATE, device)) != NULL) {
+        if (!msy_guests_has(scan->before, MSY_GUESTS_LATE, device)) {
             status = msy_standing_alarm_guest(
-                replica, look->space, device,
+                replica, scan->space, device,
                 "through a withdrawn ticket: an administrator should revoke it or grant it a role");
         }
     }
-    for (uint32_t i = 0; i < look->devices_count && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = 0; i < scan->devices_count && status == MESHSYNC_OK; i++) {
         struct msy_guests_ticket ticket;
         struct msy_access access;
-        device = look->devices[i];
-        msy_judge_why(look->after, device, &access);
-        if (access.why == MSY_ACCESS_INVITED && !msy_judge_now(look->before, device).member &&
-            msy_guests_ticket(look->after, device, &ticket) && ticket.expires_ms != 0 &&
+        device = scan->devices[i];
+        msy_judge_why(scan->after, device, &access);
+        if (access.why == MSY_ACCESS_INVITED && !msy_judge_now(scan->before, device).member &&
+            msy_guests_ticket(scan->after, device, &ticket) && ticket.expires_ms != 0 &&
             ticket.expires_ms < replica->now_ms) {
-            status = msy_standing_alarm_guest(replica, look->space, device,
-                                              "with a ticket that expired before this node heard "
-                                              "of it: revoke it if you do not expect it");
+            status = msy_standing_alarm_guest(replica, scan->space, device,
+                                              "with a ticket that had expired when this node saw "
+                                              "it: revoke it if it is unexpected");
         }
     }
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Reported elsewhere. */
 }
 
-/* A decision takes out a change that seemed final, or was compacted before an upgrade was known.
- * What the change had replaced may be gone. A node that is still owed names holds its alarm back:
- * a decision yet to come may cancel this one. */
-static meshsync_status standing_tell_lost(struct standing_look *look)
+/*
+ * Raises an alarm if an access decision excludes a change that seemed stable, or that was compacted
+ * before an upgrade was known. The values that the change superseded may be lost. A node that still
+ * awaits reconciliation does not raise the alarm, because a decision that has yet to arrive may
+ * cancel this decision.
+ */
+static meshsync_status update_alarm_lost(struct update_scan *scan)
 {
-    struct msy_store_txn *txn = look->replica->txn;
+    struct msy_store_txn *txn = scan->replica->txn;
     struct msy_floor floor = {.lsn = 0};
     bool settled = true;
     bool lost = false;
     meshsync_status status =
-        look->marks_count > 0 ? msy_floor_read(txn, look->space->number, &floor) : MESHSYNC_OK;
-    for (uint32_t i = 0; i < look->marks_count && !lost && status == MESHSYNC_OK; i++) {
+        scan->marks_count > 0 ? msy_floor_read(txn, scan->space->number, &floor) : MESHSYNC_OK;
+    for (uint32_t i = 0; i < scan->marks_count && !lost && status == MESHSYNC_OK; i++) {
         struct msy_record record;
-        if (!look->marks[i].counts && look->marks[i].lsn < floor.lsn) {
-            status = msy_history_record_raw(txn, look->marks[i].lsn, &record);
+        if (!scan->marks[i].counts && scan->marks[i].lsn < floor.lsn) {
+            status = msy_history_record_raw(txn, scan->marks[i].lsn, &record);
             lost = status == MESHSYNC_OK && (record.flags & MSY_RECORD_HOLE) == 0;
         }
     }
-    if (status == MESHSYNC_OK && look->lost) {
+    if (status == MESHSYNC_OK && scan->lost) {
         struct msy_actor actor = {{0}};
         uint64_t seq = 0;
-        status = msy_history_next_owed(txn, look->space->number, &actor, &seq);
+        status = msy_history_next_owed(txn, scan->space->number, &actor, &seq);
         settled = status == MESHSYNC_E_END;
         status = settled ? MESHSYNC_OK : status;
     }
-    if (status != MESHSYNC_OK || !(lost || (look->lost && settled))) {
-        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Others tell of that. */
+    if (status != MESHSYNC_OK || !(lost || (scan->lost && settled))) {
+        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* Reported elsewhere. */
     }
-    meshsync_error *words = standing_alarm(look);
-    if (words == NULL) {
+    meshsync_error *error = update_alarm(scan);
+    if (error == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    (void)msy_fail(words, MESHSYNC_E_FORGOTTEN,
-                   "a decision in \"%s\" takes out changes whose history is compacted here: if "
-                   "digests differ now, erase the space here and join again",
-                   look->space->row.name);
+    (void)msy_fail(error, MESHSYNC_E_FORGOTTEN,
+                   "an access decision in \"%s\" excludes changes whose history is compacted here: "
+                   "if digests differ, erase the space and join again",
+                   scan->space->row.name);
     return MESHSYNC_OK;
 }
 
-/* ---- The end of a batch ---- */
+/* ---- End of a batch ---- */
 
-static int standing_order_marks(const void *a, const void *b)
+static int update_order_marks(const void *a, const void *b)
 {
     const struct msy_exclusion *left = (const struct msy_exclusion *)a;
     const struct msy_exclusion *right = (const struct msy_exclusion *)b;
     return left->lsn < right->lsn ? -1 : left->lsn > right->lsn;
 }
 
-static meshsync_status standing_exclude(struct standing_look *look)
+static meshsync_status update_exclude(struct update_scan *scan)
 {
     uint32_t kept = 0;
-    if (look->marks_count == 0) {
+    if (scan->marks_count == 0) {
         return MESHSYNC_OK;
     }
-    qsort(look->marks, look->marks_count, sizeof *look->marks, standing_order_marks);
-    for (uint32_t i = 0; i < look->marks_count; i++) { /* Some were met by two ways. */
-        if (kept == 0 || look->marks[kept - 1].lsn != look->marks[i].lsn) {
-            look->marks[kept++] = look->marks[i];
+    qsort(scan->marks, scan->marks_count, sizeof *scan->marks, update_order_marks);
+    for (uint32_t i = 0; i < scan->marks_count; i++) { /* Remove duplicates. */
+        if (kept == 0 || scan->marks[kept - 1].lsn != scan->marks[i].lsn) {
+            scan->marks[kept++] = scan->marks[i];
         }
     }
-    meshsync_status status = msy_exclude(look->replica, look->space, look->marks, kept);
-    return status == MESHSYNC_OK ? msy_owing_again(look->replica->txn, look->space->number,
-                                                   look->marks[0].lsn, look->replica->lsn_last)
+    meshsync_status status = msy_exclude(scan->replica, scan->space, scan->marks, kept);
+    return status == MESHSYNC_OK ? msy_owing_again(scan->replica->txn, scan->space->number,
+                                                   scan->marks[0].lsn, scan->replica->lsn_last)
                                  : status;
 }
 
-/* Other threads make their judges anew when this row changes; 0: what the log notes is not sure. */
-static meshsync_status standing_put_row(struct msy_replica *replica, uint32_t space, uint64_t lsn)
+/* Writes the space's access row. Other threads rebuild their permission snapshots when this row
+ * changes. An `lsn` of 0 means that the exclusion marks may be wrong. */
+static meshsync_status update_put_row(struct msy_replica *replica, uint32_t space, uint64_t lsn)
 {
     uint8_t key[5];
     uint8_t value[8];
     msy_put_be64(value, lsn);
-    replica->mended = true; /* There is something to commit. */
+    replica->mended = true; /* The batch must be committed. */
     return msy_store_put(replica->txn, MSY_TABLE_SPACES,
                          msy_key_space(key, space, MSY_SPACE_ROW_ACCESS),
                          msy_bytes(value, sizeof value), MSY_PUT_ANY);
 }
 
-/* The judge with what the batch has brought, as space->judge_next. E_STORE_CORRUPT: it cannot be
- * made before a record is mended. */
-static meshsync_status standing_renew(struct msy_replica *replica, struct msy_space_state *space)
+/* Builds space->judge_next, the permission snapshot that includes this batch, if it is needed.
+ * Returns E_STORE_CORRUPT if a damaged record must be repaired first. */
+static meshsync_status update_snapshot(struct msy_replica *replica, struct msy_space_state *space)
 {
     struct msy_judge *made = NULL;
     if (!space->judge_stale && (space->judge_next != NULL || space->judge != NULL)) {
@@ -445,71 +455,73 @@ static meshsync_status standing_renew(struct msy_replica *replica, struct msy_sp
     return status;
 }
 
-/* Finds the changes whose authorization differs from what the log notes. */
-static meshsync_status standing_look_all(struct standing_look *look, bool renewed)
+/* Finds the changes whose authorization differs from their stored exclusion mark. */
+static meshsync_status update_scan_all(struct update_scan *scan, bool renewed)
 {
-    struct msy_replica *replica = look->replica;
+    struct msy_replica *replica = scan->replica;
     const uint8_t *self = msy_identity_public(replica->identity);
-    struct msy_judge *before = look->before;
-    const bool member = msy_judge_now(look->after, self).member;
+    struct msy_judge *before = scan->before;
+    const bool member = msy_judge_now(scan->after, self).member;
     const bool was_member = before != NULL && msy_judge_now(before, self).member;
     meshsync_status status = MESHSYNC_OK;
-    look->joining = look->space->row.joining && !member;
-    if (look->joining) {
-        status = msy_guests_find(look->after, replica->txn, look->space->number,
+    scan->joining = scan->space->row.joining && !member;
+    if (scan->joining) {
+        status = msy_guests_find(scan->after, replica->txn, scan->space->number,
                                  MSY_GUESTS_EXPECTED, self);
     }
     if (status == MESHSYNC_OK && renewed) {
-        /* What standing_joins() accepted follows from no judge: check it all on admission. That
-         * also meets stubs of changes that were excluded long ago, which are no loss. */
+        /* The provisional results of update_is_provisional() come from no snapshot, so recheck all
+         * changes on admission. The recheck also finds stubs of changes that were excluded long
+         * ago; these do not indicate lost data. */
         const bool all =
-            member && !was_member && (look->space->row.joining || look->space->admitted);
-        look->before = all ? NULL : before;
-        status = standing_look_back(look);
-        look->before = before;
-        look->lost = look->lost && !all;
-        look->space->admitted = false;
+            member && !was_member && (scan->space->row.joining || scan->space->admitted);
+        scan->before = all ? NULL : before;
+        status = update_scan_old(scan);
+        scan->before = before;
+        scan->lost = scan->lost && !all;
+        scan->space->admitted = false;
     }
     if (status == MESHSYNC_OK) {
-        status = standing_look_new(look);
+        status = update_scan_new(scan);
     }
-    /* To a newcomer all guests are new, and most of their tickets have ended. */
-    return status == MESHSYNC_OK && renewed && was_member ? standing_tell_late(look) : status;
+    /* Skip this alarm on a new member: it sees every guest as new, and most of their tickets have
+     * expired. */
+    return status == MESHSYNC_OK && renewed && was_member ? update_alarm_late(scan) : status;
 }
 
-static meshsync_status standing_settle(struct msy_replica *replica, struct msy_space_state *space)
+static meshsync_status update_space(struct msy_replica *replica, struct msy_space_state *space)
 {
-    struct standing_look look = {.replica = replica, .space = space};
-    meshsync_status status = standing_renew(replica, space);
+    struct update_scan scan = {.replica = replica, .space = space};
+    meshsync_status status = update_snapshot(replica, space);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        /* Until it is mended all stays as it is noted; then everything is looked at. */
+        /* Keep the stored marks until the record is repaired, then re-evaluate everything. */
         space->judge_unsure = true;
         space->judge_stale = false;
         space->noted_count = 0;
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "space %u: a record about who may do what is damaged", space->number);
-        return standing_put_row(replica, space->number, 0);
+                      "space %u: an access record is damaged", space->number);
+        return update_put_row(replica, space->number, 0);
     }
     const bool renewed = space->judge_next != NULL;
-    look.before = space->judge_unsure ? NULL : space->judge;
-    look.after = renewed ? space->judge_next : space->judge;
+    scan.before = space->judge_unsure ? NULL : space->judge;
+    scan.after = renewed ? space->judge_next : space->judge;
     if (status == MESHSYNC_OK) {
-        status = standing_look_all(&look, renewed);
+        status = update_scan_all(&scan, renewed);
     }
     if (status == MESHSYNC_OK) {
-        status = standing_exclude(&look);
+        status = update_exclude(&scan);
     }
     if (status == MESHSYNC_OK) {
-        status = standing_tell_lost(&look);
+        status = update_alarm_lost(&scan);
     }
     if (status == MESHSYNC_OK) {
-        status = standing_tell(&look);
+        status = update_alarm_revoked(&scan);
     }
     if (status == MESHSYNC_OK) {
-        status = standing_tell_overuse(&look);
+        status = update_alarm_overuse(&scan);
     }
-    msy_free(replica->alloc, look.devices, look.devices_cap * sizeof *look.devices);
-    msy_free(replica->alloc, look.marks, look.marks_cap * sizeof *look.marks);
+    msy_free(replica->alloc, scan.devices, scan.devices_cap * sizeof *scan.devices);
+    msy_free(replica->alloc, scan.marks, scan.marks_cap * sizeof *scan.marks);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -520,13 +532,13 @@ static meshsync_status standing_settle(struct msy_replica *replica, struct msy_s
         space->judge = space->judge_next;
         space->judge_next = NULL;
         space->judged += 1;
-        space->final_lsn = 0; /* A device may be back by a decision that can still be cancelled. */
+        space->final_lsn = 0; /* A decision that is not yet stable may reinstate a device. */
     }
-    if (!renewed && !look.unsure) {
+    if (!renewed && !scan.unsure) {
         return MESHSYNC_OK;
     }
-    space->judge_unsure = look.unsure || (space->judge_unsure && !renewed);
-    return standing_put_row(replica, space->number, space->judge_unsure ? 0 : replica->lsn_last);
+    space->judge_unsure = scan.unsure || (space->judge_unsure && !renewed);
+    return update_put_row(replica, space->number, space->judge_unsure ? 0 : replica->lsn_last);
 }
 
 meshsync_status msy_standing_end(struct msy_replica *replica)
@@ -537,7 +549,7 @@ meshsync_status msy_standing_end(struct msy_replica *replica)
         space->judge_stale = space->judge_stale || (space->judge_unsure && replica->mended);
         if (space->row.version == 2 && !space->erased &&
             (space->judge_stale || space->judge_next != NULL || space->noted_count > 0)) {
-            status = standing_settle(replica, space);
+            status = update_space(replica, space);
         }
     }
     return status;
@@ -545,7 +557,7 @@ meshsync_status msy_standing_end(struct msy_replica *replica)
 
 /* ---- During a batch ---- */
 
-static meshsync_status standing_open(struct msy_replica *replica, struct msy_space_state *space)
+static meshsync_status update_open(struct msy_replica *replica, struct msy_space_state *space)
 {
     uint8_t key[5];
     meshsync_bytes value;
@@ -573,7 +585,7 @@ meshsync_status msy_standing_begin(struct msy_replica *replica)
         struct msy_space_state *space = &replica->spaces[i];
         if (space->row.version == 2 && !space->erased && space->judge == NULL &&
             !space->judge_stale && !space->judge_unsure) {
-            status = standing_open(replica, space);
+            status = update_open(replica, space);
         }
     }
     return status;
@@ -582,14 +594,14 @@ meshsync_status msy_standing_begin(struct msy_replica *replica)
 meshsync_status msy_standing_now(struct msy_replica *replica, struct msy_space_state *space,
                                  const uint8_t device[32], struct msy_access *access)
 {
-    meshsync_status status = standing_renew(replica, space);
+    meshsync_status status = update_snapshot(replica, space);
     struct msy_judge *judge = msy_judging_latest(space);
     if (status == MESHSYNC_OK) {
         const struct msy_fold_answer now = msy_judge_now(judge, device);
         *access =
             (struct msy_access){.member = now.member, .actions = now.actions, .level = now.level};
         if (now.member && now.actions == MSY_ACTIONS_ALL) {
-            return MESHSYNC_OK; /* Nobody asks why. */
+            return MESHSYNC_OK; /* The caller needs no reason for a full grant. */
         }
     }
     return status == MESHSYNC_OK ? msy_access_may_by(replica->txn, space->number, device,

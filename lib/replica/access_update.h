@@ -1,27 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which changes count in spaces of version 2: at the end of a batch what the log notes of each
- * change (log/excluded.h) is what the judge of the space says (access/permissions.h). Only changes
- * are looked at whose answer may be another one than before: those behind the cut of a new
- * decision, and new ones of devices that may not do everything.
+ * Keeps the exclusion marks of a version 2 space (log/excluded.h) consistent with its permission
+ * snapshot (access/permissions.h) at the end of each batch.
+ *
+ * Only changes whose authorization may have changed are evaluated: the changes after the cutoff of
+ * a new access decision, and new changes from devices with restricted permissions.
  */
 #ifndef MSY_REPLICA_ACCESS_UPDATE_H
 #define MSY_REPLICA_ACCESS_UPDATE_H
 
 #include "replica/machine.h"
 
-/* Before a batch: each space has a judge that says what the log notes. */
+/* Ensures that each version 2 space has the permission snapshot that matches its exclusion marks.
+ * Call before a batch. */
 meshsync_status msy_standing_begin(struct msy_replica *replica);
-/* What a device may do now, with all that the batch has brought. */
+/* Gets the current permissions of `device`, including the effects of the batch so far. */
 meshsync_status msy_standing_now(struct msy_replica *replica, struct msy_space_state *space,
                                  const uint8_t device[32], struct msy_access *access);
-/* Raises the alarm "DEVICE joined SPACE " + how. */
+/* Raises the alarm "DEVICE joined SPACE ", followed by the text `how`. */
 meshsync_status msy_standing_alarm_guest(struct msy_replica *replica, struct msy_space_state *space,
                                          const uint8_t device[32], const char *how);
-/* Behind a batch, before its leaves are written for the last time. */
+/* Updates the exclusion marks. Call after a batch, before the final flush of its leaves. */
 meshsync_status msy_standing_end(struct msy_replica *replica);
 void msy_standing_fini(struct msy_replica *replica, struct msy_space_state *space);
-/* The space has turned out to be of version 1: nobody judges there. */
+/* Discards the permission state of a space that has turned out to have version 1. */
 meshsync_status msy_standing_drop(struct msy_replica *replica, struct msy_space_state *space);
 
 #endif

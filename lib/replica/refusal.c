@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Stores the reason why peers refuse this device, based on a peer's report or on a signed
+ * revocation. */
 #include "replica/refusal.h"
 
 #include "state/state.h"
@@ -15,14 +17,15 @@ meshsync_status msy_refusal_now(struct msy_replica *replica, const struct msy_sp
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* No reason is known. */
 }
 
-/* Stores the note if it says something new, and then logs the result. */
+/* Stores the note if it contains new information, and logs the resulting refusal. */
 static meshsync_status refusal_store(struct msy_replica *replica, struct msy_space_state *space,
                                      const struct msy_refusal_note *note)
 {
     struct msy_refusal_note old;
     meshsync_refusal now = {.size = sizeof now};
     meshsync_status status = msy_refusal_read(replica->txn, space->number, &old);
-    const bool damaged = status == MESHSYNC_E_STORE_CORRUPT; /* The new note replaces it. */
+    const bool damaged = status == MESHSYNC_E_STORE_CORRUPT; /* The new note replaces a damaged
+                                                                note. */
     status = damaged ? MESHSYNC_OK : status;
     if (status == MESHSYNC_OK && old.seq != 0) {
         status = msy_refusal_now(replica, space, &now);
@@ -59,7 +62,7 @@ meshsync_status msy_refusal_reported(struct msy_replica *replica, struct msy_spa
                                 replica->verified, &own);
         note.basis = msy_refusal_basis(&space->row, &own);
         if (!space->row.joining && note.reason < MESHSYNC_REFUSAL_INVITER) {
-            return MESHSYNC_OK; /* The device was admitted while the report was on its way. */
+            return MESHSYNC_OK; /* The device was admitted while the report was in transit. */
         }
     }
     if (status == MESHSYNC_OK) {
@@ -68,8 +71,9 @@ meshsync_status msy_refusal_reported(struct msy_replica *replica, struct msy_spa
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
-/* The change need not name its signer, and the start of its epoch may be missing. So this tries the
- * key of each administrator above this device. E_END: none of them signed replica->record. */
+/* Finds the administrator that signed the bytes in replica->record. The change may not contain its
+ * signer's key, and the first change of its epoch may be missing, so this tries every administrator
+ * that outranks this device. Returns E_END if no key matches. */
 static meshsync_status refusal_signer(struct msy_replica *replica, struct msy_judges *judges,
                                       const struct msy_space_state *space, const uint8_t *signature,
                                       struct msy_refusal_note *note)
