@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The floor of a space moves in the order of the log, one change at a time. What a change killed is
- * noted as dead at its victims. Of a change of which nothing lives any more only the name is left.
- * One of which little lives is trimmed, once the floor has come to its end.
+ * Compacts the log of a space by advancing its compaction watermark one change at a time, in log
+ * order.
  *
- * Where collections have floors of their own, each floor passes only the ops of its collections,
- * and a change is left alone until all its ops are passed.
+ * When the watermark passes a change, the ops that the change superseded are marked as superseded.
+ * A change with no live ops is replaced by a stub. A change with few live ops is trimmed after the
+ * watermark has reached its target.
+ *
+ * If collections have their own watermarks, each watermark processes only the ops of its
+ * collections. A change stays intact until all of its ops have been processed.
  */
 #include "replica/compact.h"
 
@@ -17,37 +20,37 @@
 #include "replica/compact_liveness.h"
 #include "replica/compact_trim.h"
 
-/* What one step looks at, at the most, whatever its brake says. */
-enum { FORGET_OPS_MAX = 65536, FORGET_RECORDS_MAX = 65536 };
-/* Of the store's spare room for each op: where little is left, steps are short enough to fit. */
-enum { FORGET_OP_BYTES = 512 };
+/* Upper limits on the work of one step, regardless of the event's work limiter. */
+enum { COMPACT_OPS_MAX = 65536, COMPACT_RECORDS_MAX = 65536 };
+/* Free space budgeted per op. In a nearly full store, this keeps steps small enough to fit. */
+enum { COMPACT_OP_BYTES = 512 };
 
 struct msy_forget {
     struct msy_alloc *alloc;
     struct msy_victims *victims;
-    struct msy_change change; /* That the floor passes. */
-    struct msy_buf bytes;     /* Of it: what a store lends ends with the next write. */
+    struct msy_change change; /* The change that the watermark is passing. */
+    struct msy_buf bytes;     /* Copy of that change; a write invalidates borrowed bytes. */
     struct msy_buf record;
-    struct msy_buf leaves;           /* Keys of those that nobody needs any more, with lengths. */
-    struct msy_change_header header; /* Of another change. */
+    struct msy_buf leaves;           /* Length-prefixed keys of the leaves that can be deleted. */
+    struct msy_change_header header; /* Scratch header for reading other changes. */
     struct msy_leaf leaf;
 };
 
-struct forget_step {
+struct compact_step {
     struct msy_replica *replica;
     struct msy_space_state *space;
     struct msy_forget *own;
-    uint32_t collection; /* Whose floor it is. */
-    bool divided;        /* The space has several. */
+    uint32_t collection; /* The collection whose watermark advances. */
+    bool divided;        /* The space has several watermarks. */
     struct msy_floor floor;
-    uint64_t end;       /* Where the floor is to stop. */
-    uint32_t forgotten; /* Changes. */
+    uint64_t end;       /* Target LSN of the watermark. */
+    uint32_t forgotten; /* Number of changes replaced by stubs. */
     uint32_t trimmed;
-    bool trims; /* More are to be trimmed. */
+    bool trims; /* More changes are waiting to be trimmed. */
     uint32_t ops;
 };
 
-static void forget_free(struct msy_forget *forget)
+static void compact_free(struct msy_forget *forget)
 {
     if (forget == NULL) {
         return;
@@ -63,11 +66,11 @@ static void forget_free(struct msy_forget *forget)
 
 void msy_forget_drop(struct msy_replica *replica)
 {
-    forget_free(replica->forget);
+    compact_free(replica->forget);
     replica->forget = NULL;
 }
 
-static meshsync_status forget_new(struct msy_replica *replica)
+static meshsync_status compact_new(struct msy_replica *replica)
 {
     struct msy_alloc *alloc = replica->alloc;
     struct msy_forget *made = NULL;
@@ -86,17 +89,18 @@ static meshsync_status forget_new(struct msy_replica *replica)
     msy_leaf_init(&made->leaf, alloc);
     made->victims = msy_victims_new(replica);
     if (made->victims == NULL) {
-        forget_free(made);
+        compact_free(made);
         return MESHSYNC_E_NO_MEMORY;
     }
     replica->forget = made;
     return MESHSYNC_OK;
 }
 
-/* ---- Several floors ---- */
+/* ---- Per-collection watermarks ---- */
 
-/* Policies are looked at in each step, so that no floor passes what a new one keeps. */
-static meshsync_status forget_divide(struct forget_step *at)
+/* Gives each collection with a retention policy its own watermark. The policies are read in every
+ * step, so that no watermark passes history that a new policy retains. */
+static meshsync_status compact_split(struct compact_step *at)
 {
     struct msy_store_txn *txn = at->replica->txn;
     struct msy_policy policy = {.name = ""};
@@ -113,8 +117,8 @@ static meshsync_status forget_divide(struct forget_step *at)
                : status;
 }
 
-/* Does the floor at hand pass the ops of a collection? */
-static meshsync_status forget_owns(const struct forget_step *at, uint32_t collection, bool *owns)
+/* Sets *owns if the current watermark is responsible for the ops of `collection`. */
+static meshsync_status compact_owns(const struct compact_step *at, uint32_t collection, bool *owns)
 {
     bool has = false;
     meshsync_status status =
@@ -125,29 +129,30 @@ static meshsync_status forget_owns(const struct forget_step *at, uint32_t collec
     return status;
 }
 
-/* Have the other floors passed the ops of a change that are theirs? */
-static meshsync_status forget_passed(const struct forget_step *at, const struct msy_victim *victim,
-                                     bool *passed)
+/* Sets *passed if all other watermarks that are responsible for ops of the change have passed
+ * it. */
+static meshsync_status compact_passed(const struct compact_step *at,
+                                      const struct msy_victim *target, bool *passed)
 {
     meshsync_status status = MESHSYNC_OK;
     *passed = true;
     for (uint32_t i = 0;
-         at->divided && i < victim->collections_count && *passed && status == MESHSYNC_OK; i++) {
-        const uint32_t collection = msy_victim_collection(victim, i);
+         at->divided && i < target->collections_count && *passed && status == MESHSYNC_OK; i++) {
+        const uint32_t collection = msy_victim_collection(target, i);
         struct msy_floor floor = {.lsn = 0};
-        status = forget_owns(at, collection, passed);
+        status = compact_owns(at, collection, passed);
         if (status == MESHSYNC_OK && !*passed) {
             status = msy_floors_read(at->replica->txn, at->space->number, collection, &floor);
-            *passed = victim->lsn < floor.lsn;
+            *passed = target->lsn < floor.lsn;
         }
     }
     return status;
 }
 
-/* ---- What must stay ---- */
+/* ---- Changes that must be kept ---- */
 
-static meshsync_status forget_is_tip(const struct forget_step *at, const struct msy_tip *tip,
-                                     bool *is)
+static meshsync_status compact_is_tip(const struct compact_step *at, const struct msy_tip *tip,
+                                      bool *is)
 {
     uint8_t key[MSY_CLOCK_KEY_BYTES];
     meshsync_bytes value;
@@ -159,9 +164,10 @@ static meshsync_status forget_is_tip(const struct forget_step *at, const struct 
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* The first fork of an actor is always on the path that has its name. */
-static meshsync_status forget_forked(const struct forget_step *at, const struct msy_actor *actor,
-                                     bool *forked)
+/* Sets *forked if the actor has forked. An actor's first fork is always recorded on the index path
+ * that has the actor's id. */
+static meshsync_status compact_forked(const struct compact_step *at, const struct msy_actor *actor,
+                                      bool *forked)
 {
     uint8_t key[MSY_POINT_KEY_BYTES];
     struct msy_store_each row = {.txn = at->replica->txn, .table = MSY_TABLE_NAMES};
@@ -178,12 +184,11 @@ static meshsync_status forget_forked(const struct forget_step *at, const struct 
     return row.status;
 }
 
-/*
- * One signature proves a run of changes, so that of a change in front of others was perhaps never
- * looked at. Once its successor is only a name, nothing else proves it to a newcomer.
- */
-static meshsync_status forget_proven(const struct forget_step *at, const struct msy_tip *next,
-                                     bool *proven)
+/* Sets *proven if the change before `next` can be authenticated without `next`. One signature
+ * authenticates a whole run of changes, so the earlier change's own signature may never have been
+ * verified. Once `next` is a stub, a new node has only that signature to rely on. */
+static meshsync_status compact_proven(const struct compact_step *at, const struct msy_tip *next,
+                                      bool *proven)
 {
     struct msy_replica *replica = at->replica;
     struct msy_record record;
@@ -217,14 +222,14 @@ static meshsync_status forget_proven(const struct forget_step *at, const struct 
     return status;
 }
 
-/* ---- Names ---- */
+/* ---- Stubs ---- */
 
-/* Leaves only the name of a change of which nothing lives, unless it must stay for now. */
-static meshsync_status forget_name(struct forget_step *at, struct msy_victim *victim)
+/* Replaces a change that has no live ops with a stub, unless the change must be kept for now. */
+static meshsync_status compact_to_stub(struct compact_step *at, struct msy_victim *target)
 {
     struct msy_store_txn *txn = at->replica->txn;
     const uint32_t space = at->space->number;
-    const uint64_t lsn = victim->lsn;
+    const uint64_t lsn = target->lsn;
     struct msy_record record;
     bool stays = false;
     meshsync_status status = msy_history_record_raw(txn, lsn, &record);
@@ -237,16 +242,16 @@ static meshsync_status forget_name(struct forget_step *at, struct msy_victim *vi
     struct msy_tip tip = {.actor = at->own->header.actor, .seq = at->own->header.seq};
     const uint32_t flags = record.flags;
     memcpy(tip.hash, record.hash, sizeof tip.hash);
-    status = forget_is_tip(at, &tip, &stays);
+    status = compact_is_tip(at, &tip, &stays);
     if (status == MESHSYNC_OK && stays) {
         return msy_floor_spare(txn, space, &tip.actor, lsn);
     }
     if (status == MESHSYNC_OK) {
-        status = forget_forked(at, &tip.actor, &stays);
+        status = compact_forked(at, &tip.actor, &stays);
     }
     if (status == MESHSYNC_OK && !stays) {
         bool proven = false;
-        status = forget_proven(at, &tip, &proven);
+        status = compact_proven(at, &tip, &proven);
         stays = !proven;
     }
     if (status != MESHSYNC_OK || stays) {
@@ -254,34 +259,36 @@ static meshsync_status forget_name(struct forget_step *at, struct msy_victim *vi
     }
     status = msy_floor_put_name(txn, space, lsn, &tip, flags);
     if (status == MESHSYNC_OK) {
-        msy_victims_gone(at->own->victims, victim);
+        msy_victims_gone(at->own->victims, target);
         at->forgotten += 1;
     }
     return status;
 }
 
-/* Looks at a change that the floor has passed, or is passing, after ops of it died. */
-static meshsync_status forget_spent(struct forget_step *at, struct msy_victim *victim)
+/* Replaces a change with a stub or queues it for trimming, if enough of its ops are superseded. The
+ * watermark has passed the change or is passing it. */
+static meshsync_status compact_reclaim(struct compact_step *at, struct msy_victim *target)
 {
-    bool passed = msy_victim_spent(victim) || (!victim->listed && msy_victim_sparse(victim));
-    meshsync_status status = passed ? forget_passed(at, victim, &passed) : MESHSYNC_OK;
+    bool passed = msy_victim_spent(target) || (!target->listed && msy_victim_sparse(target));
+    meshsync_status status = passed ? compact_passed(at, target, &passed) : MESHSYNC_OK;
     if (status != MESHSYNC_OK || !passed) {
         return status;
     }
-    status = msy_victim_spent(victim) ? forget_name(at, victim) : MESHSYNC_OK;
-    if (status != MESHSYNC_OK || victim->listed || !msy_victim_sparse(victim)) {
+    status = msy_victim_spent(target) ? compact_to_stub(at, target) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || target->listed || !msy_victim_sparse(target)) {
         return status;
     }
-    victim->listed = true;
-    return msy_floor_list_trim(at->replica->txn, at->space->number, victim->lsn);
+    target->listed = true;
+    return msy_floor_list_trim(at->replica->txn, at->space->number, target->lsn);
 }
 
-/* The change before the one at hand was the last of its chain when nothing of it lived any more. */
-static meshsync_status forget_before(struct forget_step *at)
+/* Revisits the predecessor of the current change, if the predecessor was obsolete but was kept
+ * because it was the tip of its chain. */
+static meshsync_status compact_predecessor(struct compact_step *at)
 {
     const struct msy_change_header *header = &at->own->change.header;
     const struct msy_actor *actor = header->seq > 1 ? &header->actor : &header->predecessor.actor;
-    struct msy_victim *victim = NULL;
+    struct msy_victim *target = NULL;
     uint64_t lsn = 0;
     meshsync_status status = msy_history_spared(at->replica->txn, at->space->number, actor, &lsn);
     if (status != MESHSYNC_OK || lsn == 0) {
@@ -289,17 +296,18 @@ static meshsync_status forget_before(struct forget_step *at)
     }
     status = msy_floor_spare(at->replica->txn, at->space->number, actor, 0);
     if (status == MESHSYNC_OK) {
-        status = msy_victims_get(at->own->victims, lsn, &victim);
+        status = msy_victims_get(at->own->victims, lsn, &target);
     }
-    return status == MESHSYNC_OK ? forget_spent(at, victim) : status;
+    return status == MESHSYNC_OK ? compact_reclaim(at, target) : status;
 }
 
-/* ---- The change that the floor passes ---- */
+/* ---- Processing one change ---- */
 
-/* Was a path above written at or behind the floor? Then what died below it is still told by the
- * history of the leaf there, also when nothing lives in it any more. */
-static meshsync_status forget_written_above(const struct forget_step *at, uint32_t collection,
-                                            meshsync_bytes path, bool *written)
+/* Sets *written if an ancestor of `path` was written at or after the watermark. In that case the
+ * leaf at `path` must be kept even if it is empty, because its history shows which values the write
+ * to the ancestor superseded. */
+static meshsync_status compact_written_above(const struct compact_step *at, uint32_t collection,
+                                             meshsync_bytes path, bool *written)
 {
     struct msy_leaf *leaf = &at->own->leaf;
     uint8_t bytes[MSY_KEY_BYTES_MAX];
@@ -323,10 +331,11 @@ static meshsync_status forget_written_above(const struct forget_step *at, uint32
     return status;
 }
 
-/* Looks at the leaf of an op. *kept: its path has a counter, whose history must stay whole. A leaf
- * that nobody needs any more goes with the change: all of it may still turn out to stay. */
-static meshsync_status forget_leaf(struct forget_step *at, uint32_t collection,
-                                   const struct msy_op *op, bool *kept)
+/* Examines the leaf of an op. Sets *kept if the path has a counter, whose history must stay
+ * complete. A leaf that is no longer needed is only queued for deletion, because processing the
+ * rest of the change may still fail. */
+static meshsync_status compact_leaf(struct compact_step *at, uint32_t collection,
+                                    const struct msy_op *op, bool *kept)
 {
     struct msy_leaf *leaf = &at->own->leaf;
     uint8_t bytes[MSY_KEY_BYTES_MAX];
@@ -345,8 +354,8 @@ static meshsync_status forget_leaf(struct forget_step *at, uint32_t collection,
     *kept = leaf->has_counter;
     bool needed = leaf->entries_count > 0 || leaf->has_counter || op->kind == MSY_OP_CLEAR ||
                   leaf->last_lsn != at->floor.lsn;
-    if (!needed) { /* Nobody has written there since. */
-        status = forget_written_above(at, collection, op->path, &needed);
+    if (!needed) { /* No later change has written this path. */
+        status = compact_written_above(at, collection, op->path, &needed);
     }
     if (status == MESHSYNC_OK && !needed) {
         (void)msy_buf_append_be32(&at->own->leaves, (uint32_t)key.len);
@@ -355,8 +364,9 @@ static meshsync_status forget_leaf(struct forget_step *at, uint32_t collection,
     return status;
 }
 
-/* Last of all: a step may end in the middle of a change, at something damaged. */
-static meshsync_status forget_leaves(struct forget_step *at)
+/* Deletes the queued leaves. This comes last, because damage can end a step in the middle of a
+ * change. */
+static meshsync_status compact_leaves(struct compact_step *at)
 {
     struct msy_cursor cursor;
     uint32_t len = 0;
@@ -366,17 +376,19 @@ static meshsync_status forget_leaves(struct forget_step *at)
     while (status == MESHSYNC_OK && msy_cursor_be32(&cursor, &len) &&
            msy_cursor_bytes(&cursor, len, &key)) {
         status = msy_store_del(at->replica->txn, MSY_TABLE_STATE, key);
-        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Two ops at one path. */
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* Two ops may share a
+                                                                           path. */
     }
     return status;
 }
 
-/* *missing: the victim is not here, and may come. */
-static meshsync_status forget_kill(struct forget_step *at, const struct msy_kill *kill,
-                                   struct msy_victim_op *op, bool *missing)
+/* Marks the target of a kill reference as superseded. Sets *missing if the target is not stored and
+ * may still arrive. */
+static meshsync_status compact_kill(struct compact_step *at, const struct msy_kill *kill,
+                                    struct msy_victim_op *op, bool *missing)
 {
     const struct msy_change *change = &at->own->change;
-    struct msy_victim *victim = NULL;
+    struct msy_victim *target = NULL;
     meshsync_status status = MESHSYNC_OK;
     op->lsn = at->floor.lsn;
     op->index = kill->index;
@@ -391,16 +403,17 @@ static meshsync_status forget_kill(struct forget_step *at, const struct msy_kill
         *missing = *missing || status == MESHSYNC_E_NOT_FOUND;
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    status = msy_victims_kill(at->own->victims, op, &victim);
-    return status == MESHSYNC_OK && op->lsn < at->floor.lsn ? forget_spent(at, victim) : status;
+    status = msy_victims_kill(at->own->victims, op, &target);
+    return status == MESHSYNC_OK && op->lsn < at->floor.lsn ? compact_reclaim(at, target) : status;
 }
 
-/* What the ops killed. *keeps: something will need these ops. */
-static meshsync_status forget_ops(struct forget_step *at, bool *keeps)
+/* Marks the ops that the current change superseded. Sets *keeps if the change's own ops will still
+ * be needed. */
+static meshsync_status compact_ops(struct compact_step *at, bool *keeps)
 {
     const struct msy_change *change = &at->own->change;
     struct msy_collection_state *collection = NULL;
-    uint32_t asked = UINT32_MAX; /* The collection of which `owns` is. */
+    uint32_t asked = UINT32_MAX; /* The collection to which `owns` applies. */
     bool owns = true;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
@@ -408,62 +421,63 @@ static meshsync_status forget_ops(struct forget_step *at, bool *keeps)
         const meshsync_bytes name = change->collections[op->collection];
         bool kept = name.len == 0;
         if (kept || op->form == MSY_OP_GONE) {
-            continue; /* Control records stay, all of them. */
+            continue; /* Control records are never compacted. */
         }
         status = msy_replica_collection(at->replica, at->space, name, false, &collection);
         if (status == MESHSYNC_OK && asked != op->collection) {
-            status = forget_owns(at, collection->number, &owns);
+            status = compact_owns(at, collection->number, &owns);
             asked = op->collection;
         }
         if (status != MESHSYNC_OK || !owns) {
             continue;
         }
-        status = forget_leaf(at, collection->number, op, &kept);
-        struct msy_victim_op victim = {.collection = collection->number, .path = op->path};
+        status = compact_leaf(at, collection->number, op, &kept);
+        struct msy_victim_op target = {.collection = collection->number, .path = op->path};
         for (uint32_t k = 0; k < op->kills_count && !kept && status == MESHSYNC_OK; k++) {
-            status = forget_kill(at, &change->kills[op->kills_first + k], &victim, keeps);
+            status = compact_kill(at, &change->kills[op->kills_first + k], &target, keeps);
         }
         *keeps = *keeps || kept;
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* was_hole: it did not count when another floor passed it. */
-static meshsync_status forget_pass(struct forget_step *at, bool was_hole)
+/* Processes the current change. `was_excluded` is true if the change was excluded when another
+ * watermark passed it. */
+static meshsync_status compact_pass(struct compact_step *at, bool was_excluded)
 {
     struct msy_forget *own = at->own;
-    struct msy_victim *victim = NULL;
+    struct msy_victim *target = NULL;
     bool counts = true;
     msy_buf_reset(&own->leaves);
     at->ops += own->change.ops_count;
     meshsync_status status =
         msy_history_counts(at->replica->txn, at->space->number, at->floor.lsn, &counts);
-    /* What does not count has killed nothing. It stays, since its device may be taken back. */
-    counts = counts && !was_hole;
+    /* An excluded change supersedes nothing. It is kept because its device may be reinstated. */
+    counts = counts && !was_excluded;
     bool keeps = !counts;
     if (status == MESHSYNC_OK && counts) {
-        status = forget_ops(at, &keeps);
+        status = compact_ops(at, &keeps);
     }
     if (status == MESHSYNC_OK) {
-        status = forget_before(at);
+        status = compact_predecessor(at);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_victims_get(own->victims, at->floor.lsn, &victim);
+        status = msy_victims_get(own->victims, at->floor.lsn, &target);
     }
-    if (status == MESHSYNC_OK && keeps && (!victim->stays || !counts)) {
-        victim->stays = true;
+    if (status == MESHSYNC_OK && keeps && (!target->stays || !counts)) {
+        target->stays = true;
         status = msy_apply_flag(at->replica, at->floor.lsn,
                                 MSY_RECORD_STAYS | (counts ? 0u : MSY_RECORD_HOLE));
     } else if (status == MESHSYNC_OK) {
-        status = forget_spent(at, victim);
+        status = compact_reclaim(at, target);
     }
     if (status == MESHSYNC_OK && own->change.header.hlc > at->floor.hlc) {
         at->floor.hlc = own->change.header.hlc;
     }
-    return status == MESHSYNC_OK ? forget_leaves(at) : status;
+    return status == MESHSYNC_OK ? compact_leaves(at) : status;
 }
 
-static meshsync_status forget_change(struct forget_step *at, const struct msy_record *record)
+static meshsync_status compact_change(struct compact_step *at, const struct msy_record *record)
 {
     struct msy_forget *own = at->own;
     const struct msy_change_header *header = &own->change.header;
@@ -475,23 +489,25 @@ static meshsync_status forget_change(struct forget_step *at, const struct msy_re
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    status = forget_pass(at, (record->flags & MSY_RECORD_HOLE) != 0);
+    status = compact_pass(at, (record->flags & MSY_RECORD_HOLE) != 0);
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
-    /* The floor stays before the change, some of whose victims may be names already. */
+    /* The watermark stays before this change, but some changes that it superseded may already be
+     * stubs. Record it as a stub dependency. */
     status = msy_floor_ground(at->replica->txn, at->space->number, &header->actor, header->seq);
     return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-static uint64_t forget_ops_max(const struct forget_step *at)
+static uint64_t compact_ops_max(const struct compact_step *at)
 {
-    const uint64_t fit = msy_store_spare(at->replica->txn) / FORGET_OP_BYTES;
-    return fit < FORGET_OPS_MAX ? fit : FORGET_OPS_MAX;
+    const uint64_t fit = msy_store_spare(at->replica->txn) / COMPACT_OP_BYTES;
+    return fit < COMPACT_OPS_MAX ? fit : COMPACT_OPS_MAX;
 }
 
-/* Comes before anything is forgotten or trimmed (log/compact_watermark.h). */
-static meshsync_status forget_ground(const struct forget_step *at)
+/* Records the newest erasure as a stub dependency. Call before compacting or trimming any change
+ * (log/compact_watermark.h). */
+static meshsync_status compact_note_erasure(const struct compact_step *at)
 {
     struct msy_replica *replica = at->replica;
     uint64_t lsn = 0;
@@ -504,18 +520,20 @@ static meshsync_status forget_ground(const struct forget_step *at)
 
 /* ---- Trimming ---- */
 
-/* All that the floor has passed goes: what it killed is noted. */
-static meshsync_status forget_choose(const struct msy_trim_op *op, enum msy_op_form *form)
+/* Drops superseded ops and deletes. The watermark has passed them, so the ops that they superseded
+ * are already marked. */
+static meshsync_status compact_choose(const struct msy_trim_op *op, enum msy_op_form *form)
 {
     *form = op->dead || op->op->kind == MSY_OP_ERASE ? MSY_OP_GONE : MSY_OP_WHOLE;
     return MESHSYNC_OK;
 }
 
-/* A damaged change stays as it is, and so does one for whose new form there is no room. */
-static meshsync_status forget_trim(struct forget_step *at, uint64_t lsn)
+/* Trims the change at `lsn`. The change is left as it is if it is damaged or if the store has no
+ * space for the trimmed record. */
+static meshsync_status compact_trim(struct compact_step *at, uint64_t lsn)
 {
     struct msy_record record;
-    struct msy_trim trim = {.lsn = lsn, .choose = forget_choose, .only_smaller = true};
+    struct msy_trim trim = {.lsn = lsn, .choose = compact_choose, .only_smaller = true};
     meshsync_status status = msy_history_record_raw(at->replica->txn, lsn, &record);
     if (status == MESHSYNC_OK && !msy_record_forgotten(&record) &&
         (record.flags & MSY_RECORD_STAYS) == 0) {
@@ -530,41 +548,42 @@ static meshsync_status forget_trim(struct forget_step *at, uint64_t lsn)
     return done == MESHSYNC_OK && status == MESHSYNC_E_STORE_CORRUPT ? status : done;
 }
 
-static meshsync_status forget_trim_some(struct forget_step *at, struct msy_replica_brake *brake,
-                                        meshsync_error *error)
+static meshsync_status compact_trim_some(struct compact_step *at, struct msy_replica_brake *brake,
+                                         meshsync_error *error)
 {
     uint64_t lsn = 0;
-    bool enough = at->ops > 0; /* The step has moved the floor. */
+    bool enough = at->ops > 0; /* This step has already advanced the watermark. */
     meshsync_status status = msy_history_next_trim(at->replica->txn, at->space->number, &lsn);
-    status = status == MESHSYNC_OK && !enough ? forget_ground(at) : status;
+    status = status == MESHSYNC_OK && !enough ? compact_note_erasure(at) : status;
     while (status == MESHSYNC_OK && !enough) {
         at->replica->forgot = true;
-        status = forget_trim(at, lsn);
+        status = compact_trim(at, lsn);
         if (status == MESHSYNC_OK) {
             status = msy_history_next_trim(at->replica->txn, at->space->number, &lsn);
         }
-        enough = brake->enough(brake) || at->ops >= forget_ops_max(at);
+        enough = brake->enough(brake) || at->ops >= compact_ops_max(at);
     }
     at->trims = status == MESHSYNC_OK;
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        (void)msy_fail(error, status, "a change cannot be read, and is not trimmed: compact again");
+        (void)msy_fail(error, status, "a change cannot be read and was not trimmed: compact again");
     }
     return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
 /* ---- The step ---- */
 
-/* Goes on from the floor. What ends it too early is said, and what was done before that holds. */
-static meshsync_status forget_go_on(struct forget_step *at, uint64_t end,
-                                    struct msy_replica_brake *brake)
+/* Advances the watermark toward `end`. If an error stops the loop early, the progress made so far
+ * remains valid. */
+static meshsync_status compact_advance(struct compact_step *at, uint64_t end,
+                                       struct msy_replica_brake *brake)
 {
     struct msy_record record;
-    const uint64_t ops_max = forget_ops_max(at);
+    const uint64_t ops_max = compact_ops_max(at);
     uint32_t records = 0;
     bool enough = false;
     while (at->floor.lsn < end && !enough) {
         uint64_t lsn = at->floor.lsn;
-        /* Records of other spaces are passed without a look at their bytes. */
+        /* Skip the records of other spaces without verifying their contents. */
         meshsync_status status = msy_history_record_raw(at->replica->txn, lsn, &record);
         if (status == MESHSYNC_E_NOT_FOUND ||
             (status == MESHSYNC_OK && record.space == at->space->number)) {
@@ -577,30 +596,29 @@ static meshsync_status forget_go_on(struct forget_step *at, uint64_t end,
         at->floor.lsn = lsn;
         if (status == MESHSYNC_OK && record.space == at->space->number &&
             !msy_record_forgotten(&record)) {
-            status = forget_change(at, &record);
+            status = compact_change(at, &record);
         }
         if (status != MESHSYNC_OK) {
             return status;
         }
         at->floor.lsn += 1;
         records += 1;
-        enough = brake->enough(brake) || at->ops >= ops_max || records >= FORGET_RECORDS_MAX;
+        enough = brake->enough(brake) || at->ops >= ops_max || records >= COMPACT_RECORDS_MAX;
     }
     return MESHSYNC_OK;
 }
 
-static meshsync_status forget_step(struct forget_step *at, const struct msy_replica_event *event,
-                                   meshsync_error *error)
+static meshsync_status compact_step(struct compact_step *at, const struct msy_replica_event *event,
+                                    meshsync_error *error)
 {
     struct msy_replica *replica = at->replica;
     const uint64_t end = at->end;
     meshsync_status status =
         msy_floors_read(replica->txn, at->space->number, at->collection, &at->floor);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        (void)msy_fail(
-            error, status,
-            "what the space has forgotten so far cannot be read: it forgets no more; set "
-            "the store aside and join again, or restore a backup");
+        (void)msy_fail(error, status,
+                       "the compaction watermark cannot be read: move the store aside and join "
+                       "again, or restore a backup");
         return MESHSYNC_OK;
     }
     at->floor.lsn = at->floor.lsn == 0 ? 1 : at->floor.lsn;
@@ -610,23 +628,23 @@ static meshsync_status forget_step(struct forget_step *at, const struct msy_repl
     status = msy_writeset_flush_leaves(&replica->set);
     if (status == MESHSYNC_OK) {
         msy_writeset_drop_lent(&replica->set);
-        status = forget_divide(at);
+        status = compact_split(at);
     }
     if (status == MESHSYNC_OK && at->collection != MSY_FLOORS_OTHERS && !at->divided) {
-        at->end = at->floor.lsn; /* Its policy is gone again. */
+        at->end = at->floor.lsn; /* The collection's retention policy was removed. */
         return MESHSYNC_OK;
     }
-    status = status == MESHSYNC_OK ? forget_ground(at) : status;
-    status = status == MESHSYNC_OK ? forget_new(replica) : status;
+    status = status == MESHSYNC_OK ? compact_note_erasure(at) : status;
+    status = status == MESHSYNC_OK ? compact_new(replica) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
     at->own = replica->forget;
     msy_victims_begin(at->own->victims, at->space);
-    status = forget_go_on(at, end, event->brake);
+    status = compact_advance(at, end, event->brake);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_fail(error, status,
-                       "change %llu of the log cannot be read: nothing from there on is forgotten",
+                       "change %llu of the log cannot be read: compaction stops there",
                        (unsigned long long)at->floor.lsn);
         status = MESHSYNC_OK;
     }
@@ -641,10 +659,10 @@ static meshsync_status forget_step(struct forget_step *at, const struct msy_repl
     return status;
 }
 
-/* Finds where the floor is to stop. error: why the space cannot forget, or not now. E_BUSY: the
- * next step can say. */
-static meshsync_status forget_plan(struct forget_step *at, const struct msy_replica_event *event,
-                                   meshsync_error *error)
+/* Computes the target of the watermark. Fills in `error` if the space cannot be compacted, now or
+ * at all. Returns E_BUSY if the target is not known until the next step. */
+static meshsync_status compact_plan(struct compact_step *at, const struct msy_replica_event *event,
+                                    meshsync_error *error)
 {
     struct msy_replica *replica = at->replica;
     bool known = true;
@@ -662,9 +680,9 @@ static meshsync_status forget_plan(struct forget_step *at, const struct msy_repl
         status = msy_confirm_limit(replica, at->space, event->ask_bytes, &at->end);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        (void)msy_fail(error, status,
-                       "a record of the space is damaged: nothing is forgotten until a peer has "
-                       "given it back");
+        (void)msy_fail(
+            error, status,
+            "a record of the space is damaged: compaction waits until a peer has repaired it");
         return MESHSYNC_OK;
     }
     return status;
@@ -673,19 +691,19 @@ static meshsync_status forget_plan(struct forget_step *at, const struct msy_repl
 meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *space,
                            const struct msy_replica_event *event)
 {
-    struct forget_step at = {.replica = replica, .space = space, .collection = event->collection};
+    struct compact_step at = {.replica = replica, .space = space, .collection = event->collection};
     meshsync_error error = {0};
-    meshsync_status status = forget_plan(&at, event, &error);
+    meshsync_status status = compact_plan(&at, event, &error);
     const bool later = status == MESHSYNC_E_BUSY;
     if (status == MESHSYNC_OK && error.status == MESHSYNC_OK) {
-        status = forget_step(&at, event, &error);
+        status = compact_step(&at, event, &error);
     }
     const bool moved = !later && at.floor.lsn >= at.end;
-    if (moved || error.status != MESHSYNC_OK) { /* What it knows of changes takes memory. */
+    if (moved || error.status != MESHSYNC_OK) { /* Free the liveness cache. */
         msy_forget_drop(replica);
     }
     if (status == MESHSYNC_OK && moved && error.status == MESHSYNC_OK) {
-        status = forget_trim_some(&at, event->brake, &error);
+        status = compact_trim_some(&at, event->brake, &error);
     }
     if (status != MESHSYNC_OK && !later) {
         return status;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changes of which nothing lives any more are forgotten but for their names
- * (log/compact_watermark.h). */
+/* Compaction: replaces changes that have no live ops with stubs (log/compact_watermark.h). */
 #ifndef MSY_REPLICA_COMPACT_H
 #define MSY_REPLICA_COMPACT_H
 
 #include "replica/machine.h"
 
-/* Frees what is known of changes between two steps. Whoever writes a record anew calls this. */
+/* Frees the information about changes that is cached between steps. Call this whenever a log record
+ * is rewritten. */
 void msy_forget_drop(struct msy_replica *replica);
-/* The event FORGET: goes on from the space's floor, in the order of the log. */
+/* Handles a FORGET event: advances the space's compaction watermark in log order. */
 meshsync_status msy_forget(struct msy_replica *replica, struct msy_space_state *space,
                            const struct msy_replica_event *event);
 

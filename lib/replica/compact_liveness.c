@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Caches, for the changes that compaction visits, the offsets of their ops and bitmaps of the ops
+ * that are superseded. */
 #include "replica/compact_liveness.h"
 
 #include "base/error.h"
@@ -6,18 +8,19 @@
 #include "wire/msgpack_check.h"
 
 enum {
-    /* Powers of two. Large changes have places of their own, so that the many small ones do not
-     * push them out: reading one anew takes milliseconds. */
-    VICTIMS_SMALL = 256,
-    VICTIMS_LARGE = 256,
-    VICTIMS_PARTS = 1024,
-    VICTIMS_OPS_SMALL = 32,
-    VICTIMS_STRIDE = 32 /* The place of every 32nd op is kept. */
+    /* Cache sizes; each must be a power of two. Large changes have separate slots so that the many
+     * small changes do not evict them: rereading a large change takes milliseconds. */
+    LIVENESS_SMALL = 256,
+    LIVENESS_LARGE = 256,
+    LIVENESS_PARTS = 1024,
+    LIVENESS_OPS_SMALL = 32,
+    LIVENESS_STRIDE = 32 /* The offset of every 32nd op is cached. */
 };
 
-/* Dead ops of a part of a change: those of this step, and those that the store has noted. */
-struct victims_part {
-    uint64_t lsn; /* 0: none. */
+/* Bitmap of the superseded ops in one part of a change. It combines the stored marks with the marks
+ * of this step. */
+struct liveness_part {
+    uint64_t lsn; /* 0 if the slot is empty. */
     uint32_t part;
     bool dirty;
     uint8_t bits[MSY_DEAD_PART_BYTES];
@@ -26,218 +29,217 @@ struct victims_part {
 struct msy_victims {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    struct msy_change change; /* Being read. */
-    struct msy_victim small[VICTIMS_SMALL];
-    struct msy_victim large[VICTIMS_LARGE];
-    struct victims_part parts[VICTIMS_PARTS];
+    struct msy_change change; /* The change being read. */
+    struct msy_victim small[LIVENESS_SMALL];
+    struct msy_victim large[LIVENESS_LARGE];
+    struct liveness_part parts[LIVENESS_PARTS];
 };
 
 struct msy_victims *msy_victims_new(struct msy_replica *replica)
 {
-    struct msy_victims *victims =
-        (struct msy_victims *)msy_new_array(replica->alloc, 1, sizeof *victims);
-    if (victims != NULL) {
-        victims->replica = replica;
-        msy_change_init(&victims->change, replica->alloc);
+    struct msy_victims *cache =
+        (struct msy_victims *)msy_new_array(replica->alloc, 1, sizeof *cache);
+    if (cache != NULL) {
+        cache->replica = replica;
+        msy_change_init(&cache->change, replica->alloc);
     }
-    return victims;
+    return cache;
 }
 
-static void victims_drop(struct msy_victims *victims, struct msy_victim *victim)
+static void liveness_drop(struct msy_victims *cache, struct msy_victim *entry)
 {
-    msy_free(victims->replica->alloc, victim->places,
-             ((size_t)victim->places_count + victim->collections_count) * sizeof *victim->places);
-    memset(victim, 0, sizeof *victim);
+    msy_free(cache->replica->alloc, entry->places,
+             ((size_t)entry->places_count + entry->collections_count) * sizeof *entry->places);
+    memset(entry, 0, sizeof *entry);
 }
 
-void msy_victims_free(struct msy_victims *victims)
+void msy_victims_free(struct msy_victims *cache)
 {
-    if (victims == NULL) {
+    if (cache == NULL) {
         return;
     }
-    for (uint32_t i = 0; i < VICTIMS_SMALL; i++) {
-        victims_drop(victims, &victims->small[i]);
+    for (uint32_t i = 0; i < LIVENESS_SMALL; i++) {
+        liveness_drop(cache, &cache->small[i]);
     }
-    for (uint32_t i = 0; i < VICTIMS_LARGE; i++) {
-        victims_drop(victims, &victims->large[i]);
+    for (uint32_t i = 0; i < LIVENESS_LARGE; i++) {
+        liveness_drop(cache, &cache->large[i]);
     }
-    msy_change_fini(&victims->change);
-    msy_free(victims->replica->alloc, victims, sizeof *victims);
+    msy_change_fini(&cache->change);
+    msy_free(cache->replica->alloc, cache, sizeof *cache);
 }
 
-void msy_victims_begin(struct msy_victims *victims, struct msy_space_state *space)
+void msy_victims_begin(struct msy_victims *cache, struct msy_space_state *space)
 {
-    victims->space = space;
-    for (uint32_t i = 0; i < VICTIMS_SMALL; i++) {
-        victims->small[i].counted = false;
+    cache->space = space;
+    for (uint32_t i = 0; i < LIVENESS_SMALL; i++) {
+        cache->small[i].counted = false;
     }
-    for (uint32_t i = 0; i < VICTIMS_LARGE; i++) {
-        victims->large[i].counted = false;
+    for (uint32_t i = 0; i < LIVENESS_LARGE; i++) {
+        cache->large[i].counted = false;
     }
-    for (uint32_t i = 0; i < VICTIMS_PARTS; i++) {
-        victims->parts[i].lsn = 0;
+    for (uint32_t i = 0; i < LIVENESS_PARTS; i++) {
+        cache->parts[i].lsn = 0;
     }
 }
 
-/* ---- Notes ---- */
+/* ---- Bitmaps ---- */
 
-static meshsync_status victims_write(struct msy_victims *victims, struct victims_part *part)
+static meshsync_status liveness_write(struct msy_victims *cache, struct liveness_part *part)
 {
     if (part->lsn == 0 || !part->dirty) {
         return MESHSYNC_OK;
     }
     part->dirty = false;
-    return msy_floor_note_part(victims->replica->txn, victims->space->number, part->lsn, part->part,
+    return msy_floor_note_part(cache->replica->txn, cache->space->number, part->lsn, part->part,
                                part->bits);
 }
 
-static struct victims_part *victims_part(struct msy_victims *victims, uint64_t lsn, uint32_t part)
+static struct liveness_part *liveness_part(struct msy_victims *cache, uint64_t lsn, uint32_t part)
 {
-    return &victims->parts[(lsn * 67 + part) & (VICTIMS_PARTS - 1)];
+    return &cache->parts[(lsn * 67 + part) & (LIVENESS_PARTS - 1)];
 }
 
-static uint32_t victims_parts(const struct msy_victim *victim)
+static uint32_t liveness_parts(const struct msy_victim *entry)
 {
-    return (victim->ops + MSY_DEAD_PART_OPS - 1) / MSY_DEAD_PART_OPS;
+    return (entry->ops + MSY_DEAD_PART_OPS - 1) / MSY_DEAD_PART_OPS;
 }
 
-/* Writes what waits to be noted of a change, or drops it. */
-static meshsync_status victims_settle(struct msy_victims *victims, struct msy_victim *victim,
-                                      bool drop)
+/* Writes the pending marks of a change, or discards them if `drop` is set. */
+static meshsync_status liveness_flush_entry(struct msy_victims *cache, struct msy_victim *entry,
+                                            bool drop)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; victim->noted && i < victims_parts(victim); i++) {
-        struct victims_part *part = victims_part(victims, victim->lsn, i);
-        if (part->lsn == victim->lsn && part->part == i && status == MESHSYNC_OK) {
-            status = drop ? MESHSYNC_OK : victims_write(victims, part);
+    for (uint32_t i = 0; entry->noted && i < liveness_parts(entry); i++) {
+        struct liveness_part *part = liveness_part(cache, entry->lsn, i);
+        if (part->lsn == entry->lsn && part->part == i && status == MESHSYNC_OK) {
+            status = drop ? MESHSYNC_OK : liveness_write(cache, part);
             part->lsn = 0;
         }
     }
-    victim->noted = false;
+    entry->noted = false;
     return status;
 }
 
-meshsync_status msy_victims_flush(struct msy_victims *victims)
+meshsync_status msy_victims_flush(struct msy_victims *cache)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < VICTIMS_PARTS && status == MESHSYNC_OK; i++) {
-        status = victims_write(victims, &victims->parts[i]);
+    for (uint32_t i = 0; i < LIVENESS_PARTS && status == MESHSYNC_OK; i++) {
+        status = liveness_write(cache, &cache->parts[i]);
     }
     return status;
 }
 
-void msy_victims_gone(struct msy_victims *victims, struct msy_victim *victim)
+void msy_victims_gone(struct msy_victims *cache, struct msy_victim *entry)
 {
-    /* A change with one op is noted only where something else keeps it. */
-    (void)victims_settle(victims, victim, true); /* Writes nothing. */
-    victims_drop(victims, victim);
+    /* A change with a single op gets a stored mark only if it must be kept for another reason. */
+    (void)liveness_flush_entry(cache, entry, true); /* Writes nothing, so it cannot fail. */
+    liveness_drop(cache, entry);
 }
 
 /* ---- Changes ---- */
 
-/* The local numbers of a change's collections, behind the places of its ops. */
-static meshsync_status victims_numbers(struct msy_victims *victims, struct msy_victim *victim)
+/* Stores the local numbers of the change's collections after the op offsets. */
+static meshsync_status liveness_numbers(struct msy_victims *cache, struct msy_victim *entry)
 {
-    for (uint32_t i = 0; i < victim->collections_count; i++) {
+    for (uint32_t i = 0; i < entry->collections_count; i++) {
         struct msy_collection_state *collection = NULL;
-        const meshsync_bytes name = victims->change.collections[i];
+        const meshsync_bytes name = cache->change.collections[i];
         meshsync_status status =
-            msy_replica_collection(victims->replica, victims->space, name, false, &collection);
-        if (status != MESHSYNC_OK) { /* Its ops made the collection's number. */
+            msy_replica_collection(cache->replica, cache->space, name, false, &collection);
+        if (status != MESHSYNC_OK) { /* Applying the change assigned the number. */
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
-        victim->places[victim->places_count + i] = collection->number;
-        victim->record = victim->record || name.len == 0;
+        entry->places[entry->places_count + i] = collection->number;
+        entry->record = entry->record || name.len == 0;
     }
     return MESHSYNC_OK;
 }
 
-static meshsync_status victims_read(struct msy_victims *victims, struct msy_victim *victim)
+static meshsync_status liveness_read(struct msy_victims *cache, struct msy_victim *entry)
 {
-    const struct msy_change *change = &victims->change;
-    victim->places_count = (change->ops_count + VICTIMS_STRIDE - 1) / VICTIMS_STRIDE;
-    victim->collections_count = change->collections_count;
-    victim->places = (uint32_t *)msy_new_array(
-        victims->replica->alloc, (size_t)victim->places_count + victim->collections_count,
-        sizeof *victim->places);
-    if (victim->places == NULL) {
-        victim->places_count = 0;
-        victim->collections_count = 0;
+    const struct msy_change *change = &cache->change;
+    entry->places_count = (change->ops_count + LIVENESS_STRIDE - 1) / LIVENESS_STRIDE;
+    entry->collections_count = change->collections_count;
+    entry->places = (uint32_t *)msy_new_array(
+        cache->replica->alloc, (size_t)entry->places_count + entry->collections_count,
+        sizeof *entry->places);
+    if (entry->places == NULL) {
+        entry->places_count = 0;
+        entry->collections_count = 0;
         return MESHSYNC_E_NO_MEMORY;
     }
-    victim->ops = change->ops_count;
+    entry->ops = change->ops_count;
     for (uint32_t i = 0; i < change->ops_count; i++) {
         const uint32_t kind = change->ops[i].kind;
         const bool kept = kind == MSY_OP_ADD || kind == MSY_OP_RESET || kind == MSY_OP_CLEAR;
-        victim->stays = victim->stays || kept;
+        entry->stays = entry->stays || kept;
         const bool whole = change->ops[i].form == MSY_OP_WHOLE;
-        victim->lives += kept || (kind == MSY_OP_ERASE && whole) ? 0 : 1;
-        victim->gone += change->ops[i].form == MSY_OP_GONE ? 1 : 0;
-        if (i % VICTIMS_STRIDE == 0) {
-            victim->places[i / VICTIMS_STRIDE] = change->ops[i].at;
+        entry->lives += kept || (kind == MSY_OP_ERASE && whole) ? 0 : 1;
+        entry->gone += change->ops[i].form == MSY_OP_GONE ? 1 : 0;
+        if (i % LIVENESS_STRIDE == 0) {
+            entry->places[i / LIVENESS_STRIDE] = change->ops[i].at;
         }
     }
     meshsync_bytes note;
-    meshsync_status status = victims_numbers(victims, victim);
-    /* The record of an undo must not keep all the values that it restored. */
-    victim->stays = victim->stays || (victim->record && !msy_undo_note(change->header.meta, &note));
+    meshsync_status status = liveness_numbers(cache, entry);
+    /* The control record of an undo must not keep all the restored values from being trimmed. */
+    entry->stays = entry->stays || (entry->record && !msy_undo_note(change->header.meta, &note));
     return status;
 }
 
-static meshsync_status victims_load(struct msy_victims *victims, uint64_t lsn,
-                                    struct msy_victim **found)
+static meshsync_status liveness_load(struct msy_victims *cache, uint64_t lsn,
+                                     struct msy_victim **found)
 {
     struct msy_record record;
-    meshsync_status status = msy_history_record(victims->replica->txn, lsn, &record);
+    meshsync_status status = msy_history_record(cache->replica->txn, lsn, &record);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     const bool whole = !msy_record_forgotten(&record);
-    status = whole ? msy_change_parse(&victims->change, record.change, NULL) : MESHSYNC_OK;
+    status = whole ? msy_change_parse(&cache->change, record.change, NULL) : MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    struct msy_victim *victim = whole && victims->change.ops_count > VICTIMS_OPS_SMALL
-                                    ? &victims->large[lsn & (VICTIMS_LARGE - 1)]
-                                    : &victims->small[lsn & (VICTIMS_SMALL - 1)];
-    status = victims_settle(victims, victim, false);
+    struct msy_victim *entry = whole && cache->change.ops_count > LIVENESS_OPS_SMALL
+                                   ? &cache->large[lsn & (LIVENESS_LARGE - 1)]
+                                   : &cache->small[lsn & (LIVENESS_SMALL - 1)];
+    status = liveness_flush_entry(cache, entry, false);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    victims_drop(victims, victim);
+    liveness_drop(cache, entry);
     if (whole) {
-        victim->stays = (record.flags & MSY_RECORD_STAYS) != 0;
-        status = victims_read(victims, victim);
+        entry->stays = (record.flags & MSY_RECORD_STAYS) != 0;
+        status = liveness_read(cache, entry);
     }
-    victim->lsn = status == MESHSYNC_OK ? lsn : 0;
-    *found = victim;
+    entry->lsn = status == MESHSYNC_OK ? lsn : 0;
+    *found = entry;
     return status;
 }
 
-meshsync_status msy_victims_get(struct msy_victims *victims, uint64_t lsn,
-                                struct msy_victim **victim)
+meshsync_status msy_victims_get(struct msy_victims *cache, uint64_t lsn, struct msy_victim **entry)
 {
     meshsync_status status = MESHSYNC_OK;
-    *victim = &victims->large[lsn & (VICTIMS_LARGE - 1)];
-    if ((*victim)->lsn != lsn) {
-        *victim = &victims->small[lsn & (VICTIMS_SMALL - 1)];
+    *entry = &cache->large[lsn & (LIVENESS_LARGE - 1)];
+    if ((*entry)->lsn != lsn) {
+        *entry = &cache->small[lsn & (LIVENESS_SMALL - 1)];
     }
-    if ((*victim)->lsn != lsn) {
-        status = victims_load(victims, lsn, victim);
+    if ((*entry)->lsn != lsn) {
+        status = liveness_load(cache, lsn, entry);
     }
-    if (status == MESHSYNC_OK && !(*victim)->counted) {
-        status = msy_history_dead_count(victims->replica->txn, victims->space->number, lsn,
-                                        &(*victim)->dead);
-        (*victim)->counted = status == MESHSYNC_OK;
+    if (status == MESHSYNC_OK && !(*entry)->counted) {
+        status =
+            msy_history_dead_count(cache->replica->txn, cache->space->number, lsn, &(*entry)->dead);
+        (*entry)->counted = status == MESHSYNC_OK;
     }
     return status;
 }
 
-/* ---- Kills ---- */
+/* ---- Superseding ops ---- */
 
-/* Whether the op is at the path, and one that can be killed. */
-static meshsync_status victims_match(struct msy_victims *victims, const struct msy_victim *victim,
-                                     const struct msy_victim_op *op, bool *match)
+/* Sets *match if the op is at the expected path and is of a kind that can be superseded. */
+static meshsync_status liveness_match(struct msy_victims *cache, const struct msy_victim *entry,
+                                      const struct msy_victim_op *op, bool *match)
 {
     struct msy_record record;
     struct msy_cursor cursor;
@@ -247,17 +249,17 @@ static meshsync_status victims_match(struct msy_victims *victims, const struct m
     meshsync_bytes passed;
     meshsync_bytes path = {NULL, 0};
     *match = false;
-    if (op->index >= victim->ops) {
+    if (op->index >= entry->ops) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_history_record_raw(victims->replica->txn, op->lsn, &record);
-    const uint32_t at = victim->places[op->index / VICTIMS_STRIDE];
+    meshsync_status status = msy_history_record_raw(cache->replica->txn, op->lsn, &record);
+    const uint32_t at = entry->places[op->index / LIVENESS_STRIDE];
     if (status != MESHSYNC_OK || at >= record.change.len) {
         return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT
                                                                        : status;
     }
     msy_cursor_init(&cursor, msy_bytes(record.change.data + at, record.change.len - at));
-    for (uint32_t i = 0; i < op->index % VICTIMS_STRIDE; i++) {
+    for (uint32_t i = 0; i < op->index % LIVENESS_STRIDE; i++) {
         (void)msy_mp_raw(&cursor, &passed);
     }
     if (msy_change_at_gone(&cursor)) {
@@ -265,63 +267,63 @@ static meshsync_status victims_match(struct msy_victims *victims, const struct m
     }
     if (!msy_mp_array(&cursor, &parts) || !msy_mp_uint(&cursor, &collection) ||
         !msy_mp_uint(&cursor, &kind) || !msy_mp_bin(&cursor, &path) ||
-        collection >= victim->collections_count) {
+        collection >= entry->collections_count) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
     *match = kind != MSY_OP_ERASE && kind != MSY_OP_ADD && kind != MSY_OP_RESET &&
              kind != MSY_OP_CLEAR &&
-             msy_victim_collection(victim, (uint32_t)collection) == op->collection &&
+             msy_victim_collection(entry, (uint32_t)collection) == op->collection &&
              msy_bytes_equal(path, op->path);
     return MESHSYNC_OK;
 }
 
-/* The notes of the part that an op is in. */
-static meshsync_status victims_open(struct msy_victims *victims, const struct msy_victim *victim,
-                                    uint32_t number, struct victims_part **found)
+/* Loads the bitmap for part `number` of a change. */
+static meshsync_status liveness_open(struct msy_victims *cache, const struct msy_victim *entry,
+                                     uint32_t number, struct liveness_part **found)
 {
-    struct victims_part *part = victims_part(victims, victim->lsn, number);
+    struct liveness_part *part = liveness_part(cache, entry->lsn, number);
     meshsync_status status = MESHSYNC_OK;
     *found = part;
-    if (part->lsn == victim->lsn && part->part == number) {
+    if (part->lsn == entry->lsn && part->part == number) {
         return MESHSYNC_OK;
     }
-    status = victims_write(victims, part);
+    status = liveness_write(cache, part);
     part->lsn = 0;
     if (status != MESHSYNC_OK) {
         return status;
     }
     memset(part->bits, 0, sizeof part->bits);
-    if (victim->dead > 0) {
-        status = msy_history_dead_part(victims->replica->txn, victims->space->number, victim->lsn,
+    if (entry->dead > 0) {
+        status = msy_history_dead_part(cache->replica->txn, cache->space->number, entry->lsn,
                                        number, part->bits);
     }
     if (status == MESHSYNC_OK) {
-        part->lsn = victim->lsn;
+        part->lsn = entry->lsn;
         part->part = number;
         part->dirty = false;
     }
     return status;
 }
 
-meshsync_status msy_victims_kill(struct msy_victims *victims, const struct msy_victim_op *op,
-                                 struct msy_victim **victim)
+meshsync_status msy_victims_kill(struct msy_victims *cache, const struct msy_victim_op *op,
+                                 struct msy_victim **entry)
 {
-    struct victims_part *part = NULL;
+    struct liveness_part *part = NULL;
     bool match = false;
     const uint32_t bit = op->index % MSY_DEAD_PART_OPS;
-    meshsync_status status = msy_victims_get(victims, op->lsn, victim);
+    meshsync_status status = msy_victims_get(cache, op->lsn, entry);
     if (status == MESHSYNC_OK) {
-        status = victims_match(victims, *victim, op, &match);
+        status = liveness_match(cache, *entry, op, &match);
     }
     if (status != MESHSYNC_OK || !match) {
         return status;
     }
-    status = victims_open(victims, *victim, op->index / MSY_DEAD_PART_OPS, &part);
+    status = liveness_open(cache, *entry, op->index / MSY_DEAD_PART_OPS, &part);
     if (status == MESHSYNC_OK && (part->bits[bit / 8] & (1U << (bit % 8))) == 0) {
         part->bits[bit / 8] = (uint8_t)(part->bits[bit / 8] | (1U << (bit % 8)));
         part->dirty = true;
-        (*victim)->noted = true;
-        (*victim)->dead += 1;
+        (*entry)->noted = true;
+        (*entry)->dead += 1;
     }
     return status;
 }

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Rewrites a log record with some ops dropped or redacted, and updates the marks and leaves that
+ * refer to the record. */
 #include "replica/compact_trim.h"
 
 #include "replica/apply.h"
 #include "wire/change_trim.h"
 
-/* Reading an op takes an eighth of hashing and writing it, as do so many bytes of it. */
+/* Units of work: reading an op costs an eighth of hashing and writing it, and each TRIM_OP_BYTES of
+ * a rewritten change cost as much as one op. */
 enum { TRIM_READ_SHARE = 8, TRIM_OP_BYTES = 512 };
 
-/* ---- Notes and leaves ---- */
+/* ---- Marks and leaves ---- */
 
 static meshsync_status trim_note(struct msy_replica *replica, uint32_t space, uint64_t lsn)
 {
@@ -26,7 +29,8 @@ static meshsync_status trim_note(struct msy_replica *replica, uint32_t space, ui
     return status;
 }
 
-/* moves false: the leaves are only read, so that none can turn out to be damaged halfway. */
+/* Updates the payload offsets in the leaves. If `moves` is false, only reads the leaves, so that
+ * damage is found before anything is written. */
 static meshsync_status trim_leaves(struct msy_replica *replica, uint32_t space, uint64_t lsn,
                                    bool moves)
 {
@@ -59,14 +63,14 @@ meshsync_status msy_trim_move(struct msy_replica *replica, uint32_t space, uint6
     return status == MESHSYNC_OK ? trim_leaves(replica, space, lsn, true) : status;
 }
 
-/* ---- Writing a record again ---- */
+/* ---- Rewriting a record ---- */
 
 struct trim_job {
     struct msy_replica *replica;
     uint32_t space;
     struct msy_trim *trim;
-    struct msy_record record; /* Lent until the first write. */
-    uint8_t *forms;           /* One for each op. */
+    struct msy_record record; /* Borrowed until the first write. */
+    uint8_t *forms;           /* The new form of each op. */
     struct msy_buf bytes;     /* The trimmed change. */
 };
 
@@ -96,7 +100,7 @@ static meshsync_status trim_choose(struct trim_job *job, uint32_t *count)
     return status;
 }
 
-/* Reads all that writing needs, so that nothing damaged stops it halfway. */
+/* Reads everything that the rewrite needs, so that damage cannot stop the rewrite halfway. */
 static meshsync_status trim_prepare(struct trim_job *job)
 {
     struct msy_replica *replica = job->replica;
@@ -136,7 +140,7 @@ static meshsync_status trim_write(struct trim_job *job)
     if (status == MESHSYNC_OK) {
         status = trim_leaves(replica, job->space, lsn, true);
     }
-    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_E_IO : status; /* It must not commit. */
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_E_IO : status; /* Fail the whole batch. */
 }
 
 static meshsync_status trim_run(struct trim_job *job)
@@ -188,7 +192,7 @@ meshsync_status msy_trim(struct msy_replica *replica, struct msy_space_state *sp
     return status;
 }
 
-/* ---- From peers ---- */
+/* ---- Trimmed changes from peers ---- */
 
 meshsync_status msy_trim_allowed(struct msy_replica *replica, const struct msy_space_state *space,
                                  bool *known)
@@ -207,11 +211,12 @@ meshsync_status msy_trim_raise(struct msy_replica *replica, uint32_t space)
     return msy_floors_raise(replica->txn, space, replica->lsn_last + 1, replica->hlc.last);
 }
 
-meshsync_status msy_trim_taken(struct msy_replica *replica, uint32_t space, uint64_t lsn, bool owes)
+meshsync_status msy_trim_taken(struct msy_replica *replica, uint32_t space, uint64_t lsn,
+                               bool unreconciled)
 {
     const struct msy_change_header *header = &replica->change.header;
     meshsync_status status = trim_note(replica, space, lsn);
-    if (status != MESHSYNC_OK || !owes) {
+    if (status != MESHSYNC_OK || !unreconciled) {
         return status;
     }
     status = msy_floor_owe(replica->txn, space, &header->actor, header->seq);

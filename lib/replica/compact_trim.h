@@ -1,54 +1,54 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Trimmed changes in the log (wire/change_trim.h): writes a record again with less in it, and notes
- * what follows from one that a peer gave. Compacting trims ops away (replica/compact.h), and an
- * erasure blanks values (replica/erasure.h).
- */
+/* Trims changes in the log (wire/change_trim.h), and does the bookkeeping for trimmed changes
+ * received from peers. Compaction drops ops (replica/compact.h), and erasure redacts values
+ * (replica/erasure.h). */
 #ifndef MSY_REPLICA_COMPACT_TRIM_H
 #define MSY_REPLICA_COMPACT_TRIM_H
 
 #include "replica/machine.h"
 
-/* An op of data that is not gone. */
+/* A data op that has not been dropped, as passed to the `choose` callback. */
 struct msy_trim_op {
     void *user;
     const struct msy_change *change;
-    const uint8_t *hash; /* Of the change. */
+    const uint8_t *hash; /* Hash of the change. */
     uint64_t lsn;
     const struct msy_op *op;
     uint32_t index;
-    bool dead; /* It is noted as dead. */
+    bool dead; /* The op is marked as superseded. */
 };
 
 struct msy_trim {
     uint64_t lsn;
-    /* Says what is to be left of an op. Must not write to the store, nor use replica->change. */
+    /* Chooses the new form of an op. Must not write to the store or use replica->change. */
     meshsync_status (*choose)(const struct msy_trim_op *op, enum msy_op_form *form);
     void *user;
-    bool only_smaller; /* The record stays as it is unless an eighth of it is saved. */
-    /* Out: */
-    uint32_t ops;  /* That were trimmed. */
-    uint32_t work; /* In ops that are hashed and written. */
+    bool only_smaller; /* Rewrite only if the record shrinks by at least an eighth. */
+    /* Results: */
+    uint32_t ops;  /* Number of ops trimmed. */
+    uint32_t work; /* Work done, in units of one op hashed and written. */
 };
 
-/* Trims the change at an LSN, which is no name. After E_STORE_CORRUPT, and E_BUSY, which says that
- * the store has no room for the new record, nothing was written. */
+/* Trims the change at trim->lsn, which must not be a stub. Returns E_BUSY if the store has no space
+ * for the new record. Nothing has been written if the result is E_BUSY or E_STORE_CORRUPT. */
 meshsync_status msy_trim(struct msy_replica *replica, struct msy_space_state *space,
                          struct msy_trim *trim);
-/* Makes the leaves follow replica->change, which is another form of the record at an LSN: large
- * values are read at their places in it. */
+/* Updates the leaves after the record at `lsn` was replaced by replica->change, a different form of
+ * the same change. This is needed because leaves refer to large values by their offset in the
+ * record. */
 meshsync_status msy_trim_move(struct msy_replica *replica, uint32_t space, uint64_t lsn);
-/* Notes the trimmed ops of replica->change as dead, where it came from a peer to this LSN. owes:
- * what those that are gone had killed is not known here. */
+/* Marks the trimmed ops of replica->change as superseded, after it was received from a peer and
+ * stored at `lsn`. Set `unreconciled` if this node does not know which ops the dropped ops
+ * superseded. */
 meshsync_status msy_trim_taken(struct msy_replica *replica, uint32_t space, uint64_t lsn,
-                               bool owes);
+                               bool unreconciled);
 
-/* E_PROTOCOL: the space keeps all its changes in full. *known is false at a newcomer that lacks the
- * record which says so. */
+/* Returns E_PROTOCOL if the space must keep all changes in full. Sets *known to false on a new node
+ * that does not yet have the record that decides this. */
 meshsync_status msy_trim_allowed(struct msy_replica *replica, const struct msy_space_state *space,
                                  bool *known);
-/* Versions from before now cannot be read any more: what forgotten ops had done, nobody tells. The
- * roll call finds only what they killed of what lives. */
+/* Makes all earlier versions of the space unreadable, because the effects of the missing ops are
+ * unknown. Live-set reconciliation reveals only which of the live values those ops superseded. */
 meshsync_status msy_trim_raise(struct msy_replica *replica, uint32_t space);
 
 #endif

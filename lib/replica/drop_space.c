@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Removing what an erased space leaves in the tables. The space itself is gone with the commit that
- * erases it; its rows follow in parts, between which others commit. What a crash left over is in
- * the list of erased spaces, and goes on at the next opening.
- */
+/* Deletes the rows of an erased space from all tables. The space itself disappears with the commit
+ * that erases it. Its rows are deleted in parts, so that other commits can run in between. The list
+ * of erased spaces is stored, so the sweep resumes after a crash. */
 #include "replica/drop_space.h"
 
 #include "base/error.h"
 
-/* LSNs are found by the index of changes: so that comes with its records of the log, and last. */
+/* Log records are found through the actor index, so they are deleted together with that index,
+ * which comes last. */
 static const enum msy_table sweep_tables[] = {
     MSY_TABLE_STATE,  MSY_TABLE_CLOCK, MSY_TABLE_HEADS, MSY_TABLE_KILLS,    MSY_TABLE_DIGEST,
     MSY_TABLE_SPACES, MSY_TABLE_NAMES, MSY_TABLE_PEERS, MSY_TABLE_BY_ACTOR,
@@ -22,7 +21,8 @@ static meshsync_bytes sweep_mark(uint8_t key[sizeof MSY_META_ERASED + 3], uint32
     return msy_bytes(key, sizeof MSY_META_ERASED + 3);
 }
 
-/* The first row of a table from a key on. A value that is damaged is good enough to be removed. */
+/* Finds the first row of a table at or after `from`. A row with a damaged value is returned too,
+ * because it only needs to be deleted. */
 static meshsync_status sweep_seek(struct msy_replica *replica, enum msy_table table,
                                   meshsync_bytes from, uint8_t key[MSY_KEY_BYTES_MAX],
                                   size_t *key_len, uint64_t *number)
@@ -86,7 +86,7 @@ static void sweep_uncount(struct msy_replica *replica, enum msy_table table)
     replica->peers_count -= table == MSY_TABLE_PEERS ? 1 : 0;
 }
 
-/* Removes the next row, or goes on to the next table, or to the next space. */
+/* Deletes the next row, or moves on to the next table or the next space. */
 static meshsync_status sweep_row(struct msy_replica *replica)
 {
     struct msy_sweep *sweep = &replica->sweep;
@@ -102,9 +102,9 @@ static meshsync_status sweep_row(struct msy_replica *replica)
         sweep->from_len = len;
         if (table == MSY_TABLE_BY_ACTOR && lsn != 0) {
             status = msy_store_del(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn));
-            if (status == MESHSYNC_E_NOT_FOUND) { /* It was forgotten, but for its name. */
+            if (status == MESHSYNC_E_NOT_FOUND) { /* The change is a stub. */
                 status = msy_called_del(replica->txn, lsn);
-                /* Damaged names stay: among them may be some of other spaces. */
+                /* Keep damaged stubs: their row may also hold stubs of other spaces. */
                 status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
             }
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -144,7 +144,7 @@ meshsync_status msy_sweep_turn(struct msy_replica *replica, struct msy_replica_b
 }
 
 struct sweep_limit {
-    struct msy_replica_brake brake; /* First. */
+    struct msy_replica_brake brake; /* Must be the first member. */
     uint32_t rows;
 };
 
@@ -167,9 +167,9 @@ meshsync_status msy_sweep_tick(struct msy_replica *replica)
     if (status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
-    /* Nobody waits for it, and others are to go on writing. The next opening tries again. */
+    /* No caller waits for the sweep, and other writes must continue. The next open retries. */
     msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                  "what is left of the erased space %u cannot be removed: %s", replica->sweep.space,
+                  "cannot delete the rows of erased space %u: %s", replica->sweep.space,
                   meshsync_strerror(status));
     replica->sweep.space = 0;
     return MESHSYNC_OK;

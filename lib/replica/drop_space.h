@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What erased spaces left is removed, a part at a time. */
+/* Incrementally deletes (sweeps) the rows that erased spaces leave in the store. */
 #ifndef MSY_REPLICA_DROP_SPACE_H
 #define MSY_REPLICA_DROP_SPACE_H
 
 #include "replica/machine.h"
 
-/* A space is erased: its descriptor goes now, the rest of it by turns. */
+/* Deletes the descriptor of an erased space and queues its other rows for the sweep. */
 meshsync_status msy_sweep_add(struct msy_replica *replica, uint32_t space);
-/* Looks for a space that is to be removed. */
+/* Selects the next erased space to sweep, if there is one. */
 meshsync_status msy_sweep_next(struct msy_replica *replica);
-/* Removes more rows of what erased spaces left, until the brake says that it is enough. */
+/* Deletes rows of erased spaces until none remain or the work limiter ends the step. */
 meshsync_status msy_sweep_turn(struct msy_replica *replica, struct msy_replica_brake *brake);
-/* Removes so many more rows. */
+/* Deletes up to `rows` rows. */
 meshsync_status msy_sweep_rows(struct msy_replica *replica, uint32_t rows);
-/* The same with the time that passes: damage there stops nobody. */
+/* Deletes some rows on a tick. Damage is logged and does not fail the batch. */
 meshsync_status msy_sweep_tick(struct msy_replica *replica);
 
 #endif

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The values of a key are found along its history, so the cost follows from that. Before the floor
- * histories are broken: what is left there is read once for all erasures that are under way.
+ * Redacts erased values in the log, a slice of work at a time.
+ *
+ * The values of a key are found by following the key's history, so the cost depends on the length
+ * of that history. Histories are incomplete before the compaction watermark. The records that
+ * remain there are scanned once for all erasures in progress.
  */
 #include "replica/erasure.h"
 
@@ -19,38 +22,38 @@
 #include "replica/erasure_copies.h"
 
 enum {
-    ERASURE_TURN_WORK = 8192,  /* As in struct msy_trim: some 10 ms. */
-    ERASURE_TRACE_BYTES = 256, /* A trace's list of so many bytes is one such piece of work. */
-    ERASURE_ASK_MS = 3000,     /* So long at least a member waits for a checkpoint. */
+    ERASURE_SLICE_WORK = 8192, /* In the units of struct msy_trim; about 10 ms. */
+    ERASURE_TRACE_BYTES = 256, /* Bytes of key history that make one unit of work. */
+    ERASURE_ASK_MS = 3000,     /* Minimum wait before a member requests a checkpoint. */
     ERASURE_ASK_SPREAD_MS = 15000,
-    ERASURE_KEYS_GOOD = 65536 /* Further erasures wait until so many keys are done. */
+    ERASURE_KEYS_ENOUGH = 65536 /* Further erasures wait once this many keys are in progress. */
 };
 
 /* A CLEAR op of an erasure, or a delete of a follow-up erasure, which has no CLEAR. */
 struct erasure_key {
-    meshsync_bytes collection, path; /* In the arena. */
+    meshsync_bytes collection, path; /* Stored in the arena. */
     uint64_t lsn;
     uint32_t index;
 };
 
 struct msy_erasure {
     struct msy_replica *replica;
-    struct msy_space_state *space; /* Of this turn. */
-    uint32_t number;               /* Of the space. */
-    uint64_t *lsns;                /* Of the erasures that are open, the newest first. */
+    struct msy_space_state *space; /* For the current slice. */
+    uint32_t number;               /* Number of the space. */
+    uint64_t *lsns;                /* LSNs of the unfinished erasures, newest first. */
     uint32_t lsns_count, lsns_cap;
-    uint32_t first; /* Those from this one on are under way. */
+    uint32_t first; /* The erasures from this index on are in progress. */
     struct msy_arena arena;
-    struct erasure_key *keys; /* Ascending. */
+    struct erasure_key *keys; /* Sorted. */
     uint32_t keys_count, keys_cap;
-    uint32_t traced; /* Keys whose history is done. */
+    uint32_t traced; /* Number of keys whose history has been processed. */
     bool tracing;
     struct msy_trace trace;
-    uint64_t found;                 /* A change that it told, and that is not done; 0: none. */
-    uint64_t scanned;               /* The next LSN to be read before the floor, */
-    uint64_t until;                 /* and up to where, at least. */
-    uint32_t work;                  /* Of this turn. */
-    const struct erasure_key *read; /* Of which the next two are; NULL: of none. */
+    uint64_t found;                 /* LSN of the next change to redact, or 0 if none. */
+    uint64_t scanned;               /* Next LSN to scan before the watermark. */
+    uint64_t until;                 /* The scan must reach at least this LSN. */
+    uint32_t work;                  /* For the current slice. */
+    const struct erasure_key *read; /* The key loaded in `change` and `vector`, or NULL. */
     struct msy_change change;
     struct msy_vector vector;
 };
@@ -73,9 +76,11 @@ void msy_erasure_drop(struct msy_replica *replica)
     replica->erasure = NULL;
 }
 
-/* ---- Which erasures are open ---- */
+/* ---- Finding unfinished erasures ---- */
 
-/* They are carried out in their order, unless one did not count then. */
+/* Lists the unfinished erasures, newest first. Erasures are carried out in log order, so the search
+ * ends at the first finished erasure. If the store has excluded changes, an older erasure may have
+ * been skipped, so the search continues. */
 static meshsync_status erasure_list(struct msy_erasure *job, struct msy_erased *erased)
 {
     meshsync_status status = msy_erased_next(erased);
@@ -136,7 +141,7 @@ static meshsync_status erasure_add_keys(struct msy_erasure *job, struct msy_back
     return status;
 }
 
-/* Finds the open erasures, and the keys of the oldest that are final. */
+/* Finds the unfinished erasures and collects the keys of the oldest stable erasures. */
 static meshsync_status erasure_plan(struct msy_erasure *job, struct msy_erased *erased)
 {
     meshsync_status status = erasure_list(job, erased);
@@ -150,7 +155,7 @@ static meshsync_status erasure_plan(struct msy_erasure *job, struct msy_erased *
         status = msy_confirm_limit(job->replica, job->space, 0, &end);
     }
     while (status == MESHSYNC_OK && job->first > 0 && job->lsns[job->first - 1] < end &&
-           job->keys_count < ERASURE_KEYS_GOOD) {
+           job->keys_count < ERASURE_KEYS_ENOUGH) {
         job->first -= 1;
         status = erasure_add_keys(job, &erased->back, job->lsns[job->first]);
     }
@@ -176,15 +181,15 @@ static meshsync_status erasure_new(struct msy_replica *replica, struct msy_space
     return MESHSYNC_OK;
 }
 
-/* Afterwards replica->erasure is NULL if there is nothing to do now. */
+/* Starts an erasure job. Leaves replica->erasure NULL if there is nothing to do now. */
 static meshsync_status erasure_begin(struct msy_replica *replica, struct msy_space_state *space)
 {
     struct msy_erased erased;
     bool allowed = false;
     meshsync_status status = msy_erased_init(&erased, replica->alloc, replica->txn, space->number);
-    space->erasure_lsn = erased.next; /* Until the plan says better. */
+    space->erasure_lsn = erased.next; /* Provisional until the plan is made. */
     if (status != MESHSYNC_OK) {
-        space->erasure_controls = 0; /* The next batch looks again. */
+        space->erasure_controls = 0; /* Retry in the next batch. */
     }
     if (status == MESHSYNC_OK && erased.next != 0) {
         status = msy_trim_allowed(replica, space, &allowed);
@@ -206,24 +211,24 @@ static meshsync_status erasure_begin(struct msy_replica *replica, struct msy_spa
     return status;
 }
 
-/* ---- Which values go ---- */
+/* ---- Choosing the values to redact ---- */
 
-static bool erasure_names(const struct msy_change *change, const struct msy_op *erase,
-                          const struct msy_trim_op *op)
+static bool erasure_references(const struct msy_change *change, const struct msy_op *erase,
+                               const struct msy_trim_op *op)
 {
-    bool names = false;
-    for (uint32_t i = 0; i < erase->kills_count && !names; i++) {
+    bool found = false;
+    for (uint32_t i = 0; i < erase->kills_count && !found; i++) {
         const struct msy_kill *kill = &change->kills[erase->kills_first + i];
         const struct msy_ref *ref = kill->ref > 0 ? &change->refs[kill->ref - 1] : NULL;
-        names = ref != NULL && kill->index == op->index &&
+        found = ref != NULL && kill->index == op->index &&
                 ref->hash_prefix == msy_get_be64(op->hash) && ref->seq == op->change->header.seq &&
                 msy_actor_equal(&ref->actor, &op->change->header.actor) &&
                 erase->path.len == op->op->path.len;
     }
-    return names;
+    return found;
 }
 
-/* Does the erasure of a key kill the op? */
+/* Sets *covers if the erasure of `key` supersedes the op. */
 static meshsync_status erasure_covers(struct msy_erasure *job, const struct erasure_key *key,
                                       const struct msy_trim_op *op, bool *covers)
 {
@@ -253,7 +258,7 @@ static meshsync_status erasure_covers(struct msy_erasure *job, const struct eras
         job->read = key;
     }
     if (job->change.ops[key->index].kind == MSY_OP_ERASE) {
-        *covers = erasure_names(&job->change, &job->change.ops[key->index], op);
+        *covers = erasure_references(&job->change, &job->change.ops[key->index], op);
         return MESHSYNC_OK;
     }
     msy_past_init(&past, replica->alloc);
@@ -262,7 +267,7 @@ static meshsync_status erasure_covers(struct msy_erasure *job, const struct eras
     return status;
 }
 
-/* Asks the erasures of the op's path and of the paths above it that came after it. */
+/* Redacts the op if a later erasure of its path or of an ancestor path covers it. */
 static meshsync_status erasure_choose(const struct msy_trim_op *op, enum msy_op_form *form)
 {
     struct msy_erasure *job = (struct msy_erasure *)op->user;
@@ -303,7 +308,7 @@ static meshsync_status erasure_visit(struct msy_erasure *job, uint64_t lsn)
     return status;
 }
 
-/* ---- Where they are ---- */
+/* ---- Finding the values ---- */
 
 static bool erasure_has_value(const meshsync_history_change *change)
 {
@@ -314,7 +319,7 @@ static bool erasure_has_value(const meshsync_history_change *change)
     return has;
 }
 
-/* One step back in the history of the next key. */
+/* Takes one step back in the history of the current key. */
 static meshsync_status erasure_trace(struct msy_erasure *job, uint64_t past)
 {
     const struct erasure_key *key = &job->keys[job->traced];
@@ -326,7 +331,7 @@ static meshsync_status erasure_trace(struct msy_erasure *job, uint64_t past)
         status = msy_trace_init(&job->trace, job->replica->alloc, &of, NULL);
     }
     if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_LIMIT) {
-        job->until = key->lsn > job->until ? key->lsn : job->until; /* All is read instead. */
+        job->until = key->lsn > job->until ? key->lsn : job->until; /* Scan the log instead. */
         status = MESHSYNC_E_END;
     }
     if (status == MESHSYNC_OK) {
@@ -343,7 +348,7 @@ static meshsync_status erasure_trace(struct msy_erasure *job, uint64_t past)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* The next change before the floor that is no name. E_END. */
+/* Finds the next full change before the watermark. Returns E_END if there is none. */
 static meshsync_status erasure_scan(struct msy_erasure *job, uint64_t past)
 {
     uint8_t key[8];
@@ -360,12 +365,12 @@ static meshsync_status erasure_scan(struct msy_erasure *job, uint64_t past)
     return row.status == MESHSYNC_OK && job->found == 0 ? MESHSYNC_E_END : row.status;
 }
 
-/* E_END: all values are blank. */
-static meshsync_status erasure_go_on(struct msy_erasure *job)
+/* Does one slice of work. Returns E_END once all values are redacted. */
+static meshsync_status erasure_advance(struct msy_erasure *job)
 {
     struct msy_floor floor;
     meshsync_status status = msy_floor_read(job->replica->txn, job->number, &floor);
-    while (status == MESHSYNC_OK && job->work < ERASURE_TURN_WORK) {
+    while (status == MESHSYNC_OK && job->work < ERASURE_SLICE_WORK) {
         if (job->found != 0) {
             status = erasure_visit(job, job->found);
             job->found = status == MESHSYNC_OK ? 0 : job->found;
@@ -378,7 +383,7 @@ static meshsync_status erasure_go_on(struct msy_erasure *job)
     return status;
 }
 
-/* Flags erasures as done, the oldest first. */
+/* Flags the erasures as done, oldest first. */
 static meshsync_status erasure_finish(struct msy_erasure *job)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -386,12 +391,13 @@ static meshsync_status erasure_finish(struct msy_erasure *job)
     for (uint32_t i = job->lsns_count; i > job->first && status == MESHSYNC_OK; i--) {
         status = msy_apply_flag(job->replica, job->lsns[i - 1], MSY_RECORD_ERASED);
     }
-    job->space->erasure_controls = 0; /* Others may be open by now. */
+    job->space->erasure_controls = 0; /* Check for further erasures. */
     return status;
 }
 
-/* One turn for a space. E_BUSY, E_STORE_CORRUPT: it cannot go on now. */
-static meshsync_status erasure_turn(struct msy_replica *replica, struct msy_space_state *space)
+/* Runs one slice of work for a space. Returns E_BUSY or E_STORE_CORRUPT if the erasure cannot
+ * continue now. */
+static meshsync_status erasure_slice(struct msy_replica *replica, struct msy_space_state *space)
 {
     if (replica->erasure != NULL && replica->erasure->number != space->number) {
         const struct msy_space_state *other = msy_replica_space(replica, replica->erasure->number);
@@ -410,14 +416,14 @@ static meshsync_status erasure_turn(struct msy_replica *replica, struct msy_spac
         return status;
     }
     if (msy_store_doubted(replica->store) == space->number) {
-        return MESHSYNC_E_STORE_CORRUPT; /* A repair has places of ops in hand. */
+        return MESHSYNC_E_STORE_CORRUPT; /* A running repair relies on the offsets of ops. */
     }
     msy_forget_drop(replica);
     msy_store_use_reserve(replica->txn);
     job->space = space;
     job->work = 0;
     job->read = NULL;
-    status = erasure_go_on(job);
+    status = erasure_advance(job);
     const bool done = status == MESHSYNC_E_END;
     status = done ? erasure_finish(job) : status;
     if (done || status == MESHSYNC_E_STORE_CORRUPT) {
@@ -426,7 +432,7 @@ static meshsync_status erasure_turn(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
-/* ---- When ---- */
+/* ---- Scheduling ---- */
 
 meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks)
 {
@@ -434,31 +440,30 @@ meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks)
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
         status = msy_erasure_copies(replica, space);
-        const bool news = space->erasure_controls != space->controls && replica->erasure == NULL;
+        const bool changed = space->erasure_controls != space->controls && replica->erasure == NULL;
         const bool held = space->erasure_hold_ms - replica->now_ms <= MSY_COPIES_HOLD_MS;
         if (status == MESHSYNC_OK && !space->erased && !held &&
-            (news || (ticks && space->erasure_lsn != 0))) {
-            status = erasure_turn(replica, space);
+            (changed || (ticks && space->erasure_lsn != 0))) {
+            status = erasure_slice(replica, space);
         }
-        /* A tick goes on when there is room, or the damage is mended. */
-        const bool mends =
+        /* A later tick resumes once space is available or the damage is repaired. */
+        const bool repairs =
             space->erasure_lsn != 0 || msy_store_doubted(replica->store) == space->number;
-        if (status == MESHSYNC_E_BUSY || (status == MESHSYNC_E_STORE_CORRUPT && mends)) {
+        if (status == MESHSYNC_E_BUSY || (status == MESHSYNC_E_STORE_CORRUPT && repairs)) {
             status = MESHSYNC_OK;
         }
     }
     return status;
 }
 
-/*
- * The checkpoint of an administrator lacks what a member had written meanwhile, so that the member
- * needs another. One serves all: members wait for different times, and few of them ask.
- */
+/* Requests the checkpoint that makes an erasure stable. An administrator's checkpoint does not
+ * cover a member's concurrent writes, so that member needs another checkpoint. One checkpoint
+ * serves all members, so each member waits for a different time and few of them send a request. */
 static meshsync_status erasure_ask(struct msy_replica *replica, struct msy_space_state *space,
                                    bool waits)
 {
     const uint8_t *self = msy_identity_public(replica->identity);
-    const uint64_t patience_ms = ERASURE_ASK_MS + msy_get_be32(self) % ERASURE_ASK_SPREAD_MS;
+    const uint64_t delay_ms = ERASURE_ASK_MS + msy_get_be32(self) % ERASURE_ASK_SPREAD_MS;
     struct msy_access own;
     uint64_t end = space->erasure_lsn + 1;
     if (space->erasure_lsn == 0 || space->row.version != 2 || space->erased || space->row.left) {
@@ -468,7 +473,7 @@ static meshsync_status erasure_ask(struct msy_replica *replica, struct msy_space
     if (space->erasure_since_ms == 0 || space->erasure_since_ms > replica->now_ms) {
         space->erasure_since_ms = replica->now_ms;
     }
-    waits = waits && replica->now_ms - space->erasure_since_ms < patience_ms;
+    waits = waits && replica->now_ms - space->erasure_since_ms < delay_ms;
     meshsync_status status = msy_standing_now(replica, space, self, &own);
     if (status == MESHSYNC_OK && (own.level < MSY_FOLD_LEVELS || !waits)) {
         status = msy_confirm_limit(replica, space, 1, &end);
@@ -494,20 +499,20 @@ meshsync_status msy_erasure_event(struct msy_replica *replica, struct msy_space_
         space->noted_count == 0 && !space->judge_stale && space->judge_next == NULL;
     meshsync_status status = MESHSYNC_OK;
     if (settled) {
-        /* Another space's erasures go first. */
+        /* Finish another space's erasures first. */
         struct msy_space_state *first =
             replica->erasure != NULL ? msy_replica_space(replica, replica->erasure->number) : NULL;
-        status = erasure_turn(replica, first != NULL && !first->erased ? first : space);
+        status = erasure_slice(replica, first != NULL && !first->erased ? first : space);
         status = status == MESHSYNC_OK ? erasure_ask(replica, space, false) : status;
     }
     if (status == MESHSYNC_E_BUSY) {
         (void)msy_fail(&error, MESHSYNC_E_STORE_FULL,
-                       "the values are deleted, but erasing them needs room: compact, or raise the "
-                       "store's cap; the node goes on with it then");
+                       "the values are deleted, but erasing them needs space: compact or raise the "
+                       "store's size limit to resume");
     } else if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_fail(&error, status,
                        "the values are deleted, but the store is damaged: a running node erases "
-                       "them when it is mended");
+                       "them after the repair");
     } else if (status != MESHSYNC_OK) {
         return status;
     }
@@ -523,10 +528,12 @@ meshsync_status msy_erasure_event(struct msy_replica *replica, struct msy_space_
     return status;
 }
 
-/* ---- Mended records ---- */
+/* ---- Repaired records ---- */
 
-/* Nobody knows any more which values were blank. All are noted as dead, and no read finds those. */
-static meshsync_status erasure_choose_dead(const struct msy_trim_op *op, enum msy_op_form *form)
+/* Redacts every superseded value, because the damaged record no longer shows which values were
+ * redacted. All redacted values are marked as superseded, and no read returns such values. */
+static meshsync_status erasure_choose_superseded(const struct msy_trim_op *op,
+                                                 enum msy_op_form *form)
 {
     *form = op->dead && op->op->kind == MSY_OP_VALUE ? MSY_OP_BLANK : MSY_OP_WHOLE;
     return MESHSYNC_OK;
@@ -535,7 +542,7 @@ static meshsync_status erasure_choose_dead(const struct msy_trim_op *op, enum ms
 meshsync_status msy_erasure_again(struct msy_replica *replica, struct msy_space_state *space,
                                   uint64_t lsn)
 {
-    struct msy_trim trim = {.lsn = lsn, .choose = erasure_choose_dead};
+    struct msy_trim trim = {.lsn = lsn, .choose = erasure_choose_superseded};
     uint64_t erased = 0;
     meshsync_status status =
         msy_erased_newest(replica->txn, replica->alloc, space->number, &erased);

@@ -1,29 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Carries out erasures (docs/guides/erasure.md). An erasure is a change with the record "erased".
- * Its CLEAR ops kill values as any CLEAR does. Once the change is final, each node also blanks
- * these values in its log (replica/compact_trim.h). They are dead by then, so the state stays as it
- * is.
+ * Carries out erasures (docs/guides/erasure.md). An erasure is a change that contains the "erased"
+ * record. Its CLEAR ops supersede values like any other CLEAR. Once the change is stable, each node
+ * also redacts these values in its log (replica/compact_trim.h). The values are already superseded,
+ * so redaction does not change the state.
  *
- * Nothing is stored but a flag for each that is done (state/erased.h): a restart begins the open
- * ones again.
+ * The only stored progress is a flag on each finished erasure (state/erased.h). After a restart,
+ * unfinished erasures start over.
  */
 #ifndef MSY_REPLICA_ERASURE_H
 #define MSY_REPLICA_ERASURE_H
 
 #include "replica/machine.h"
 
-/* Frees what is known of erasures that are under way. */
+/* Frees the state of the erasures in progress. */
 void msy_erasure_drop(struct msy_replica *replica);
-/* At a tick: asks for the checkpoint that makes erasures final. */
+/* Requests the checkpoints that make erasures stable. Call on each tick. */
 meshsync_status msy_erasure_ask(struct msy_replica *replica);
-/* At the end of a batch, when it is known what counts: begins with new erasures, and at a tick goes
- * on with others. Takes some milliseconds at the most. */
+/* Starts new erasures and, if `ticks` is set, continues unfinished erasures. Takes a few
+ * milliseconds at most. Call at the end of a batch, after the exclusion marks are updated. */
 meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks);
-/* The event ERASURE. */
+/* Handles an ERASURE event. */
 meshsync_status msy_erasure_event(struct msy_replica *replica, struct msy_space_state *space,
                                   const struct msy_replica_event *event);
-/* The record at an LSN was mended by a peer, which may have had values that were erased here. */
+/* Redacts the record at `lsn` again after it was repaired from a peer. The peer's copy may contain
+ * values that were erased on this node. */
 meshsync_status msy_erasure_again(struct msy_replica *replica, struct msy_space_state *space,
                                   uint64_t lsn);
 

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the values that an undo restored concurrently with their erasure, and commits a follow-up
+ * erasure for these copies. */
 #include "replica/erasure_copies.h"
 
 #include "replica/access_track.h"
@@ -16,11 +18,12 @@ enum {
 struct copies {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    uint32_t powers;              /* Of this device. */
-    struct msy_back own, chain;   /* For the undo at hand, and for those that it copied from. */
-    struct msy_back_change *undo; /* In own. */
-    uint8_t *marks;               /* One for each of its ops. */
-    struct msy_vector vector;     /* Of the CLEAR at hand. */
+    uint32_t powers;              /* Powers of this device. */
+    struct msy_back own, chain;   /* Readers for the current undo and for earlier undos that it
+                                     copied. */
+    struct msy_back_change *undo; /* The current undo; owned by `own`. */
+    uint8_t *marks;               /* COPIES_* flags for each op of the undo. */
+    struct msy_vector vector;     /* Version vector of the current CLEAR. */
     struct msy_request request;
     bool erased; /* The space has an erasure. */
 };
@@ -31,7 +34,8 @@ static meshsync_status copies_covered(const struct copies *at, const struct msy_
                                 ref->seq, is);
 }
 
-/* An undo's value names its original first. Follows such names until the CLEAR covers one. */
+/* Sets *erased if the op restores a value that the current CLEAR covers. The first kill reference
+ * of a restored value is its original, so this follows those references through earlier undos. */
 static meshsync_status copies_trace(struct copies *at, const struct msy_back_op *op, bool *erased)
 {
     struct msy_store_txn *txn = at->replica->txn;
@@ -76,7 +80,7 @@ static meshsync_status copies_trace(struct copies *at, const struct msy_back_op 
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Marks the values of the undo that one op of an erasure concerns. */
+/* Marks the values of the undo that are affected by one op of an erasure. */
 static meshsync_status copies_mark(struct copies *at, const struct msy_back_change *erasure,
                                    const struct msy_back_op *op)
 {
@@ -149,7 +153,7 @@ static meshsync_status copies_delete(struct copies *at, const struct msy_back_op
         return status;
     }
     size_t len = msy_put_varint(context, MSY_OP_ERASE);
-    len += msy_put_varint(context + len, INT64_MAX); /* No later write is a conflict. */
+    len += msy_put_varint(context + len, INT64_MAX); /* Later writes are not conflicts. */
     len += msy_put_varint(context + len, at->undo->lsn);
     len += msy_put_varint(context + len, op->index);
     const struct msy_intent intent = {.type = MSY_INTENT_EXACT,
@@ -161,10 +165,11 @@ static meshsync_status copies_delete(struct copies *at, const struct msy_back_op
     return msy_request_add(&at->request, &intent);
 }
 
-/* Fills the request with deletes of the copies in the undo at an LSN. *more: it is full. */
+/* Fills the request with deletes for the copies in the undo at `lsn`. Sets *more if the request is
+ * full. */
 static meshsync_status copies_find(struct copies *at, uint64_t lsn, bool *more)
 {
-    enum { OPS_MAX = 4096 }; /* Their paths fit in one change. */
+    enum { OPS_MAX = 4096 }; /* The paths of this many ops fit in one change. */
     struct msy_alloc *alloc = at->replica->alloc;
     msy_back_reset(&at->own);
     msy_back_reset(&at->chain);
@@ -208,7 +213,8 @@ static meshsync_status copies_erase(struct copies *at, uint64_t lsn)
     return status;
 }
 
-/* Moves *from back to the first change that a new erasure has not seen. */
+/* Sets *from to the first change to check, going back to the first change that a new erasure has
+ * not seen. */
 static meshsync_status copies_reach(struct copies *at, uint64_t *from)
 {
     struct msy_store_txn *txn = at->replica->txn;
@@ -226,7 +232,7 @@ static meshsync_status copies_reach(struct copies *at, uint64_t *from)
             msy_back_read(erased.change, &erased.change->ops[i], &said);
         }
         if (said.kind == MSY_OP_CLEAR) {
-            unseen = 1; /* A vector does not say which fork it has seen. */
+            unseen = 1; /* A version vector does not show which fork line it covers. */
             status = msy_past_read_clear(said.payload, &at->vector);
             if (status == MESHSYNC_OK && !msy_store_forked(txn)) {
                 status = msy_cut_first_lacking(txn, at->space->number, &at->vector, &unseen);
@@ -267,8 +273,8 @@ static meshsync_status copies_run(struct copies *at)
     return status;
 }
 
-/* Judges the new commits. A follow-up erasure asks for its checkpoint at once, because a node that
- * only applies a bundle has no tick. */
+/* Evaluates the authorization of the new commits. A follow-up erasure requests its checkpoint
+ * immediately, because a node that only applies a bundle never ticks. */
 static meshsync_status copies_settle(const struct copies *at)
 {
     uint64_t end = at->replica->lsn_last + 1;
@@ -298,7 +304,7 @@ meshsync_status msy_erasure_copies(struct msy_replica *replica, struct msy_space
     msy_back_fini(&at.chain);
     msy_back_fini(&at.own);
     space->copies_lsn = status == MESHSYNC_OK ? 0 : space->copies_lsn;
-    /* A later batch tries again when the damage is repaired. */
+    /* A later batch retries after the damage is repaired. */
     const bool repairs = at.erased || msy_store_doubted(replica->store) == space->number;
     status = status == MESHSYNC_E_STORE_CORRUPT && repairs ? MESHSYNC_OK : status;
     return status == MESHSYNC_OK && replica->lsn_last != last ? copies_settle(&at) : status;

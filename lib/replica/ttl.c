@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Processes the expiry queue on each tick, and commits deletes for the values that have expired. */
 #include "replica/ttl.h"
 
 #include "replica/access_update.h"
@@ -8,76 +9,78 @@
 #include "replica/ttl_queue.h"
 
 enum {
-    EXPIRE_TICK_OPS = 16384,    /* A tick begins no further change when it has seen so many ops. */
-    EXPIRE_CHANGE_OPS = 4096,   /* Deletes in one change of ours. */
-    EXPIRE_RETRY_MS = 3600000,  /* Then a change is looked at again that we could not deal with. */
-    EXPIRE_DELETE_BYTES = 256,  /* The most that a delete adds to the store, besides its path, */
-    EXPIRE_CHANGE_BYTES = 2048, /* and a change, besides its deletes. */
-    /* After so large a step forward the clock must hold for so many ticks, or peers confirm it: a
-     * clock that is wrong for a moment must not delete what has time left. */
-    EXPIRE_JUMP_MS = 3600000,
-    EXPIRE_JUMP_TICKS = 60
+    TTL_TICK_OPS = 16384,    /* A tick starts no further change after examining this many ops. */
+    TTL_CHANGE_OPS = 4096,   /* Maximum number of deletes in one change. */
+    TTL_RETRY_MS = 3600000,  /* Delay before retrying a change that could not be processed. */
+    TTL_DELETE_BYTES = 256,  /* Maximum store growth per delete, excluding its path. */
+    TTL_CHANGE_BYTES = 2048, /* Maximum store growth per change, excluding its deletes. */
+    /* After a forward jump of TTL_JUMP_MS, the clock is not trusted until TTL_JUMP_TICKS
+     * ticks have passed or peers confirm it. A briefly wrong clock must not delete unexpired
+     * values. */
+    TTL_JUMP_MS = 3600000,
+    TTL_JUMP_TICKS = 60
 };
 
 /* The lineage {"why": "expired"}. */
-static const uint8_t expire_meta[] = {0x81, 0xa3, 'w', 'h', 'y', 0xa7, 'e',
-                                      'x',  'p',  'i', 'r', 'e', 'd'};
+static const uint8_t ttl_meta[] = {0x81, 0xa3, 'w', 'h', 'y', 0xa7, 'e',
+                                   'x',  'p',  'i', 'r', 'e', 'd'};
 
-struct expire {
+struct ttl_run {
     struct msy_replica *replica;
     uint64_t now_ms;
-    uint32_t ops;                  /* Looked at in this tick. */
-    uint64_t spare_bytes;          /* What its deletes may still add: compacting needs the rest. */
-    struct msy_space_state *space; /* Of the request. */
+    uint32_t ops;                  /* Number of ops examined in this tick. */
+    uint64_t spare_bytes;          /* Space left for deletes; the rest is reserved for
+                                      compaction. */
+    struct msy_space_state *space; /* The space of `request`. */
     struct msy_request request;
-    struct msy_buf bytes; /* Of the change at hand: what a store lends ends with a write. */
+    struct msy_buf bytes; /* Copy of the current change; a write invalidates borrowed bytes. */
     struct msy_change change;
 };
 
-/* ---- The time ---- */
+/* ---- Time ---- */
 
-/* Up to when values are deleted now; 0: the clock is not believed yet. */
-static uint64_t expire_horizon(struct msy_replica *replica)
+/* Returns the time up to which values may be deleted now, or 0 if the clock is not trusted. */
+static uint64_t ttl_horizon(struct msy_replica *replica)
 {
     struct msy_ticking *ticking = replica->ticking;
     const uint64_t before_ms =
         ticking->last_ms != 0 ? ticking->last_ms : msy_hlc_ms(replica->hlc.last);
-    if (replica->now_ms > before_ms + EXPIRE_JUMP_MS) {
-        ticking->unsure_ticks = EXPIRE_JUMP_TICKS;
+    if (replica->now_ms > before_ms + TTL_JUMP_MS) {
+        ticking->unsure_ticks = TTL_JUMP_TICKS;
     }
     ticking->last_ms = replica->now_ms;
     ticking->unsure_ticks -= ticking->unsure_ticks > 0 ? 1 : 0;
-    const bool believed = ticking->unsure_ticks == 0 || replica->peers_agree;
-    return believed && !msy_replica_is_ahead(replica) ? replica->now_ms : 0;
+    const bool trusted = ticking->unsure_ticks == 0 || replica->peers_agree;
+    return trusted && !msy_replica_is_ahead(replica) ? replica->now_ms : 0;
 }
 
 /* ---- Deleting ---- */
 
-static bool expire_has_room(const struct expire *at)
+static bool ttl_has_space(const struct ttl_run *at)
 {
-    return at->spare_bytes > EXPIRE_CHANGE_BYTES;
+    return at->spare_bytes > TTL_CHANGE_BYTES;
 }
 
-static void expire_take_room(struct expire *at, uint64_t bytes)
+static void ttl_spend_bytes(struct ttl_run *at, uint64_t bytes)
 {
     at->spare_bytes -= bytes < at->spare_bytes ? bytes : at->spare_bytes;
 }
 
-static meshsync_status expire_commit(struct expire *at)
+static meshsync_status ttl_commit(struct ttl_run *at)
 {
     struct msy_tip tip;
     if (at->request.intents_count == 0) {
         return MESHSYNC_OK;
     }
-    expire_take_room(at, EXPIRE_CHANGE_BYTES);
-    at->request.meta = msy_bytes(expire_meta, sizeof expire_meta);
+    ttl_spend_bytes(at, TTL_CHANGE_BYTES);
+    at->request.meta = msy_bytes(ttl_meta, sizeof ttl_meta);
     meshsync_status status = msy_commit_own(at->replica, at->space, &at->request, &tip);
     msy_request_reset(&at->request);
     return status;
 }
 
-/* Adds a delete of just this value to the request, if the value still lives. */
-static meshsync_status expire_op(struct expire *at, uint64_t lsn, uint32_t index)
+/* Adds a delete of exactly this value to the request, if the value is still live. */
+static meshsync_status ttl_op(struct ttl_run *at, uint64_t lsn, uint32_t index)
 {
     const struct msy_op *op = &at->change.ops[index];
     const meshsync_bytes name = at->change.collections[op->collection];
@@ -85,7 +88,7 @@ static meshsync_status expire_op(struct expire *at, uint64_t lsn, uint32_t index
     struct msy_ws_leaf *leaf = NULL;
     meshsync_status status =
         msy_replica_collection(at->replica, at->space, name, false, &collection);
-    if (status != MESHSYNC_OK || collection->type == 0) { /* No read shows it. */
+    if (status != MESHSYNC_OK || collection->type == 0) { /* No read can return the value. */
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     status = msy_writeset_leaf(&at->replica->set, at->space->number, collection->number, op->path,
@@ -95,7 +98,7 @@ static meshsync_status expire_op(struct expire *at, uint64_t lsn, uint32_t index
     }
     uint8_t context[4 * MSY_VARINT_BYTES_MAX];
     size_t len = msy_put_varint(context, MSY_OP_ERASE);
-    len += msy_put_varint(context + len, INT64_MAX); /* Whatever was written beside it since. */
+    len += msy_put_varint(context + len, INT64_MAX); /* Later writes are not conflicts. */
     len += msy_put_varint(context + len, lsn);
     len += msy_put_varint(context + len, index);
     const struct msy_intent intent = {.type = MSY_INTENT_EXACT,
@@ -104,15 +107,14 @@ static meshsync_status expire_op(struct expire *at, uint64_t lsn, uint32_t index
                                       .path = op->path,
                                       .payload = msy_bytes(msy_commit_nil, 1),
                                       .context = msy_bytes(context, len)};
-    expire_take_room(at, EXPIRE_DELETE_BYTES + 2 * op->path.len);
+    ttl_spend_bytes(at, TTL_DELETE_BYTES + 2 * op->path.len);
     status = msy_request_add(&at->request, &intent);
-    return status == MESHSYNC_OK && at->request.intents_count >= EXPIRE_CHANGE_OPS
-               ? expire_commit(at)
-               : status;
+    return status == MESHSYNC_OK && at->request.intents_count >= TTL_CHANGE_OPS ? ttl_commit(at)
+                                                                                : status;
 }
 
-/* Deletes what is due of the change at hand, and plans the next look at it. */
-static meshsync_status expire_ops(struct expire *at, uint64_t lsn, uint32_t record_flags)
+/* Deletes the expired values of the current change, and schedules its next expiry check. */
+static meshsync_status ttl_ops(struct ttl_run *at, uint64_t lsn, uint32_t record_flags)
 {
     uint64_t next_ms = UINT64_MAX;
     meshsync_status status = MESHSYNC_OK;
@@ -120,10 +122,10 @@ static meshsync_status expire_ops(struct expire *at, uint64_t lsn, uint32_t reco
         meshsync_bytes payload = at->change.ops[i].payload;
         const uint64_t due_ms =
             at->change.ops[i].kind == MSY_OP_VALUE ? msy_timed_open(&payload) : 0;
-        if (due_ms > at->now_ms || (due_ms != 0 && !expire_has_room(at))) {
+        if (due_ms > at->now_ms || (due_ms != 0 && !ttl_has_space(at))) {
             next_ms = due_ms < next_ms ? due_ms : next_ms;
         } else if (due_ms != 0) {
-            status = expire_op(at, lsn, i);
+            status = ttl_op(at, lsn, i);
         }
     }
     at->ops += at->change.ops_count;
@@ -132,13 +134,14 @@ static meshsync_status expire_ops(struct expire *at, uint64_t lsn, uint32_t reco
                : status;
 }
 
-/* ---- One row of the queue ---- */
+/* ---- Processing one queue entry ---- */
 
-/* E_REFUSED: this device may not delete in the space, or not yet. */
-static meshsync_status expire_enter(struct expire *at, struct msy_space_state *space)
+/* Switches the request to `space`. Returns E_REFUSED if this device may not delete there, or not
+ * yet. */
+static meshsync_status ttl_select_space(struct ttl_run *at, struct msy_space_state *space)
 {
     struct msy_access access = {.member = true, .actions = MSY_ACTIONS_ALL};
-    meshsync_status status = space != at->space ? expire_commit(at) : MESHSYNC_OK;
+    meshsync_status status = space != at->space ? ttl_commit(at) : MESHSYNC_OK;
     at->space = space;
     if (status == MESHSYNC_OK && space->row.version == 2) {
         status = msy_standing_now(at->replica, space, msy_identity_public(at->replica->identity),
@@ -149,8 +152,9 @@ static meshsync_status expire_enter(struct expire *at, struct msy_space_state *s
     return status == MESHSYNC_OK && !may ? MESHSYNC_E_REFUSED : status;
 }
 
-/* Reads the change at an LSN. E_NOT_FOUND: it was forgotten, or erased with its space. */
-static meshsync_status expire_load(struct expire *at, uint64_t lsn, struct msy_record *record)
+/* Reads the change at `lsn`. Returns E_NOT_FOUND if the change was compacted or its space was
+ * erased. */
+static meshsync_status ttl_load(struct ttl_run *at, uint64_t lsn, struct msy_record *record)
 {
     meshsync_status status = msy_history_record(at->replica->txn, lsn, record);
     if (status != MESHSYNC_OK) {
@@ -168,13 +172,13 @@ static meshsync_status expire_load(struct expire *at, uint64_t lsn, struct msy_r
     return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Is a value of the change at hand still there? Of one that others have deleted nothing is left to
- * wait for. */
-static meshsync_status expire_lives(struct expire *at, uint64_t lsn, bool *lives)
+/* Sets *live if the current change still has a live value with a TTL. If peers have deleted all
+ * such values, the change needs no further check. */
+static meshsync_status ttl_has_live(struct ttl_run *at, uint64_t lsn, bool *live)
 {
     meshsync_status status = MESHSYNC_OK;
-    *lives = false;
-    for (uint32_t i = 0; i < at->change.ops_count && !*lives && status == MESHSYNC_OK; i++) {
+    *live = false;
+    for (uint32_t i = 0; i < at->change.ops_count && !*live && status == MESHSYNC_OK; i++) {
         const struct msy_op *op = &at->change.ops[i];
         meshsync_bytes payload = op->payload;
         struct msy_ws_leaf *leaf = NULL;
@@ -188,70 +192,70 @@ static meshsync_status expire_lives(struct expire *at, uint64_t lsn, bool *lives
             status = msy_writeset_leaf(&at->replica->set, at->space->number, collection, op->path,
                                        &leaf);
         }
-        *lives = status == MESHSYNC_OK && msy_leaf_find(&leaf->leaf, lsn, i) >= 0;
+        *live = status == MESHSYNC_OK && msy_leaf_find(&leaf->leaf, lsn, i) >= 0;
     }
     at->ops += at->change.ops_count;
     return status;
 }
 
-static meshsync_status expire_row(struct expire *at, struct msy_due due)
+static meshsync_status ttl_row(struct ttl_run *at, struct msy_due due)
 {
     struct msy_record record;
-    bool again = true; /* A damaged record comes back from a peer. */
+    bool again = true; /* Retry a damaged record, which a peer will repair. */
     at->ops += 1;
     meshsync_status status = msy_due_drop(at->replica->txn, due);
     if (status == MESHSYNC_OK) {
-        status = expire_load(at, due.lsn, &record);
+        status = ttl_load(at, due.lsn, &record);
     }
     if (status == MESHSYNC_OK) {
-        status = expire_enter(at, msy_replica_space(at->replica, record.space));
+        status = ttl_select_space(at, msy_replica_space(at->replica, record.space));
         if (status == MESHSYNC_OK) {
-            return expire_ops(at, due.lsn, record.flags);
+            return ttl_ops(at, due.lsn, record.flags);
         }
         if (status != MESHSYNC_E_REFUSED) {
             return status;
         }
-        status = expire_lives(at, due.lsn, &again);
+        status = ttl_has_live(at, due.lsn, &again);
     }
     if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && !again)) {
         return MESHSYNC_OK;
     }
-    due.at_ms = at->now_ms + EXPIRE_RETRY_MS;
+    due.at_ms = at->now_ms + TTL_RETRY_MS;
     return status == MESHSYNC_OK || status == MESHSYNC_E_STORE_CORRUPT
                ? msy_due_add(at->replica->txn, due)
                : status;
 }
 
-static meshsync_status expire_all(struct expire *at, struct msy_due due)
+static meshsync_status ttl_all(struct ttl_run *at, struct msy_due due)
 {
     meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK && due.at_ms <= at->now_ms && at->ops < EXPIRE_TICK_OPS &&
-           expire_has_room(at)) {
-        status = expire_row(at, due);
+    while (status == MESHSYNC_OK && due.at_ms <= at->now_ms && at->ops < TTL_TICK_OPS &&
+           ttl_has_space(at)) {
+        status = ttl_row(at, due);
         if (status == MESHSYNC_OK) {
             status = msy_due_first(at->replica->txn, &due);
         }
     }
-    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? expire_commit(at) : status;
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? ttl_commit(at) : status;
 }
 
 meshsync_status msy_expire_tick(struct msy_replica *replica)
 {
-    const uint64_t now_ms = expire_horizon(replica);
+    const uint64_t now_ms = ttl_horizon(replica);
     struct msy_due due;
     if (!msy_store_timed(replica->txn) || msy_store_doubted(replica->store) != 0) {
-        return MESHSYNC_OK; /* A damaged leaf would fail the ticks that repair it. */
+        return MESHSYNC_OK; /* A damaged leaf would fail the very ticks that repair it. */
     }
     meshsync_status status = msy_due_first(replica->txn, &due);
     if (status != MESHSYNC_OK || due.at_ms > now_ms) {
         return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
     const uint64_t spare_bytes = msy_store_spare(replica->txn);
-    struct expire *at = spare_bytes > EXPIRE_CHANGE_BYTES
-                            ? (struct expire *)msy_new(replica->alloc, sizeof *at)
-                            : NULL;
+    struct ttl_run *at = spare_bytes > TTL_CHANGE_BYTES
+                             ? (struct ttl_run *)msy_new(replica->alloc, sizeof *at)
+                             : NULL;
     if (at == NULL) {
-        return MESHSYNC_OK; /* At another tick. */
+        return MESHSYNC_OK; /* Retry on a later tick. */
     }
     at->spare_bytes = spare_bytes;
     at->replica = replica;
@@ -261,7 +265,7 @@ meshsync_status msy_expire_tick(struct msy_replica *replica)
     msy_change_init(&at->change, replica->alloc);
     msy_store_use_reserve(replica->txn);
     replica->swept = true;
-    status = expire_all(at, due);
+    status = ttl_all(at, due);
     msy_change_fini(&at->change);
     msy_buf_fini(&at->bytes);
     msy_request_fini(&at->request);

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Adds changes that contain values with a TTL to the expiry queue, with a different delay on each
+ * node. */
 #include "replica/ttl_queue.h"
 
 enum {
-    DUE_PATIENCE_MS = 10000, /* So long the writer of a value has for itself, */
-    DUE_TURN_MS = 2000,      /* and so long each of the others in its turn. */
-    DUE_TURNS = 16
+    TTL_HEAD_START_MS = 10000, /* Head start of the value's writer over the other nodes. */
+    TTL_SLOT_MS = 2000,        /* Length of each other node's time slot. */
+    TTL_SLOTS = 16
 };
 
 meshsync_status msy_due_plan(struct msy_replica *replica, uint64_t lsn, uint64_t due_ms,
@@ -12,10 +14,11 @@ meshsync_status msy_due_plan(struct msy_replica *replica, uint64_t lsn, uint64_t
 {
     struct msy_due due = {.at_ms = due_ms, .lsn = lsn};
     if ((record_flags & MSY_RECORD_LOCAL) == 0) {
-        /* Who catches up gets what was due long ago, and soon the change that deleted it. */
-        const uint64_t turn = msy_get_be64(msy_identity_public(replica->identity)) % DUE_TURNS;
+        /* A node that is catching up receives long-expired values shortly before their deletes, so
+         * the delay starts no earlier than now. */
+        const uint64_t slot = msy_get_be64(msy_identity_public(replica->identity)) % TTL_SLOTS;
         due.at_ms = due_ms > replica->now_ms ? due_ms : replica->now_ms;
-        due.at_ms += DUE_PATIENCE_MS + turn * DUE_TURN_MS;
+        due.at_ms += TTL_HEAD_START_MS + slot * TTL_SLOT_MS;
     }
     return msy_due_add(replica->txn, due);
 }
