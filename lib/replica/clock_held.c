@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Which chains of peers have to wait for their time. What is held is in memory (replica/pending.h)
- * as far as it fits; until its time comes nobody is to ask for it again, nor for what follows
- * from it.
- */
+/* Tracks the chains whose changes are held because they are future-dated. The changes themselves
+ * stay in memory as far as they fit (replica/pending.h). Until its release time, neither a held
+ * change nor any change that depends on it should be requested again. */
 #include "replica/clock_held.h"
 
 #include <stdio.h>
@@ -30,9 +28,9 @@ uint64_t msy_held_until(struct msy_replica *replica, uint32_t space, const struc
     return held != NULL && held->seq <= tip->seq ? held->until_ms : 0;
 }
 
-/* Once for each chain: whose it is, and until when. */
-static void held_name(struct msy_replica *replica, const struct msy_held *held,
-                      struct msy_replica_effect *effect)
+/* Writes the message that gives the device and the release time. Called once per chain. */
+static void held_describe(struct msy_replica *replica, const struct msy_held *held,
+                          struct msy_replica_effect *effect)
 {
     char date[MSY_DATE_TEXT_BYTES];
     uint8_t device[32];
@@ -44,9 +42,9 @@ static void held_name(struct msy_replica *replica, const struct msy_held *held,
     }
 }
 
-/* One effect for all changes of a chain in a row. */
-static meshsync_status held_tell(struct msy_replica *replica, const struct msy_held *held,
-                                 const struct msy_tip *tip, bool news)
+/* Emits a LATER effect. Consecutive changes of one chain share a single effect. */
+static meshsync_status held_report(struct msy_replica *replica, const struct msy_held *held,
+                                   const struct msy_tip *tip, bool is_new)
 {
     const struct msy_replica_effects *effects = replica->effects;
     struct msy_replica_effect *effect =
@@ -58,8 +56,8 @@ static meshsync_status held_tell(struct msy_replica *replica, const struct msy_h
     if (effect == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    if (news) {
-        held_name(replica, held, effect);
+    if (is_new) {
+        held_describe(replica, held, effect);
     }
     uint64_t now_ms = msy_replica_judging_ms(replica);
     uint64_t at_ms = held->again_ms != 0 ? held->again_ms : held->until_ms;
@@ -73,9 +71,9 @@ meshsync_status msy_held_note(struct msy_replica *replica, uint32_t space,
                               const struct msy_tip *tip, uint64_t until_ms, bool kept)
 {
     struct msy_held *held = held_find(replica, space, &tip->actor);
-    const bool news = held == NULL;
+    const bool is_new = held == NULL;
     if (held == NULL) {
-        /* More chains than that: the one that was noted first may be asked for again. */
+        /* The list is full: evict the oldest chain, which may then be requested again. */
         if (replica->held_count == MSY_HELD_MAX) {
             memmove(replica->held, replica->held + 1, (MSY_HELD_MAX - 1) * sizeof *held);
             replica->held_count -= 1;
@@ -89,7 +87,7 @@ meshsync_status msy_held_note(struct msy_replica *replica, uint32_t space,
     if (!kept && (held->again_ms == 0 || until_ms < held->again_ms)) {
         held->again_ms = until_ms;
     }
-    return held_tell(replica, held, tip, news);
+    return held_report(replica, held, tip, is_new);
 }
 
 void msy_held_forget(struct msy_replica *replica, uint32_t space)

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * When this device's clock was ahead and is right again (docs/internals/architecture.md). Peers
- * hold what it wrote meanwhile, and would hold all that builds on it. So the device goes on in a
- * new epoch that follows its last change before the jump, and begins by vouching for what is held:
- * whoever understands that takes it at once, and then what comes after.
+ * Recovers after this device's clock has run ahead and been corrected
+ * (docs/internals/architecture.md).
+ *
+ * Peers hold the future-dated changes, and would also hold every change that depends on them. The
+ * device therefore starts a new epoch that follows its last change before the clock jump. The first
+ * change of that epoch vouches for the held changes. A peer that understands this record accepts
+ * the held changes immediately, followed by the new epoch.
  */
 #include "replica/clock_recover.h"
 
@@ -13,8 +16,8 @@
 #include "replica/common.h"
 
 enum {
-    AHEAD_SURE_MS = 3000, /* What peers lack that long after they could have it, they hold back. */
-    AHEAD_AGAIN_MS = 10 * 60 * 1000
+    RECOVER_WAIT_MS = 3000, /* A change that peers still lack after this time is being held. */
+    RECOVER_RETRY_MS = 10 * 60 * 1000
 };
 
 void msy_replica_put_right(struct msy_replica *replica)
@@ -22,21 +25,22 @@ void msy_replica_put_right(struct msy_replica *replica)
     replica->puts_right = true;
 }
 
-/* A change of ours that is ahead, though peers' clocks agree with ours. When it has had the time to
- * get to them, whoever steps this machine is to find out whether they took it. */
-static meshsync_status ahead_suspect(struct msy_replica *replica)
+/* Looks for a local change that is future-dated although the peers' clocks agree with the local
+ * clock. Once the change has had time to reach the peers, emits AHEAD so that the caller can check
+ * whether they accepted it. */
+static meshsync_status recover_suspect(struct msy_replica *replica)
 {
     struct msy_suspect *suspect = &replica->suspect;
     const uint64_t limit = msy_ahead_limit(replica);
     meshsync_status status = MESHSYNC_OK;
-    if (suspect->space != 0 && replica->now_ms - suspect->since_ms >= AHEAD_SURE_MS) {
+    if (suspect->space != 0 && replica->now_ms - suspect->since_ms >= RECOVER_WAIT_MS) {
         struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_AHEAD);
         if (effect == NULL) {
             return MESHSYNC_E_NO_MEMORY;
         }
         effect->space = suspect->space;
         effect->tip = suspect->tip;
-        suspect->space = 0; /* The next time another one may be the last. */
+        suspect->space = 0; /* The next check may find a different last change. */
         return MESHSYNC_OK;
     }
     for (uint32_t i = 0; i < replica->spaces_count && suspect->space == 0 && status == MESHSYNC_OK;
@@ -54,9 +58,11 @@ static meshsync_status ahead_suspect(struct msy_replica *replica)
     return status;
 }
 
-/* The greatest stamp that is not ahead: of the heads, and of our own last change. */
-static meshsync_status ahead_clock(struct msy_replica *replica, const struct msy_space_state *space,
-                                   const struct msy_tip *own, uint64_t *hlc)
+/* Raises *hlc to the greatest timestamp that is not future-dated among the heads and the local
+ * change `own`. */
+static meshsync_status recover_clock(struct msy_replica *replica,
+                                     const struct msy_space_state *space, const struct msy_tip *own,
+                                     uint64_t *hlc)
 {
     const uint64_t limit = msy_ahead_limit(replica);
     uint64_t stamp = 0;
@@ -70,9 +76,9 @@ static meshsync_status ahead_clock(struct msy_replica *replica, const struct msy
     return status;
 }
 
-/* The first change of the new epoch. */
-static meshsync_status ahead_commit(struct msy_replica *replica, struct msy_space_state *space,
-                                    const struct msy_vector *tips)
+/* Commits the first change of the new epoch, which vouches for `tips`. */
+static meshsync_status recover_commit(struct msy_replica *replica, struct msy_space_state *space,
+                                      const struct msy_vector *tips)
 {
     struct msy_request request;
     struct msy_tip made;
@@ -88,23 +94,23 @@ static meshsync_status ahead_commit(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
-static meshsync_status ahead_say(struct msy_replica *replica, uint64_t last_hlc)
+static meshsync_status recover_alarm(struct msy_replica *replica, uint64_t last_hlc)
 {
     struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_ALARM);
     if (effect == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    const uint64_t ahead_ms = msy_hlc_ms(last_hlc) - replica->now_ms;
+    const uint64_t recover_ms = msy_hlc_ms(last_hlc) - replica->now_ms;
     replica->stats.alarms += 1;
     (void)msy_fail(&effect->error, MESHSYNC_E_CLOCK,
-                   "this machine's clock was ahead, and is right again: it goes on with the right "
-                   "time; peers of earlier versions take what was written meanwhile in %llu s",
-                   (unsigned long long)(ahead_ms / 1000));
+                   "this machine's clock was ahead and is right again; peers of earlier releases "
+                   "accept the changes from that period in %llu s",
+                   (unsigned long long)(recover_ms / 1000));
     return MESHSYNC_OK;
 }
 
-/* All spaces at once, for they share one clock. */
-static meshsync_status ahead_put_right(struct msy_replica *replica)
+/* Recovers all spaces together, because they share one HLC. */
+static meshsync_status recover_all(struct msy_replica *replica)
 {
     struct msy_vector tips;
     struct msy_tip own;
@@ -117,11 +123,11 @@ static meshsync_status ahead_put_right(struct msy_replica *replica)
             status = msy_ahead_look(replica, &replica->spaces[i], &tips, &own);
         }
         if (!replica->spaces[i].erased && status == MESHSYNC_OK) {
-            status = ahead_clock(replica, &replica->spaces[i], &own, &hlc);
+            status = recover_clock(replica, &replica->spaces[i], &own, &hlc);
         }
     }
-    bool goes = status == MESHSYNC_OK;
-    replica->hlc.last = goes ? hlc : last;
+    bool proceeds = status == MESHSYNC_OK;
+    replica->hlc.last = proceeds ? hlc : last;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
         if (space->erased) {
@@ -137,14 +143,14 @@ static meshsync_status ahead_put_right(struct msy_replica *replica)
             space->has_own = own.seq != 0;
             space->own.last = own;
         }
-        status = ahead_commit(replica, space, &tips);
+        status = recover_commit(replica, space, &tips);
     }
     msy_vector_fini(&tips);
-    if (status == MESHSYNC_E_LIMIT && !goes) {
-        replica->ahead_at_ms = replica->now_ms + AHEAD_AGAIN_MS;
+    if (status == MESHSYNC_E_LIMIT && !proceeds) {
+        replica->ahead_at_ms = replica->now_ms + RECOVER_RETRY_MS;
         return MESHSYNC_OK;
     }
-    return status == MESHSYNC_OK ? ahead_say(replica, last) : status;
+    return status == MESHSYNC_OK ? recover_alarm(replica, last) : status;
 }
 
 meshsync_status msy_ahead_tick(struct msy_replica *replica)
@@ -156,5 +162,5 @@ meshsync_status msy_ahead_tick(struct msy_replica *replica)
         replica->hlc.last <= msy_ahead_limit(replica)) {
         return MESHSYNC_OK;
     }
-    return right ? ahead_put_right(replica) : ahead_suspect(replica);
+    return right ? recover_all(replica) : recover_suspect(replica);
 }

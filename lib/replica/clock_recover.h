@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* When this device's clock was ahead and is right again. */
+/* Recovers after this device's clock has run ahead and been corrected. */
 #ifndef MSY_REPLICA_CLOCK_RECOVER_H
 #define MSY_REPLICA_CLOCK_RECOVER_H
 
 #include "replica/machine.h"
 
-/* Time has passed: is our clock right again after it was ahead? */
+/* Checks whether the clock has been corrected after running ahead, and recovers if so. Call on each
+ * tick. */
 meshsync_status msy_ahead_tick(struct msy_replica *replica);
 
 #endif

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What is stamped ahead of our clock. Peers hold it back, and what builds on it, until a device
- * whose clock was ahead vouches for it (docs/internals/architecture.md).
- */
+/* Finds future-dated changes, and reads and writes the records that vouch for them. Peers hold a
+ * future-dated change and its dependents until the change's time arrives or a device vouches for it
+ * (docs/internals/architecture.md). */
 #include "replica/clock_skew.h"
 
 #include "base/path.h"
@@ -13,24 +12,24 @@
 #include "wire/value.h"
 
 enum {
-    AHEAD_TIPS_MAX = 64, /* Where more chains are ahead, it is this clock that is behind. */
-    AHEAD_RECORD_BYTES_MAX = 256,
-    AHEAD_PATIENCE_MS = 5 * 60 * 1000 /* So long a vouching change waits for what it speaks of. */
+    SKEW_TIPS_MAX = 64, /* If more chains are future-dated, the local clock is behind. */
+    SKEW_RECORD_BYTES_MAX = 256,
+    SKEW_TIMEOUT_MS = 5 * 60 * 1000 /* Maximum wait for a vouched-for change. */
 };
 
-static const char ahead_word[] = "ahead";
+static const char skew_record_name[] = "ahead";
 
 uint64_t msy_ahead_limit(const struct msy_replica *replica)
 {
     return msy_hlc_make(msy_replica_judging_ms(replica) + replica->clock_ahead_ms_max, UINT16_MAX);
 }
 
-/* ---- What is ahead ---- */
+/* ---- Finding future-dated changes ---- */
 
-/* The first change of an actor from a number on whose record is whole. Of others only the name is
- * left. E_NOT_FOUND: there is none. */
-static meshsync_status ahead_whole(struct msy_replica *replica, uint32_t space,
-                                   const struct msy_actor *actor, uint64_t *seq, uint64_t *lsn)
+/* Finds the first change of `actor` at or after *seq that is not a stub. Returns E_NOT_FOUND if
+ * there is none. */
+static meshsync_status skew_next_full(struct msy_replica *replica, uint32_t space,
+                                      const struct msy_actor *actor, uint64_t *seq, uint64_t *lsn)
 {
     struct msy_record record;
     meshsync_status status = msy_history_find(replica->txn, space, actor, *seq, NULL, lsn);
@@ -51,19 +50,21 @@ meshsync_status msy_ahead_stamp(struct msy_replica *replica, uint32_t space,
     uint64_t seq = tip->seq;
     uint64_t lsn = 0;
     *hlc = 0;
-    meshsync_status status = ahead_whole(replica, space, &tip->actor, &seq, &lsn);
+    meshsync_status status = skew_next_full(replica, space, &tip->actor, &seq, &lsn);
     if (status == MESHSYNC_OK) {
         return msy_control_stamp(replica->txn, lsn, hlc);
     }
     if (status == MESHSYNC_E_NOT_FOUND && seq > tip->seq) {
-        return MESHSYNC_OK; /* The forgotten end of an epoch, which others built on long ago. */
+        return MESHSYNC_OK; /* The compacted end of an epoch, which other changes followed long
+                               ago. */
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* The last change of an actor that is not ahead, by number; 0: all are. Stamps of one ascend. */
-static meshsync_status ahead_last_good(struct msy_replica *replica, uint32_t space,
-                                       const struct msy_tip *tip, uint64_t limit, uint64_t *good)
+/* Sets *good to the sequence number of the actor's last change that is not future-dated, or to 0 if
+ * all are. A binary search works because an actor's timestamps increase. */
+static meshsync_status skew_last_good(struct msy_replica *replica, uint32_t space,
+                                      const struct msy_tip *tip, uint64_t limit, uint64_t *good)
 {
     uint64_t far = tip->seq;
     meshsync_status status = MESHSYNC_OK;
@@ -81,9 +82,9 @@ static meshsync_status ahead_last_good(struct msy_replica *replica, uint32_t spa
     return status;
 }
 
-/* The change of an actor with this number, as a tip. */
-static meshsync_status ahead_tip(struct msy_replica *replica, uint32_t space,
-                                 const struct msy_actor *actor, uint64_t seq, struct msy_tip *tip)
+/* Builds the tip for change `seq` of `actor`. */
+static meshsync_status skew_tip(struct msy_replica *replica, uint32_t space,
+                                const struct msy_actor *actor, uint64_t seq, struct msy_tip *tip)
 {
     uint64_t lsn = 0;
     struct msy_record record;
@@ -100,10 +101,11 @@ static meshsync_status ahead_tip(struct msy_replica *replica, uint32_t space,
     return MESHSYNC_OK;
 }
 
-/* Goes back from a tip through the epochs that are ahead, adds the last change of each to tips, and
- * ends at the last change that is not; seq 0: there is none. */
-static meshsync_status ahead_chain(struct msy_replica *replica, uint32_t space, struct msy_tip tip,
-                                   uint64_t limit, struct msy_vector *tips, struct msy_tip *last)
+/* Walks backward from `tip` through the future-dated epochs, and adds the last change of each to
+ * `tips` unless that is NULL. Sets *last to the last change that is not future-dated; last->seq is
+ * 0 if there is none. */
+static meshsync_status skew_chain(struct msy_replica *replica, uint32_t space, struct msy_tip tip,
+                                  uint64_t limit, struct msy_vector *tips, struct msy_tip *last)
 {
     memset(last, 0, sizeof *last);
     for (;;) {
@@ -116,17 +118,17 @@ static meshsync_status ahead_chain(struct msy_replica *replica, uint32_t space, 
             return status;
         }
         if (tips != NULL) {
-            status = tips->count < AHEAD_TIPS_MAX ? msy_vector_raise(tips, &tip) : MESHSYNC_E_LIMIT;
+            status = tips->count < SKEW_TIPS_MAX ? msy_vector_raise(tips, &tip) : MESHSYNC_E_LIMIT;
             if (status != MESHSYNC_OK) {
                 return status;
             }
         }
-        status = ahead_last_good(replica, space, &tip, limit, &good);
+        status = skew_last_good(replica, space, &tip, limit, &good);
         if (status != MESHSYNC_OK) {
             return status;
         }
         if (good > 0) {
-            return ahead_tip(replica, space, &tip.actor, good, last);
+            return skew_tip(replica, space, &tip.actor, good, last);
         }
         status = msy_history_epoch(replica->txn, space, &tip.actor, &epoch);
         if (status != MESHSYNC_OK || !epoch.has_predecessor) {
@@ -139,7 +141,7 @@ static meshsync_status ahead_chain(struct msy_replica *replica, uint32_t space, 
 meshsync_status msy_ahead_before(struct msy_replica *replica, uint32_t space, struct msy_tip *tip)
 {
     struct msy_tip last;
-    meshsync_status status = ahead_chain(replica, space, *tip, replica->hlc.last, NULL, &last);
+    meshsync_status status = skew_chain(replica, space, *tip, replica->hlc.last, NULL, &last);
     *tip = last;
     return status;
 }
@@ -174,13 +176,13 @@ meshsync_status msy_ahead_look(struct msy_replica *replica, const struct msy_spa
     meshsync_status status =
         msy_history_tips(replica->txn, MSY_TABLE_CLOCK, space->number, &chains);
     if (status == MESHSYNC_OK && space->has_own) {
-        status = ahead_chain(replica, space->number, space->own.last, limit, tips, own);
+        status = skew_chain(replica, space->number, space->own.last, limit, tips, own);
     }
     for (uint32_t i = 0; i < chains.count && status == MESHSYNC_OK; i++) {
         struct msy_tip tip = chains.tips[i];
         status = msy_history_actor(replica->txn, space->number, &tip.actor, &tip.actor);
         if (status == MESHSYNC_OK && msy_vector_get(tips, &tip.actor) == NULL) {
-            status = ahead_chain(replica, space->number, tip, limit, tips, &last);
+            status = skew_chain(replica, space->number, tip, limit, tips, &last);
         }
     }
     msy_vector_fini(&chains);
@@ -189,8 +191,8 @@ meshsync_status msy_ahead_look(struct msy_replica *replica, const struct msy_spa
 
 /* ---- Vouching ---- */
 
-/* [1, actor, seq, hash] */
-static meshsync_status ahead_write(struct msy_buf *out, const struct msy_tip *tip)
+/* Encodes a vouching record: [1, actor, seq, hash]. */
+static meshsync_status skew_write(struct msy_buf *out, const struct msy_tip *tip)
 {
     meshsync_status status = msy_mp_put_array(out, 4);
     if (status != MESHSYNC_OK) {
@@ -211,7 +213,7 @@ static meshsync_status ahead_write(struct msy_buf *out, const struct msy_tip *ti
     return msy_mp_put_bin(out, msy_bytes(tip->hash, sizeof tip->hash));
 }
 
-/* The record is at ("ahead", actor). */
+/* The record's path is ("ahead", actor). */
 meshsync_status msy_ahead_vouch(struct msy_replica *replica, struct msy_request *request,
                                 const struct msy_tip *tip)
 {
@@ -219,11 +221,11 @@ meshsync_status msy_ahead_vouch(struct msy_replica *replica, struct msy_request 
     size_t len = 0;
     struct msy_buf array;
     struct msy_buf payload;
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name(ahead_word));
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(skew_record_name));
     (void)msy_path_append(path, &len, sizeof path, msy_bytes(tip->actor.id, sizeof tip->actor.id));
-    msy_buf_init(&array, replica->alloc, AHEAD_RECORD_BYTES_MAX);
-    msy_buf_init(&payload, replica->alloc, AHEAD_RECORD_BYTES_MAX);
-    meshsync_status status = ahead_write(&array, tip);
+    msy_buf_init(&array, replica->alloc, SKEW_RECORD_BYTES_MAX);
+    msy_buf_init(&payload, replica->alloc, SKEW_RECORD_BYTES_MAX);
+    meshsync_status status = skew_write(&array, tip);
     if (status == MESHSYNC_OK) {
         const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK,
                                       .bytes = msy_buf_bytes(&array)};
@@ -241,8 +243,8 @@ meshsync_status msy_ahead_vouch(struct msy_replica *replica, struct msy_request 
     return status;
 }
 
-static struct msy_vouched *ahead_find(struct msy_replica *replica, uint32_t space,
-                                      const struct msy_actor *actor)
+static struct msy_vouched *skew_find(struct msy_replica *replica, uint32_t space,
+                                     const struct msy_actor *actor)
 {
     for (uint32_t i = 0; i < replica->vouched_count; i++) {
         struct msy_vouched *vouched = &replica->vouched[i];
@@ -255,15 +257,15 @@ static struct msy_vouched *ahead_find(struct msy_replica *replica, uint32_t spac
 
 bool msy_ahead_vouched(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip)
 {
-    const struct msy_vouched *vouched = ahead_find(replica, space, &tip->actor);
+    const struct msy_vouched *vouched = skew_find(replica, space, &tip->actor);
     return vouched != NULL && tip->seq <= vouched->seq;
 }
 
-/* Remembers it; what is held in the space is then looked at again. */
-static struct msy_vouched *ahead_note(struct msy_replica *replica, uint32_t space,
-                                      const struct msy_tip *tip)
+/* Remembers that `tip` is vouched for, and schedules the held changes for another attempt. */
+static struct msy_vouched *skew_note(struct msy_replica *replica, uint32_t space,
+                                     const struct msy_tip *tip)
 {
-    struct msy_vouched *vouched = ahead_find(replica, space, &tip->actor);
+    struct msy_vouched *vouched = skew_find(replica, space, &tip->actor);
     if (vouched != NULL && vouched->seq >= tip->seq) {
         return vouched;
     }
@@ -283,16 +285,16 @@ static struct msy_vouched *ahead_note(struct msy_replica *replica, uint32_t spac
     return vouched;
 }
 
-static bool ahead_parse(const struct msy_change *change, const struct msy_op *op,
-                        struct msy_tip *tip)
+static bool skew_parse(const struct msy_change *change, const struct msy_op *op,
+                       struct msy_tip *tip)
 {
-    uint8_t prefix[sizeof ahead_word + 2];
+    uint8_t prefix[sizeof skew_record_name + 2];
     size_t len = 0;
     struct msy_cursor cursor;
     meshsync_bytes array;
     uint32_t count = 0;
     uint64_t version = 0;
-    (void)msy_path_append(prefix, &len, sizeof prefix, msy_key_name(ahead_word));
+    (void)msy_path_append(prefix, &len, sizeof prefix, msy_key_name(skew_record_name));
     if (op->kind != MSY_OP_VALUE || change->collections[op->collection].len != 0 ||
         op->path.len <= len || memcmp(op->path.data, prefix, len) != 0 ||
         !msy_control_array(op->payload, &array)) {
@@ -315,13 +317,13 @@ meshsync_status msy_ahead_heard(struct msy_replica *replica, uint32_t space,
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
         struct msy_tip tip;
         uint64_t lsn = 0;
-        if (!ahead_parse(change, &change->ops[i], &tip)) {
+        if (!skew_parse(change, &change->ops[i], &tip)) {
             continue;
         }
         status = msy_history_find(replica->txn, space, &tip.actor, tip.seq, tip.hash, &lsn);
         if (status == MESHSYNC_E_NOT_FOUND) {
             status = MESHSYNC_OK;
-            *missing = ahead_note(replica, space, &tip)->missed ? *missing : tip;
+            *missing = skew_note(replica, space, &tip)->missed ? *missing : tip;
         }
     }
     return status;
@@ -331,8 +333,8 @@ void msy_ahead_pass(struct msy_replica *replica)
 {
     for (uint32_t i = 0; i < replica->vouched_count; i++) {
         struct msy_vouched *vouched = &replica->vouched[i];
-        if (!vouched->missed && replica->now_ms - vouched->since_ms > AHEAD_PATIENCE_MS) {
-            vouched->missed = true; /* Who waits for it looks again, and waits no more. */
+        if (!vouched->missed && replica->now_ms - vouched->since_ms > SKEW_TIMEOUT_MS) {
+            vouched->missed = true; /* Waiting changes are retried and stop waiting. */
             msy_pending_accepted(&replica->pending, vouched->space, &vouched->actor, vouched->seq);
         }
     }

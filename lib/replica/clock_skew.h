@@ -1,33 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is stamped ahead of our clock, and what peers vouch for. */
+/* Handles future-dated changes, whose timestamps are too far ahead of the local clock, and the
+ * records by which a device vouches for them. */
 #ifndef MSY_REPLICA_CLOCK_SKEW_H
 #define MSY_REPLICA_CLOCK_SKEW_H
 
 #include "replica/machine.h"
 
-/* Stamps above it are ahead of our clock. */
+/* Returns the greatest timestamp that is not considered future-dated. */
 uint64_t msy_ahead_limit(const struct msy_replica *replica);
-/* Stamp of a change that is here. One of which only the name is left is given that of the next
- * whole one of its actor: its own was lower. */
+/* Gets the timestamp of a stored change. For a stub, gets an upper bound: the timestamp of the
+ * actor's next full change, or 0 if there is none. */
 meshsync_status msy_ahead_stamp(struct msy_replica *replica, uint32_t space,
                                 const struct msy_tip *tip, uint64_t *hlc);
-/* Finds out whether a head of the space is ahead of our clock: space->ahead_hlc. */
+/* Computes space->ahead_hlc if it is not yet known. */
 meshsync_status msy_ahead_known(struct msy_replica *replica, struct msy_space_state *space);
-/* Goes back from a tip to the last change of its device that is not ahead of our clock; seq 0:
+/* Moves *tip back to the last change of its device that is not future-dated. Sets tip->seq to 0 if
  * there is none. */
 meshsync_status msy_ahead_before(struct msy_replica *replica, uint32_t space, struct msy_tip *tip);
-/* Everything in a space that is ahead, as tips. *own: the last change of ours that is not. */
+/* Collects the tips of all future-dated changes in a space. Sets *own to the last local change that
+ * is not future-dated. */
 meshsync_status msy_ahead_look(struct msy_replica *replica, const struct msy_space_state *space,
                                struct msy_vector *tips, struct msy_tip *own);
-/* Adds the record by which this device vouches for the change that tip names. */
+/* Adds to `request` the record by which this device vouches for the change `tip`. */
 meshsync_status msy_ahead_vouch(struct msy_replica *replica, struct msy_request *request,
                                 const struct msy_tip *tip);
-/* Does somebody vouch for the stamp of this change? */
+/* Returns true if a device has vouched for the timestamp of the change `tip`. */
 bool msy_ahead_vouched(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip);
-/* Hears what replica->change vouches for. *missing: what of that is to come first; seq 0: none. */
+/* Processes the vouching records in replica->change. Sets *missing to a vouched-for change that
+ * must be applied first; missing->seq is 0 if there is none. */
 meshsync_status msy_ahead_heard(struct msy_replica *replica, uint32_t space,
                                 struct msy_tip *missing);
-/* Time has passed: what somebody vouched for and did not come is waited for no longer. */
+/* Stops waiting for vouched-for changes that have not arrived in time. Call on each tick. */
 void msy_ahead_pass(struct msy_replica *replica);
 
 #endif

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Where a change stands among those of its actor (log/forks.c tells of paths and chains). A
- * second change with a number that is taken begins a fork line: both are kept, signed proof that
- * their author forked, and both count.
- */
+/* Places a change among the changes of its actor, and detects forks (see log/forks.c for index
+ * paths and chains). A second change with the same sequence number starts a fork line. Both changes
+ * are kept as signed proof of the fork, and both take effect. */
 #include "replica/forks.h"
 
 #include "base/error.h"
@@ -11,7 +9,7 @@
 #include "replica/common.h"
 #include "replica/forks_affected.h"
 
-enum { FORKS_WORD_BYTES = 17 };
+enum { FORKS_HEX_BYTES = 17 };
 
 static meshsync_status forks_put(struct msy_replica *replica, uint32_t space,
                                  const struct msy_actor *id, const struct msy_fork_line *fork_line)
@@ -33,7 +31,8 @@ static meshsync_status forks_put(struct msy_replica *replica, uint32_t space,
                : status;
 }
 
-/* Another opening must see that there are forks before it looks at anything else. */
+/* Records in the metadata that the store has forks, which the next open must know before it reads
+ * anything else. */
 static meshsync_status forks_mark(struct msy_replica *replica)
 {
     uint8_t count[8] = {0};
@@ -50,22 +49,22 @@ static meshsync_status forks_mark(struct msy_replica *replica)
                          msy_bytes(count, sizeof count), MSY_PUT_ANY);
 }
 
-static void forks_word(char word[FORKS_WORD_BYTES], const uint8_t *bytes)
+static void forks_hex(char text[FORKS_HEX_BYTES], const uint8_t *bytes)
 {
     static const char digits[] = "0123456789abcdef";
     for (uint32_t i = 0; i < 8; i++) {
-        word[2 * i] = digits[bytes[i] >> 4];
-        word[2 * i + 1] = digits[bytes[i] & 15];
+        text[2 * i] = digits[bytes[i] >> 4];
+        text[2 * i + 1] = digits[bytes[i] & 15];
     }
-    word[FORKS_WORD_BYTES - 1] = 0;
+    text[FORKS_HEX_BYTES - 1] = 0;
 }
 
-static meshsync_status forks_tell(struct msy_replica *replica, uint32_t space,
-                                  const struct msy_tip *tip, const uint8_t *twin)
+static meshsync_status forks_alarm(struct msy_replica *replica, uint32_t space,
+                                   const struct msy_tip *tip, const uint8_t *twin)
 {
-    char actor[FORKS_WORD_BYTES];
-    char first[FORKS_WORD_BYTES];
-    char second[FORKS_WORD_BYTES];
+    char actor[FORKS_HEX_BYTES];
+    char first[FORKS_HEX_BYTES];
+    char second[FORKS_HEX_BYTES];
     struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_ALARM);
     if (effect == NULL) {
         return MESHSYNC_E_NO_MEMORY;
@@ -73,16 +72,17 @@ static meshsync_status forks_tell(struct msy_replica *replica, uint32_t space,
     effect->space = space;
     effect->tip = *tip;
     replica->stats.alarms += 1;
-    forks_word(actor, tip->actor.id);
-    forks_word(first, twin);
-    forks_word(second, tip->hash);
+    forks_hex(actor, tip->actor.id);
+    forks_hex(first, twin);
+    forks_hex(second, tip->hash);
     (void)msy_fail(&effect->error, MESHSYNC_E_STATE,
                    "actor %s signed two changes with number %llu, %s and %s: both are kept", actor,
                    (unsigned long long)tip->seq, first, second);
     return MESHSYNC_OK;
 }
 
-/* The change at lsn stands where tip should: tip begins a path of its own, and both a chain. */
+/* Records a fork: the change at `lsn` has the same position as `tip`. `tip` starts a new index
+ * path, and each of the two changes starts a new chain. */
 static meshsync_status forks_begin(struct msy_replica *replica, uint32_t space,
                                    const struct msy_tip *tip, const uint8_t *before, uint64_t lsn,
                                    struct msy_actor *path)
@@ -100,14 +100,14 @@ static meshsync_status forks_begin(struct msy_replica *replica, uint32_t space,
     memcpy(fork_line.hash, record.hash, sizeof fork_line.hash);
     msy_change_fork_line_id(&replica->hasher, &twin, &id);
     msy_judging_forked(msy_replica_space(replica, space));
-    if (msy_actor_equal(path, &tip->actor)) { /* Any other path is a fork line. */
+    if (msy_actor_equal(path, &tip->actor)) { /* Any other index path is already a fork line. */
         status = msy_forked_note(replica, space, path, tip->seq);
     }
     if (status == MESHSYNC_OK) {
         status = forks_mark(replica);
     }
     if (status == MESHSYNC_OK) {
-        status = forks_put(replica, space, &id, &fork_line); /* Of a third sibling: as it is. */
+        status = forks_put(replica, space, &id, &fork_line); /* No-op for a third sibling. */
     }
     msy_change_fork_line_id(&replica->hasher, tip, path);
     memcpy(fork_line.hash, tip->hash, sizeof fork_line.hash);
@@ -119,13 +119,13 @@ static meshsync_status forks_begin(struct msy_replica *replica, uint32_t space,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    return forks_tell(replica, space, tip, twin.hash);
+    return forks_alarm(replica, space, tip, twin.hash);
 }
 
-/* Is the number taken on the path that tip would follow? */
-static meshsync_status forks_meet(struct msy_replica *replica, uint32_t space,
-                                  const struct msy_tip *tip, const uint8_t *before,
-                                  struct msy_actor *path)
+/* Starts a fork line if the sequence number of `tip` is already used on `path`. */
+static meshsync_status forks_detect(struct msy_replica *replica, uint32_t space,
+                                    const struct msy_tip *tip, const uint8_t *before,
+                                    struct msy_actor *path)
 {
     uint64_t lsn = 0;
     meshsync_status status = msy_history_indexed(replica->txn, space, path, tip->seq, NULL, &lsn);
@@ -160,8 +160,8 @@ meshsync_status msy_forks_place(struct msy_replica *replica, uint32_t space,
     if (header->seq > 1) {
         place->path = place->before;
     }
-    if ((flags & MSY_RECORD_LOCAL) == 0) { /* We never fork. */
-        status = forks_meet(replica, space, tip, header->prev, &place->path);
+    if ((flags & MSY_RECORD_LOCAL) == 0) { /* A local change never forks. */
+        status = forks_detect(replica, space, tip, header->prev, &place->path);
         if (status != MESHSYNC_OK) {
             return status;
         }

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Records which changes of an actor a newly detected fork affects, so that their paths can be
+ * rebuilt at the end of the batch. */
 #include "replica/forks_affected.h"
 
 #include "log/log.h"
 #include "replica/common.h"
 
-/* Where the path's next fork is known already, from seq on; UINT64_MAX: there is none. *before: the
- * change seq itself is on a fork line. */
-static meshsync_status forked_look(struct msy_store_txn *txn, uint32_t space,
-                                   const struct msy_actor *actor, uint64_t seq, uint64_t *until,
-                                   bool *before)
+/* Sets *until to the sequence number of the index path's first known fork if that is after `seq`,
+ * and otherwise to UINT64_MAX. Sets *before if change `seq` is already on a fork line. */
+static meshsync_status affected_first_fork(struct msy_store_txn *txn, uint32_t space,
+                                           const struct msy_actor *actor, uint64_t seq,
+                                           uint64_t *until, bool *before)
 {
     uint8_t key[MSY_POINT_KEY_BYTES];
     struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_NAMES};
@@ -24,7 +26,7 @@ static meshsync_status forked_look(struct msy_store_txn *txn, uint32_t space,
         const uint64_t at = msy_get_be64(row.key.data + sizeof key - sizeof seq);
         *before = at <= seq;
         *until = at > seq ? at : *until;
-        row.status = MESHSYNC_E_END; /* Any earlier one makes a fork line of all behind it. */
+        row.status = MESHSYNC_E_END; /* All changes after the first fork are on a fork line. */
     }
     return row.status;
 }
@@ -34,11 +36,11 @@ meshsync_status msy_forked_note(struct msy_replica *replica, uint32_t space,
 {
     uint64_t until = UINT64_MAX;
     bool before = false;
-    meshsync_status status = forked_look(replica->txn, space, actor, seq, &until, &before);
+    meshsync_status status = affected_first_fork(replica->txn, space, actor, seq, &until, &before);
     if (status != MESHSYNC_OK || before) {
         return status;
     }
-    /* Paths are made anew from their whole history, which may have been forgotten. */
+    /* Rebuilding a path needs its whole history, which may have been compacted. */
     if (replica->forked_count == MSY_FORKED_MAX || msy_store_forgot(replica->txn)) {
         msy_store_doubt(replica->store, space);
         return MESHSYNC_OK;

@@ -1,18 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What follows from a fork for what was applied before it was known. A removal of a path, and a
- * reset of a counter, name numbers of an actor. As long as only one change has a number that is
- * enough. When there are two, the removal meant what it builds on (leaf/clear.h). Whoever is honest
- * names nothing else. A faulty member may have named a change that it does not build on, so the
- * paths that the first of the two lines wrote are made anew.
+ * Tracks how a fork affects the changes that were applied before the fork was detected.
+ *
+ * Range deletes and counter resets reference changes by actor and sequence number. This is
+ * unambiguous until two changes share a sequence number. From then on, the op covers only the
+ * changes that it causally depends on (leaf/clear.h). An honest author references no other changes,
+ * but a faulty member may have. The paths that the first of the two fork lines wrote are therefore
+ * rebuilt.
  */
 #ifndef MSY_REPLICA_FORKS_AFFECTED_H
 #define MSY_REPLICA_FORKS_AFFECTED_H
 
 #include "replica/machine.h"
 
-/* Notes that another change was found in place of the actor's change seq, which is on the path that
- * is named after the actor. Call this before that is written to the store. */
+/* Records that a second change has been found with the sequence number `seq` of `actor`. The first
+ * change is on the index path that has the actor's id. Call before the fork is written to the
+ * store. */
 meshsync_status msy_forked_note(struct msy_replica *replica, uint32_t space,
                                 const struct msy_actor *actor, uint64_t seq);
 

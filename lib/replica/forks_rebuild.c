@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Rebuilds the leaves that a fork affects. If too many changes are affected, schedules a repair of
+ * the whole state instead. */
 #include "replica/forks_rebuild.h"
 
 #include "base/limits.h"
@@ -6,10 +8,11 @@
 #include "replica/access_exclude.h"
 #include "replica/common.h"
 
-/* The LSNs of these changes, ascending. *all: there are not too many. */
-static meshsync_status forked_list(const struct msy_replica *replica,
-                                   const struct msy_forked *forked, struct msy_exclusion *marks,
-                                   uint32_t *count, bool *all)
+/* Lists the LSNs of the affected changes in ascending order. Sets *all to false if there are too
+ * many to list. */
+static meshsync_status rebuild_list(const struct msy_replica *replica,
+                                    const struct msy_forked *forked, struct msy_exclusion *marks,
+                                    uint32_t *count, bool *all)
 {
     static const uint8_t zero[8];
     uint8_t key[MSY_BY_ACTOR_KEY_BYTES];
@@ -38,8 +41,8 @@ static meshsync_status forked_list(const struct msy_replica *replica,
     return row.status;
 }
 
-static meshsync_status forked_one(struct msy_replica *replica, const struct msy_forked *forked,
-                                  struct msy_exclusion *marks)
+static meshsync_status rebuild_one(struct msy_replica *replica, const struct msy_forked *forked,
+                                   struct msy_exclusion *marks)
 {
     struct msy_space_state *space = msy_replica_space(replica, forked->space);
     uint32_t count = 0;
@@ -47,7 +50,7 @@ static meshsync_status forked_one(struct msy_replica *replica, const struct msy_
     if (space == NULL || space->erased) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = forked_list(replica, forked, marks, &count, &all);
+    meshsync_status status = rebuild_list(replica, forked, marks, &count, &all);
     if (status == MESHSYNC_OK && !all) {
         msy_store_doubt(replica->store, forked->space);
         return MESHSYNC_OK;
@@ -67,7 +70,7 @@ meshsync_status msy_forked_settle(struct msy_replica *replica)
         return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < replica->forked_count && status == MESHSYNC_OK; i++) {
-        status = forked_one(replica, &replica->forked[i], marks);
+        status = rebuild_one(replica, &replica->forked[i], marks);
     }
     replica->forked_count = 0;
     msy_free(replica->alloc, marks, bytes);

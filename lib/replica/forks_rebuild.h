@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Makes the paths anew that were noted when forks became known (replica/forks_affected.h). */
+/* Rebuilds the paths that newly detected forks affect (replica/forks_affected.h). */
 #ifndef MSY_REPLICA_FORKS_REBUILD_H
 #define MSY_REPLICA_FORKS_REBUILD_H
 
 #include "replica/machine.h"
 
-/* Behind a batch, before anybody looks who counts. */
+/* Call after a batch, before authorization is evaluated. */
 meshsync_status msy_forked_settle(struct msy_replica *replica);
 
 #endif

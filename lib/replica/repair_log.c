@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A damaged record of the log, written anew from the change that a peer sent. What is in a record
- * follows from its change, from the index and from the records before it: the change must have the
- * hash that what is whole here names, and for each op the record that wrote its path before is
- * looked for from the beginning of the log on.
+ * Rewrites a damaged log record from a copy of the change that a peer sent.
+ *
+ * The copy must have the hash that the intact local data expects. The rest of the record is derived
+ * from the index and the earlier records: for each op, the log is scanned from the start to find
+ * the record that last wrote the op's path.
  */
 #include "replica/repair_log.h"
 
@@ -15,28 +16,28 @@
 #include "replica/erasure.h"
 #include "state/state.h"
 
-/* A store with more records before the damaged one is left as it is: the writer would stand still
- * while they are read. */
-#define MSY_MEND_RECORDS_MAX 1000000u
+/* A record with more predecessors than this is not repaired, because scanning them would stall the
+ * writer. */
+#define REPAIR_RECORDS_MAX 1000000u
 
-/* Which ops of the change write which path: a table by hash, open addressing. */
-struct mend_paths {
+/* An open-addressing hash table that maps each path of the change to its first op. */
+struct repair_paths {
     const struct msy_change *change;
-    uint32_t *slots; /* Owned: index of the first op at its path, plus 1; 0: free. */
+    uint32_t *slots; /* Index of the path's first op plus 1, or 0 if free. Owned. */
     uint32_t mask;
-    uint32_t *first; /* Owned: by op, the first op at the same path. */
+    uint32_t *first; /* For each op, the first op at the same path. Owned. */
 };
 
-static uint32_t mend_hash(meshsync_bytes collection, meshsync_bytes path)
+static uint32_t repair_hash(meshsync_bytes collection, meshsync_bytes path)
 {
     return msy_crc32c(msy_crc32c(0, collection.data, collection.len), path.data, path.len);
 }
 
-/* The slot of a path: where it is, or where it would be. */
-static uint32_t *mend_slot(const struct mend_paths *paths, meshsync_bytes collection,
-                           meshsync_bytes path)
+/* Returns the slot that holds a path, or the free slot where it would be inserted. */
+static uint32_t *repair_slot(const struct repair_paths *paths, meshsync_bytes collection,
+                             meshsync_bytes path)
 {
-    uint32_t at = mend_hash(collection, path) & paths->mask;
+    uint32_t at = repair_hash(collection, path) & paths->mask;
     while (paths->slots[at] != 0) {
         const struct msy_op *op = &paths->change->ops[paths->slots[at] - 1];
         if (msy_bytes_equal(op->path, path) &&
@@ -48,14 +49,14 @@ static uint32_t *mend_slot(const struct mend_paths *paths, meshsync_bytes collec
     return &paths->slots[at];
 }
 
-static void mend_paths_free(struct msy_replica *replica, struct mend_paths *paths)
+static void repair_paths_free(struct msy_replica *replica, struct repair_paths *paths)
 {
     uint32_t count = paths->change->ops_count;
     msy_free(replica->alloc, paths->slots, (paths->mask + (size_t)1) * sizeof *paths->slots);
     msy_free(replica->alloc, paths->first, count * sizeof *paths->first);
 }
 
-static meshsync_status mend_paths_make(struct msy_replica *replica, struct mend_paths *paths)
+static meshsync_status repair_paths_make(struct msy_replica *replica, struct repair_paths *paths)
 {
     const struct msy_change *change = paths->change;
     uint32_t size = 16;
@@ -71,7 +72,7 @@ static meshsync_status mend_paths_make(struct msy_replica *replica, struct mend_
     }
     for (uint32_t i = 0; i < change->ops_count; i++) {
         const struct msy_op *op = &change->ops[i];
-        uint32_t *slot = mend_slot(paths, change->collections[op->collection], op->path);
+        uint32_t *slot = repair_slot(paths, change->collections[op->collection], op->path);
         *slot = *slot == 0 ? i + 1 : *slot;
         paths->first[i] = *slot - 1;
         replica->previous[i] = 0;
@@ -79,23 +80,23 @@ static meshsync_status mend_paths_make(struct msy_replica *replica, struct mend_
     return MESHSYNC_OK;
 }
 
-/* Notes which of the paths a change before writes. */
-static void mend_visit(struct msy_replica *replica, const struct mend_paths *paths,
-                       const struct msy_change *before, uint64_t lsn)
+/* Records `lsn` as the previous writer of each path that the earlier change `before` writes. */
+static void repair_visit(struct msy_replica *replica, const struct repair_paths *paths,
+                         const struct msy_change *before, uint64_t lsn)
 {
     for (uint32_t i = 0; i < before->ops_count; i++) {
         const struct msy_op *op = &before->ops[i];
-        uint32_t slot = *mend_slot(paths, before->collections[op->collection], op->path);
+        uint32_t slot = *repair_slot(paths, before->collections[op->collection], op->path);
         if (slot != 0) {
             replica->previous[slot - 1] = lsn;
         }
     }
 }
 
-/* Fills replica->previous as it was when the change was applied. E_STORE_CORRUPT: another record
- * before is damaged, and must be mended first. */
-static meshsync_status mend_previous(struct msy_replica *replica, uint32_t space, uint64_t lsn,
-                                     const struct mend_paths *paths)
+/* Reconstructs replica->previous as it was when the change was applied. Returns E_STORE_CORRUPT if
+ * an earlier record is damaged and must be repaired first. */
+static meshsync_status repair_previous(struct msy_replica *replica, uint32_t space, uint64_t lsn,
+                                       const struct repair_paths *paths)
 {
     struct msy_change *before = (struct msy_change *)msy_new(replica->alloc, sizeof *before);
     meshsync_status status = MESHSYNC_OK;
@@ -112,7 +113,7 @@ static meshsync_status mend_previous(struct msy_replica *replica, uint32_t space
         if (record.space == space && !msy_record_forgotten(&record)) {
             status = msy_change_parse(before, record.change, NULL);
             if (status == MESHSYNC_OK) {
-                mend_visit(replica, paths, before, at);
+                repair_visit(replica, paths, before, at);
             }
         }
     }
@@ -125,10 +126,11 @@ static meshsync_status mend_previous(struct msy_replica *replica, uint32_t space
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* The whole hash as the vector or the next change of the chain names it. *known: one does. */
-static meshsync_status mend_named(struct msy_replica *replica, uint32_t space,
-                                  const struct msy_tip *tip, uint8_t hash[MSY_CHANGE_HASH_BYTES],
-                                  bool *known)
+/* Gets the expected full hash of a change from the version vector or from the next change in the
+ * chain. Sets *known if either has the hash. */
+static meshsync_status repair_expected_hash(struct msy_replica *replica, uint32_t space,
+                                            const struct msy_tip *tip,
+                                            uint8_t hash[MSY_CHANGE_HASH_BYTES], bool *known)
 {
     uint8_t key[MSY_CLOCK_KEY_BYTES];
     meshsync_bytes value;
@@ -156,7 +158,7 @@ static meshsync_status mend_named(struct msy_replica *replica, uint32_t space,
         return status;
     }
     if (msy_record_forgotten(&record)) {
-        return MESHSYNC_E_NOT_FOUND; /* It names nothing any more. */
+        return MESHSYNC_E_NOT_FOUND; /* A stub has no hash of its predecessor. */
     }
     status = msy_control_header(&record, &replica->scratch_header);
     if (status != MESHSYNC_OK) {
@@ -167,12 +169,12 @@ static meshsync_status mend_named(struct msy_replica *replica, uint32_t space,
     return MESHSYNC_OK;
 }
 
-static meshsync_status mend_signed(struct msy_replica *replica, uint32_t space, bool *good)
+static meshsync_status repair_signed(struct msy_replica *replica, uint32_t space, bool *good)
 {
     const struct msy_change *change = &replica->change;
     uint8_t device[32];
     meshsync_status status = MESHSYNC_OK;
-    if (change->header.seq == 1) { /* Bound by the actor's id, which was compared. */
+    if (change->header.seq == 1) { /* The actor id, already verified, covers this key. */
         memcpy(device, change->header.device, sizeof device);
     } else {
         status = msy_replica_device(replica, space, &change->header.actor, device);
@@ -186,17 +188,18 @@ static meshsync_status mend_signed(struct msy_replica *replica, uint32_t space, 
     return status;
 }
 
-/* Is the parsed change the one whose record it was? By its whole hash, where something here names
- * that; else, at the end of an epoch, by the index and the signature. */
-static meshsync_status mend_is_it(struct msy_replica *replica, uint32_t space,
-                                  const struct msy_tip *tip, bool *good)
+/* Sets *good if the parsed change is the change that the damaged record held. Compares the full
+ * hash if that is known. Otherwise, as at the end of an epoch, relies on the index and the
+ * signature. */
+static meshsync_status repair_matches(struct msy_replica *replica, uint32_t space,
+                                      const struct msy_tip *tip, bool *good)
 {
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
     bool known = false;
-    meshsync_status status = mend_named(replica, space, tip, hash, &known);
+    meshsync_status status = repair_expected_hash(replica, space, tip, hash, &known);
     *good = known && memcmp(hash, tip->hash, sizeof hash) == 0;
     if (!known && (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT)) {
-        status = mend_signed(replica, space, good);
+        status = repair_signed(replica, space, good);
     }
     if (status == MESHSYNC_OK && *good) {
         status = msy_change_check(&replica->hasher, &replica->change, tip->hash, &replica->hashes);
@@ -204,11 +207,16 @@ static meshsync_status mend_is_it(struct msy_replica *replica, uint32_t space,
     return status;
 }
 
-/* What says whether this store committed it: of the damaged record, and only of our own chains. One
- * that the floor has passed stays from now on: whether something needs its ops is not known. So
- * does one with notes, which may be of ops that were trimmed and are no values. */
-static meshsync_status mend_flags(struct msy_replica *replica, uint32_t space, uint64_t lsn,
-                                  uint32_t *flags)
+/*
+ * Reconstructs the flags of the record. The flags for a local commit are copied from the damaged
+ * record, but only for changes of this device.
+ *
+ * A record before the watermark is kept permanently, because it is unknown whether its ops are
+ * still needed. The same applies to a record with ops marked as superseded, because the marks may
+ * refer to trimmed ops that are not values.
+ */
+static meshsync_status repair_flags(struct msy_replica *replica, uint32_t space, uint64_t lsn,
+                                    uint32_t *flags)
 {
     uint8_t key[8];
     uint8_t device[32];
@@ -242,9 +250,9 @@ static meshsync_status mend_flags(struct msy_replica *replica, uint32_t space, u
     return status;
 }
 
-/* Is each op that the peer has trimmed known to be dead here? */
-static meshsync_status mend_all_dead(struct msy_replica *replica, uint32_t space, uint64_t lsn,
-                                     bool *dead)
+/* Sets *dead if every op that the peer has trimmed is marked as superseded on this node. */
+static meshsync_status repair_all_dead(struct msy_replica *replica, uint32_t space, uint64_t lsn,
+                                       bool *dead)
 {
     meshsync_status status = MESHSYNC_OK;
     *dead = true;
@@ -256,11 +264,11 @@ static meshsync_status mend_all_dead(struct msy_replica *replica, uint32_t space
     return status;
 }
 
-/* The peer's form of the change may be another one than the record had. Where it has less, the
- * state is made anew from the log. The kills of ops that are gone are noted only before the
- * floor. */
-static meshsync_status mend_follow(struct msy_replica *replica, struct msy_space_state *space,
-                                   uint64_t lsn)
+/* Handles a peer's copy that is trimmed differently from the original record. If the copy lacks ops
+ * that are still needed, schedules a rebuild of the state from the log. The targets of dropped ops
+ * are marked as superseded only for changes before the watermark. */
+static meshsync_status repair_adjust(struct msy_replica *replica, struct msy_space_state *space,
+                                     uint64_t lsn)
 {
     const enum msy_change_form form = replica->change.form;
     struct msy_floor floor = {.lsn = 0};
@@ -271,46 +279,46 @@ static meshsync_status mend_follow(struct msy_replica *replica, struct msy_space
     msy_forget_drop(replica);
     meshsync_status status = msy_floors_read(replica->txn, space->number, MSY_FLOORS_ANY, &floor);
     if (status == MESHSYNC_OK) {
-        status = mend_all_dead(replica, space->number, lsn, &dead);
+        status = repair_all_dead(replica, space->number, lsn, &dead);
     }
-    const bool owes = form == MSY_FORM_PARTIAL && (!dead || lsn >= floor.lsn);
+    const bool unreconciled = form == MSY_FORM_PARTIAL && (!dead || lsn >= floor.lsn);
     if (status == MESHSYNC_OK && form != MSY_FORM_FULL) {
-        status = msy_trim_taken(replica, space->number, lsn, owes);
+        status = msy_trim_taken(replica, space->number, lsn, unreconciled);
     }
     if (status == MESHSYNC_OK) {
         status = msy_trim_move(replica, space->number, lsn);
     }
-    if (owes || !dead || status == MESHSYNC_E_STORE_CORRUPT) {
+    if (unreconciled || !dead || status == MESHSYNC_E_STORE_CORRUPT) {
         msy_store_doubt(replica->store, space->number);
     }
     return status == MESHSYNC_OK ? msy_erasure_again(replica, space, lsn) : status;
 }
 
-static meshsync_status mend_write(struct msy_replica *replica, uint32_t space, uint64_t lsn,
-                                  const uint8_t hash[MSY_CHANGE_HASH_BYTES])
+static meshsync_status repair_write(struct msy_replica *replica, uint32_t space, uint64_t lsn,
+                                    const uint8_t hash[MSY_CHANGE_HASH_BYTES])
 {
-    struct mend_paths paths = {.change = &replica->change};
+    struct repair_paths paths = {.change = &replica->change};
     uint32_t flags = 0;
-    meshsync_status status = mend_flags(replica, space, lsn, &flags);
+    meshsync_status status = repair_flags(replica, space, lsn, &flags);
     if (status == MESHSYNC_OK) {
         status = msy_apply_room(replica, replica->change.ops_count);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = mend_paths_make(replica, &paths);
+    status = repair_paths_make(replica, &paths);
     if (status == MESHSYNC_OK) {
-        status = mend_previous(replica, space, lsn, &paths);
+        status = repair_previous(replica, space, lsn, &paths);
     }
-    mend_paths_free(replica, &paths);
+    repair_paths_free(replica, &paths);
     return status == MESHSYNC_OK
                ? msy_apply_put_log(replica, space, lsn, &replica->change, hash, flags)
                : status;
 }
 
-/* Is the record whole after all? Then nothing is to be done. */
-static meshsync_status mend_is_whole(struct msy_replica *replica, uint64_t lsn,
-                                     const struct msy_tip *tip, bool *whole)
+/* Sets *whole if the record is intact after all and needs no repair. */
+static meshsync_status repair_is_intact(struct msy_replica *replica, uint64_t lsn,
+                                        const struct msy_tip *tip, bool *whole)
 {
     struct msy_record record;
     meshsync_status status = msy_history_record(replica->txn, lsn, &record);
@@ -331,28 +339,29 @@ static meshsync_status mend_is_whole(struct msy_replica *replica, uint64_t lsn,
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
-/* Was only the name of the change left? Names are not in the table of the log. */
-static meshsync_status mend_was_name(struct msy_replica *replica, uint64_t lsn, bool *name)
+/* Sets *stub if the damaged record was a stub. Stubs are not stored in the log table. */
+static meshsync_status repair_was_stub(struct msy_replica *replica, uint64_t lsn, bool *stub)
 {
     uint8_t key[8];
     meshsync_bytes value;
     meshsync_status status =
         msy_store_get(replica->txn, MSY_TABLE_LOG, msy_key_log(key, lsn), &value);
-    *name = status == MESHSYNC_E_NOT_FOUND;
-    return *name ? MESHSYNC_OK : status;
+    *stub = status == MESHSYNC_E_NOT_FOUND;
+    return *stub ? MESHSYNC_OK : status;
 }
 
-static void mend_done(struct msy_replica *replica, uint64_t lsn)
+static void repair_done(struct msy_replica *replica, uint64_t lsn)
 {
     replica->mended = true;
     replica->stats.records_mended += 1;
     msy_store_mended(replica->store, lsn);
     msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                  "damaged record %llu of the log was mended", (unsigned long long)lsn);
+                  "damaged record %llu of the log was repaired", (unsigned long long)lsn);
 }
 
-/* What cannot be known now, or was another change, leaves the record as it is. */
-static meshsync_status mend_end(meshsync_status status)
+/* Turns the errors that merely prevent the repair into OK: missing or damaged data, or a
+ * mismatching change. */
+static meshsync_status repair_end(meshsync_status status)
 {
     const bool ours = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ||
                       status == MESHSYNC_E_PROTOCOL;
@@ -363,23 +372,23 @@ meshsync_status msy_mend_name(struct msy_replica *replica, const struct msy_spac
                               uint64_t lsn, const struct msy_tip *tip)
 {
     uint8_t hash[MSY_CHANGE_HASH_BYTES];
-    bool name = false;
+    bool stub = false;
     bool whole = false;
     bool known = false;
-    meshsync_status status = mend_is_whole(replica, lsn, tip, &whole);
+    meshsync_status status = repair_is_intact(replica, lsn, tip, &whole);
     if (status == MESHSYNC_OK && !whole) {
-        status = mend_was_name(replica, lsn, &name);
+        status = repair_was_stub(replica, lsn, &stub);
     }
-    if (status != MESHSYNC_OK || !name) {
-        return mend_end(status);
+    if (status != MESHSYNC_OK || !stub) {
+        return repair_end(status);
     }
-    status = mend_named(replica, space->number, tip, hash, &known);
-    if (known ? memcmp(hash, tip->hash, sizeof hash) != 0 : mend_end(status) != MESHSYNC_OK) {
-        return mend_end(status);
+    status = repair_expected_hash(replica, space->number, tip, hash, &known);
+    if (known ? memcmp(hash, tip->hash, sizeof hash) != 0 : repair_end(status) != MESHSYNC_OK) {
+        return repair_end(status);
     }
     status = msy_floor_take_name(replica->txn, space->number, lsn, tip);
     if (status == MESHSYNC_OK) {
-        mend_done(replica, lsn);
+        repair_done(replica, lsn);
     }
     return status;
 }
@@ -387,37 +396,38 @@ meshsync_status msy_mend_name(struct msy_replica *replica, const struct msy_spac
 meshsync_status msy_mend_record(struct msy_replica *replica, struct msy_space_state *space,
                                 uint64_t lsn, const struct msy_tip *tip, meshsync_bytes bytes)
 {
-    bool name = false;
+    bool stub = false;
     bool whole = false;
     bool good = false;
-    meshsync_status status = mend_is_whole(replica, lsn, tip, &whole);
+    meshsync_status status = repair_is_intact(replica, lsn, tip, &whole);
     if (status == MESHSYNC_OK && !whole) {
-        status = mend_was_name(replica, lsn, &name);
+        status = repair_was_stub(replica, lsn, &stub);
     }
     if (status != MESHSYNC_OK || whole) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    if (!name && lsn > MSY_MEND_RECORDS_MAX) {
+    if (!stub && lsn > REPAIR_RECORDS_MAX) {
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "damaged record %llu has too many before it to be mended",
+                      "damaged record %llu is too far into the log to repair",
                       (unsigned long long)lsn);
         return MESHSYNC_OK;
     }
     status = msy_change_parse(&replica->change, bytes, NULL);
     if (status == MESHSYNC_OK) {
-        status = mend_is_it(replica, space->number, tip, &good);
+        status = repair_matches(replica, space->number, tip, &good);
     }
     if (status == MESHSYNC_OK && good && replica->change.form != MSY_FORM_FULL) {
         status = msy_trim_allowed(replica, space, &good);
     }
     if (status == MESHSYNC_OK && good) {
-        /* What had killed its ops may be forgotten, so that they would live again. */
-        status = name ? msy_floor_take_name(replica->txn, space->number, lsn, tip)
-                      : mend_write(replica, space->number, lsn, tip->hash);
+        /* A stub stays a stub. The changes that superseded its ops may be compacted, so restoring
+         * the ops would resurrect them. */
+        status = stub ? msy_floor_take_name(replica->txn, space->number, lsn, tip)
+                      : repair_write(replica, space->number, lsn, tip->hash);
         if (status == MESHSYNC_OK) {
-            mend_done(replica, lsn);
-            status = name ? MESHSYNC_OK : mend_follow(replica, space, lsn);
+            repair_done(replica, lsn);
+            status = stub ? MESHSYNC_OK : repair_adjust(replica, space, lsn);
         }
     }
-    return mend_end(status);
+    return repair_end(status);
 }

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Damaged records of the log that come back from a peer. */
+/* Repairs damaged log records with copies received from peers. */
 #ifndef MSY_REPLICA_REPAIR_LOG_H
 #define MSY_REPLICA_REPAIR_LOG_H
 
 #include "replica/machine.h"
 
-/* A change that is here already came again, and its record at lsn was found damaged: is it the very
- * one, the record is written anew. Where that cannot be known nothing is changed. */
+/* Rewrites the damaged record at `lsn` from `bytes`, a duplicate of the change that a peer sent.
+ * Changes nothing unless the duplicate is proven to be the same change. */
 meshsync_status msy_mend_record(struct msy_replica *replica, struct msy_space_state *space,
                                 uint64_t lsn, const struct msy_tip *tip, meshsync_bytes bytes);
-/* The same for a change of which the peer has only the name. That helps where the damaged record
- * was one, too: what a whole change had killed is in no name. */
+/* Like msy_mend_record(), but for a change that the peer has only as a stub. Repairs the record
+ * only if it was a stub too, because a stub does not show which ops the change superseded. */
 meshsync_status msy_mend_name(struct msy_replica *replica, const struct msy_space_state *space,
                               uint64_t lsn, const struct msy_tip *tip);
 

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Repairing a state that is not what the log says, while writes go on. A peer with the same
- * changes had another digest: either it or we are wrong, and each looks for itself. The log is
- * replayed beside the state, a little with each tick:
+ * Repairs a state that does not match the log, while writes continue. A repair starts, for example,
+ * when a peer with the same changes has a different digest. Either node may be wrong, so each
+ * checks itself. The log is replayed into a separate model, a little on each tick:
  *
- *            all up to the last change             all dots counted
- *   REPLAY  ---------------------------->  COUNT  ------------------>  COMPARE  -> next pass, end
- *            of when this began                                        follows the log, too
+ *            replayed up to the last               all dots counted
+ *   REPLAY  ---------------------------->  COUNT  ------------------>  COMPARE  -> next pass or end
+ *            change at the start                                       (also replays new changes)
  *
- * Each pass has some of the leaves, so that memory is bounded. Where a stored leaf is another it is
- * written anew. Digests are sums: what was wrong with one when this began is still what is wrong
- * with it at the end, whatever was written meanwhile, and is put right by adding the difference.
+ * Each pass covers a subset of the leaves, which bounds memory. A stored leaf that differs from the
+ * model is rewritten. Digests are sums, so later writes do not change the error that a digest had
+ * at the start. Adding the difference at the end corrects the digest.
  */
 #include "replica/repair_state.h"
 
@@ -33,16 +33,16 @@ struct msy_repair {
     enum repair_phase phase;
     uint32_t pass, passes;
     struct msy_replay *replay;
-    uint64_t until;   /* Last record when this began, */
-    uint64_t changes; /* and how many the space had; */
-    uint64_t seen;    /* so many were there in this pass. */
-    uint64_t lsn;     /* The next record. */
-    uint64_t forgets; /* msy_store_forgets() when this began. */
+    uint64_t until;   /* Last LSN when the repair started. */
+    uint64_t changes; /* Number of changes in the space when the repair started. */
+    uint64_t seen;    /* Number of changes replayed in this pass. */
+    uint64_t lsn;     /* Next record to replay. */
+    uint64_t forgets; /* Value of msy_store_forgets() when the repair started. */
     uint8_t cursor[MSY_KEY_BYTES_MAX + 1];
     size_t cursor_len;
-    struct repair_sum *sums; /* Owned: as stored when this began. */
+    struct repair_sum *sums; /* The stored digests when the repair started. Owned. */
     uint32_t sums_count, sums_cap;
-    struct repair_sum is, was; /* Scratch: too large for a stack frame. */
+    struct repair_sum is, was; /* Scratch space; too large for the stack. */
     uint64_t mended;
 };
 
@@ -57,7 +57,7 @@ void msy_repair_drop(struct msy_replica *replica)
     }
 }
 
-/* --- beginning -------------------------------------------------------------------------------- */
+/* ---- Starting ---- */
 
 static void repair_rewind(struct msy_repair *repair)
 {
@@ -89,8 +89,8 @@ static meshsync_status repair_keep_sum(struct msy_replica *replica, struct msy_r
     return status;
 }
 
-/* The digests as they are now. One that cannot be read is left out: nothing can be written to its
- * collection, and in the end it is what was counted. */
+/* Saves the current digests. An unreadable digest is skipped: its collection cannot be written in
+ * the meantime, so the digest is finally replaced by the recomputed value. */
 static meshsync_status repair_keep_sums(struct msy_replica *replica, struct msy_repair *repair)
 {
     struct msy_store_iter *iter = NULL;
@@ -145,7 +145,7 @@ static meshsync_status repair_begin(struct msy_replica *replica,
     return status == MESHSYNC_OK ? repair_begin_pass(repair) : status;
 }
 
-/* --- replaying -------------------------------------------------------------------------------- */
+/* ---- Replaying ---- */
 
 static void repair_spend(uint32_t *left, uint32_t n)
 {
@@ -180,15 +180,15 @@ static meshsync_status repair_replay(struct msy_replica *replica, struct msy_rep
 {
     meshsync_status status = repair_follow(replica, repair, repair->until, left);
     if (status == MESHSYNC_OK && repair->lsn > repair->until) {
-        /* Only a log that is whole says what the state should be. */
+        /* Only a complete log determines the correct state. */
         status = repair->seen == repair->changes ? status : MESHSYNC_E_STORE_CORRUPT;
         repair->phase = REPAIR_COUNT;
     }
     return status;
 }
 
-/* Takes the cursor behind a key. */
-static void repair_pass_by(struct msy_repair *repair, meshsync_bytes key)
+/* Moves the cursor past `key`. */
+static void repair_skip(struct msy_repair *repair, meshsync_bytes key)
 {
     memcpy(repair->cursor, key.data, key.len);
     repair->cursor[key.len] = 0;
@@ -209,7 +209,7 @@ static meshsync_status repair_count(struct msy_replica *replica, struct msy_repa
     status = msy_store_seek(iter, msy_bytes(repair->cursor, repair->cursor_len), &key, &value);
     while (status == MESHSYNC_OK && *left > 0) {
         status = msy_replay_count(repair->replay, replica->txn, key, value);
-        repair_pass_by(repair, key);
+        repair_skip(repair, key);
         repair_spend(left, 1);
         status = status == MESHSYNC_OK ? msy_store_next(iter, &key, &value) : status;
     }
@@ -223,9 +223,10 @@ static meshsync_status repair_count(struct msy_replica *replica, struct msy_repa
     return status;
 }
 
-/* --- comparing -------------------------------------------------------------------------------- */
+/* ---- Comparing ---- */
 
-/* The first leaf of this pass from the cursor on; an empty key: there is none, or no time left. */
+/* Finds the first leaf of this pass at or after the cursor. Sets *key to empty if there is none.
+ * Returns E_BUSY if the work budget runs out first. */
 static meshsync_status repair_next(const struct msy_repair *repair, struct msy_store_iter *iter,
                                    meshsync_bytes *key, meshsync_bytes *value, uint32_t *left)
 {
@@ -245,7 +246,7 @@ static meshsync_status repair_next(const struct msy_repair *repair, struct msy_s
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* One leaf: *end when there was none. */
+/* Compares and repairs one leaf. Sets *end if no leaf remains. */
 static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repair *repair,
                                    struct msy_store_iter *stored, struct msy_store_iter *model,
                                    uint32_t *left, bool *end)
@@ -253,7 +254,7 @@ static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repai
     meshsync_bytes has = {NULL, 0}, has_value = {NULL, 0};
     meshsync_bytes should = {NULL, 0}, should_value = {NULL, 0};
     meshsync_status status = repair_next(repair, stored, &has, &has_value, left);
-    const bool others = status == MESHSYNC_E_BUSY; /* All stored ones up to `has` are others'. */
+    const bool others = status == MESHSYNC_E_BUSY; /* Leaves up to `has` are in other passes. */
     if (status == MESHSYNC_OK || others) {
         status = repair_next(repair, model, &should, &should_value, left);
     }
@@ -261,15 +262,15 @@ static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repai
     if (status != MESHSYNC_OK || *end) {
         return status;
     }
-    /* A leaf of the replay that lies among them was lost, and must not be passed over. */
+    /* A model leaf within the skipped range is missing from the store and must not be skipped. */
     if (others && (should.len == 0 || msy_bytes_compare(has, should) < 0)) {
-        repair_pass_by(repair, has);
+        repair_skip(repair, has);
         return MESHSYNC_OK;
     }
     const meshsync_bytes none = {NULL, 0};
     bool same = false;
     int order = has.len == 0 ? 1 : should.len == 0 ? -1 : msy_bytes_compare(has, should);
-    repair_pass_by(repair, order <= 0 ? has : should);
+    repair_skip(repair, order <= 0 ? has : should);
     const meshsync_bytes key = msy_bytes(repair->cursor, repair->cursor_len - 1);
     status = msy_spent_same(replica->txn, key, order <= 0 ? has_value : none,
                             order >= 0 ? should_value : none, &same);
@@ -308,14 +309,14 @@ static meshsync_status repair_compare(struct msy_replica *replica, struct msy_re
     return status;
 }
 
-/* --- digests ---------------------------------------------------------------------------------- */
+/* ---- Digests ---- */
 
 static uint16_t repair_word(const struct msy_lthash *sum, size_t at)
 {
     return (uint16_t)(sum->sums[at] | sum->sums[at + 1] << 8);
 }
 
-/* Adds to a stored digest what it lacked when this began. */
+/* Corrects a stored digest by the error that it had when the repair started. */
 static meshsync_status repair_digest(struct msy_replica *replica, struct msy_repair *repair,
                                      const struct repair_sum *is, const struct repair_sum *was)
 {
@@ -355,7 +356,7 @@ static meshsync_status repair_digests(struct msy_replica *replica, struct msy_re
         for (uint32_t k = 0; k < repair->sums_count; k++) {
             if (repair->sums[k].collection == is->collection) {
                 repair->was = repair->sums[k];
-                repair->sums[k].entries = 0; /* It has been looked at. */
+                repair->sums[k].entries = 0; /* Mark as processed. */
                 memset(&repair->sums[k].sum, 0, sizeof repair->sums[k].sum);
             }
         }
@@ -369,10 +370,10 @@ static meshsync_status repair_digests(struct msy_replica *replica, struct msy_re
     return status;
 }
 
-/* --- a tick ----------------------------------------------------------------------------------- */
+/* ---- Ticks ---- */
 
-/* What was read of the state before may have been wrong. */
-static void repair_forget(struct msy_replica *replica, struct msy_space_state *space)
+/* Invalidates the cached information that was derived from the incorrect state. */
+static void repair_invalidate(struct msy_replica *replica, struct msy_space_state *space)
 {
     space->controls += 1;
     msy_pending_members(&replica->pending, space->number);
@@ -387,13 +388,12 @@ static void repair_end(struct msy_replica *replica, const struct msy_repair *rep
                       "the state of space %u could not be compared with its log: %s", repair->space,
                       meshsync_strerror(status));
     } else if (repair->mended == 0) {
-        msy_log_write(
-            replica->log, MSY_LOG_WARN, "replica",
-            "the state of space %u is what its log says: if a peer's was another, that is wrong",
-            repair->space);
+        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                      "the state of space %u matches its log: a peer with another digest is wrong",
+                      repair->space);
     } else {
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "%llu records of the state of space %u were wrong and made anew from the log",
+                      "%llu wrong state records of space %u were rebuilt from the log",
                       (unsigned long long)repair->mended, repair->space);
     }
     replica->stats.state_mended += repair->mended;
@@ -401,7 +401,7 @@ static void repair_end(struct msy_replica *replica, const struct msy_repair *rep
     msy_repair_drop(replica);
 }
 
-static meshsync_status repair_turn(struct msy_replica *replica, struct msy_repair *repair)
+static meshsync_status repair_slice(struct msy_replica *replica, struct msy_repair *repair)
 {
     uint32_t left = replica->repair_turn_max;
     meshsync_status status = MESHSYNC_OK;
@@ -419,15 +419,16 @@ static meshsync_status repair_turn(struct msy_replica *replica, struct msy_repai
 
 meshsync_status msy_repair_tick(struct msy_replica *replica)
 {
-    uint32_t doubted = msy_store_doubted(replica->store);
-    struct msy_space_state *space = doubted != 0 ? msy_replica_space(replica, doubted) : NULL;
+    uint32_t suspect = msy_store_doubted(replica->store);
+    struct msy_space_state *space = suspect != 0 ? msy_replica_space(replica, suspect) : NULL;
     meshsync_status status = MESHSYNC_OK;
     if (space == NULL || space->erased) {
         msy_repair_drop(replica);
-        msy_store_doubt_ends(replica->store, doubted);
+        msy_store_doubt_ends(replica->store, suspect);
         return MESHSYNC_OK;
     }
-    /* What was replayed so far may show what was killed by a change that is now forgotten. */
+    /* Restart after a compaction: the model may contain values that a now compacted change
+     * superseded. */
     if (replica->repair != NULL && replica->repair->forgets != msy_store_forgets(replica->store)) {
         msy_repair_drop(replica);
     }
@@ -436,17 +437,18 @@ meshsync_status msy_repair_tick(struct msy_replica *replica)
     }
     struct msy_repair *repair = replica->repair;
     if (repair == NULL) {
-        return MESHSYNC_OK; /* No memory: at another tick. */
+        return MESHSYNC_OK; /* Out of memory; retry on a later tick. */
     }
     uint64_t mended = repair->mended;
     if (status == MESHSYNC_OK) {
-        status = repair_turn(replica, repair);
+        status = repair_slice(replica, repair);
     }
     if (repair->mended != mended) {
         replica->mended = true;
-        repair_forget(replica, space);
+        repair_invalidate(replica, space);
     }
-    /* A damaged record of the log is asked of peers meanwhile; then somebody doubts again. */
+    /* A damaged log record ends the repair. The record is requested from peers, and a later
+     * mismatch starts a new repair. */
     bool over = status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NO_MEMORY;
     if (over || (status == MESHSYNC_OK && repair->phase == REPAIR_DONE)) {
         repair_end(replica, repair, status);

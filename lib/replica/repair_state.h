@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A doubted state is compared with its log, a part at a time. */
+/* Incrementally compares a suspect state with its log and repairs the differences. */
 #ifndef MSY_REPLICA_REPAIR_STATE_H
 #define MSY_REPLICA_REPAIR_STATE_H
 
 #include "replica/machine.h"
 
-/* The next part of comparing a doubted state with its log; nothing may be left in the write set. */
+/* Runs the next slice of the repair. The write set must have been flushed. */
 meshsync_status msy_repair_tick(struct msy_replica *replica);
 void msy_repair_drop(struct msy_replica *replica);
 
