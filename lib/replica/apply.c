@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From a change that is in order to the tables: leaves, digests, log, index, vector, heads. */
+/* Applies an accepted change to the store: updates the leaves, digests, log, actor index, version
+ * vector and heads. */
 #include "replica/apply.h"
 
 #include "base/array.h"
@@ -33,7 +34,7 @@ meshsync_status msy_apply_digest(struct msy_replica *replica, uint32_t space, ui
     if (add) {
         digest->entries += 1;
     } else {
-        if (digest->entries == 0) { /* The leaf held the dot, but its row does not count it. */
+        if (digest->entries == 0) { /* The leaf had the dot, but the digest is empty. */
             return MESHSYNC_E_STORE_CORRUPT;
         }
         digest->entries -= 1;
@@ -66,7 +67,7 @@ meshsync_status msy_apply_touch(struct msy_replica *replica, struct msy_ws_leaf 
     return MESHSYNC_OK;
 }
 
-/* The record as the log keeps it, in replica->record. */
+/* Encodes the log record of a change into replica->record. */
 static meshsync_status apply_write_record(struct msy_replica *replica, uint32_t space,
                                           const struct msy_change *change, const uint8_t *hash,
                                           uint32_t flags)
@@ -131,7 +132,7 @@ meshsync_status msy_apply_flag(struct msy_replica *replica, uint64_t lsn, uint32
                                  : status;
 }
 
-static void apply_head_gone(struct msy_space_state *space, const struct msy_actor *path,
+static void apply_drop_head(struct msy_space_state *space, const struct msy_actor *path,
                             uint64_t seq)
 {
     const struct msy_tip *head = msy_vector_get(&space->heads, path);
@@ -140,9 +141,9 @@ static void apply_head_gone(struct msy_space_state *space, const struct msy_acto
     }
 }
 
-/* The change before the new one is no longer the end of its chain. */
-static meshsync_status apply_clock_gone(struct msy_replica *replica, uint32_t space,
-                                        const struct msy_place *place, uint64_t seq)
+/* Removes the predecessor of a new epoch from the version vector, because it is no longer a tip. */
+static meshsync_status apply_drop_tip(struct msy_replica *replica, uint32_t space,
+                                      const struct msy_place *place, uint64_t seq)
 {
     uint8_t bytes[MSY_CLOCK_KEY_BYTES];
     meshsync_bytes old;
@@ -156,7 +157,7 @@ static meshsync_status apply_clock_gone(struct msy_replica *replica, uint32_t sp
                : MESHSYNC_OK;
 }
 
-/* The vector keeps the leaves of each device's tree of epochs. */
+/* Updates the version vector, which holds only the tips of each device's tree of epochs. */
 static meshsync_status apply_clock(struct msy_replica *replica, const struct msy_space_state *space,
                                    const struct msy_change_header *header,
                                    const struct msy_place *place, const struct msy_tip *tip)
@@ -165,7 +166,7 @@ static meshsync_status apply_clock(struct msy_replica *replica, const struct msy
     uint8_t value[MSY_TIP_VALUE_BYTES];
     if (header->has_predecessor) {
         meshsync_status status =
-            apply_clock_gone(replica, space->number, place, header->predecessor.seq);
+            apply_drop_tip(replica, space->number, place, header->predecessor.seq);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -190,10 +191,10 @@ static meshsync_status apply_heads(struct msy_replica *replica, struct msy_space
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
-        apply_head_gone(space, &path, header->heads[i].seq);
+        apply_drop_head(space, &path, header->heads[i].seq);
     }
     if (place->has_before) {
-        apply_head_gone(space, &place->before, place->before_seq);
+        apply_drop_head(space, &place->before, place->before_seq);
     }
     head.actor = place->path;
     return msy_vector_raise(&space->heads, &head);
@@ -209,7 +210,7 @@ void msy_apply_stamp(struct msy_replica *replica, struct msy_space_state *space,
     }
 }
 
-/* Where the change is found: by its actor, in the vector, and among the heads. */
+/* Adds a change to the actor index, the version vector and the heads. */
 static meshsync_status apply_index(struct msy_replica *replica, struct msy_space_state *space,
                                    const struct msy_change_header *header,
                                    const struct msy_place *place, const struct msy_tip *tip)
@@ -239,16 +240,16 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     struct msy_place place;
     struct msy_tip tip = {.actor = change->header.actor, .seq = change->header.seq};
     memcpy(tip.hash, hash, sizeof tip.hash);
-    if (change->header.version > space->row.version) { /* Only an upgrade comes so far. */
+    if (change->header.version > space->row.version) { /* Only an upgrade gets here. */
         meshsync_status raised = msy_judging_upgrade(replica, space);
         if (raised != MESHSYNC_OK) {
             return raised;
         }
     }
     if (space->copies_lsn == 0 && (space->control_dirty || change->header.meta.len > 0)) {
-        space->copies_lsn = lsn; /* It may be an erasure or an undo. */
+        space->copies_lsn = lsn; /* The change may be an erasure or an undo. */
     }
-    if (space->control_dirty) { /* Membership and schemas are read from the table. */
+    if (space->control_dirty) { /* Membership and schemas are read from the state table. */
         space->control_changed = true;
         space->controls += 1;
         if (space->row.version == 2 && replica->decided_lsn == 0) {
@@ -283,7 +284,8 @@ meshsync_status msy_apply_record(struct msy_replica *replica, struct msy_space_s
     return MESHSYNC_OK;
 }
 
-/* Kills that waited for dots of a change have nothing to wait for any more: it is forgotten. */
+/* Drops the deferred kills that wait for dots of the change `tip`. The change arrived as a stub, so
+ * its dots never will. */
 static meshsync_status apply_drop_kills(struct msy_replica *replica, uint32_t space,
                                         const struct msy_tip *tip)
 {
@@ -294,7 +296,7 @@ static meshsync_status apply_drop_kills(struct msy_replica *replica, uint32_t sp
     msy_put_be32(prefix, space);
     memcpy(prefix + 4, tip->actor.id, sizeof tip->actor.id);
     msy_put_be64(prefix + 20, tip->seq);
-    while (found && status == MESHSYNC_OK) { /* A removal ends the cursor's place. */
+    while (found && status == MESHSYNC_OK) { /* Deleting a row invalidates the cursor. */
         struct msy_store_each row = {
             .txn = replica->txn, .table = MSY_TABLE_KILLS, .prefix = msy_bytes(prefix, 28)};
         found = false;
@@ -339,7 +341,7 @@ meshsync_status msy_apply_name(struct msy_replica *replica, struct msy_space_sta
     return MESHSYNC_OK;
 }
 
-/* ---- Ops of peers ---- */
+/* ---- Ops from peers ---- */
 
 struct apply_op {
     struct msy_replica *replica;
@@ -347,10 +349,10 @@ struct apply_op {
     const struct msy_change *change;
     const struct msy_op *op;
     const uint8_t *op_hash;
-    const uint8_t *hash; /* Of the change. */
+    const uint8_t *hash; /* Hash of the change. */
     uint32_t index;
-    uint32_t collection; /* Local number. */
-    bool control;        /* That of control records. */
+    uint32_t collection; /* Local collection number. */
+    bool control;        /* The op is in the control collection. */
     uint64_t lsn;
 };
 
@@ -369,10 +371,10 @@ static meshsync_bytes apply_kill_key(uint8_t key[MSY_KILL_KEY_BYTES], const stru
     return msy_bytes(key, MSY_KILL_KEY_BYTES);
 }
 
-/* A faulty author may kill what it did not name as a cause: the kill is kept until the dot
- * comes. */
-static meshsync_status apply_keep_kill(const struct apply_op *at, const struct msy_ref *ref,
-                                       uint32_t index)
+/* Stores a deferred kill, which waits until its dot arrives. A faulty author may supersede a dot
+ * without listing the dot's change as a dependency. */
+static meshsync_status apply_defer_kill(const struct apply_op *at, const struct msy_ref *ref,
+                                        uint32_t index)
 {
     uint8_t key[MSY_KILL_KEY_BYTES];
     uint8_t value[4 + MESHSYNC_PATH_BYTES_MAX];
@@ -392,25 +394,26 @@ static meshsync_status apply_keep_kill(const struct apply_op *at, const struct m
     return status;
 }
 
-/* Does one of those count that killed the dot before it came? */
+/* Sets *killed if an authorized change superseded the dot before the dot arrived. */
 static meshsync_status apply_is_killed(const struct apply_op *at, uint64_t lsn_before,
                                        const struct msy_ref *self, bool *killed)
 {
     uint8_t key[MSY_KEY_BYTES_MAX];
-    struct msy_without without;
+    struct msy_without rewind_state;
     meshsync_status status =
-        msy_without_init(&without, at->replica->alloc, at->replica->txn, at->space->number);
+        msy_without_init(&rewind_state, at->replica->alloc, at->replica->txn, at->space->number);
     if (status == MESHSYNC_OK) {
         status = msy_without_killed(
-            &without, msy_key_state(key, at->space->number, at->collection, at->op->path),
+            &rewind_state, msy_key_state(key, at->space->number, at->collection, at->op->path),
             lsn_before, self, at->index, killed);
     }
-    msy_without_fini(&without);
+    msy_without_fini(&rewind_state);
     return status;
 }
 
-/* Did a kept kill wait for this dot? In version 1 it is then used up. lsn_before: who wrote the
- * path before this change. */
+/* Sets *killed if a deferred kill supersedes the dot of this op. In a version 1 space, this
+ * consumes the deferred kill. `lsn_before` is the change that last wrote the path before this
+ * change. */
 static meshsync_status apply_was_killed(const struct apply_op *at, uint64_t lsn_before,
                                         bool *killed)
 {
@@ -433,7 +436,7 @@ static meshsync_status apply_was_killed(const struct apply_op *at, uint64_t lsn_
         return MESHSYNC_OK;
     }
     if (at->space->row.version > 1 || msy_store_holed(at->replica->txn)) {
-        /* Who killed it may not count, or count no longer. */
+        /* The change that superseded the dot may be excluded. */
         return apply_is_killed(at, lsn_before, &self, killed);
     }
     *killed = true;
@@ -453,7 +456,7 @@ static meshsync_status apply_kill(const struct apply_op *at, struct msy_ws_leaf 
         meshsync_status status = msy_history_find(at->replica->txn, at->space->number, &ref.actor,
                                                   ref.seq, prefix, &lsn);
         if (status == MESHSYNC_E_NOT_FOUND) {
-            return apply_keep_kill(at, &ref, kill->index);
+            return apply_defer_kill(at, &ref, kill->index);
         }
         if (status != MESHSYNC_OK) {
             return status;
@@ -461,7 +464,7 @@ static meshsync_status apply_kill(const struct apply_op *at, struct msy_ws_leaf 
     }
     int64_t found = msy_leaf_find(&leaf->leaf, lsn, kill->index);
     if (found < 0) {
-        return MESHSYNC_OK; /* Dead already, or never lived at this path. */
+        return MESHSYNC_OK; /* Already superseded, or never at this path. */
     }
     uint8_t op_hash[MSY_LEAF_HASH_BYTES];
     memcpy(op_hash, leaf->leaf.entries[found].op_hash, sizeof op_hash);
@@ -491,7 +494,7 @@ meshsync_status msy_apply_reset(struct msy_leaf *leaf, meshsync_bytes payload)
             }
         }
     }
-    return good ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL; /* The parser had checked the form. */
+    return good ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL; /* The parser has checked the format. */
 }
 
 int64_t msy_apply_delta(meshsync_bytes payload)
@@ -544,7 +547,7 @@ static meshsync_status apply_clear_leaf(void *user, meshsync_bytes key, struct m
         struct msy_ref ref;
         bool covers = false;
         if (entry.lsn == at->lsn) {
-            i++; /* An op of this very change: it is killed by name where it is meant. */
+            i++; /* Ops of the same change are superseded only by explicit reference. */
             continue;
         }
         meshsync_status status = msy_replica_ref(at->replica, entry.lsn, &ref);
@@ -600,7 +603,7 @@ static meshsync_status apply_effect(const struct apply_op *at, struct msy_ws_lea
     case MSY_OP_CLEAR: return apply_clear_op(at);
     case MSY_OP_ADD: msy_leaf_add_delta(&leaf->leaf, msy_apply_delta(at->op->payload)); break;
     case MSY_OP_RESET: status = msy_apply_reset(&leaf->leaf, at->op->payload); break;
-    default: /* Kinds of later versions too: a dot that lives until it is killed. */
+    default: /* Includes unknown kinds, whose dots also stay live until superseded. */
         status = apply_was_killed(at, leaf->lsn_before, &killed);
         if (status == MESHSYNC_OK && !killed) {
             status = apply_add_entry(at, leaf);
@@ -617,8 +620,8 @@ static meshsync_status apply_effect(const struct apply_op *at, struct msy_ws_lea
     return status;
 }
 
-/* It has no place in any path's history. */
-static meshsync_status apply_gone(const struct apply_op *at)
+/* Applies a dropped op, which is not part of any path's history. */
+static meshsync_status apply_dropped(const struct apply_op *at)
 {
     meshsync_status status = msy_apply_room(at->replica, at->index + 1);
     if (status == MESHSYNC_OK) {
@@ -631,7 +634,7 @@ static meshsync_status apply_op(const struct apply_op *at)
 {
     struct msy_ws_leaf *leaf = NULL;
     if (at->op->form == MSY_OP_GONE) {
-        return apply_gone(at);
+        return apply_dropped(at);
     }
     meshsync_status status = msy_writeset_leaf(&at->replica->set, at->space->number, at->collection,
                                                at->op->path, &leaf);
@@ -653,8 +656,8 @@ static meshsync_status apply_op(const struct apply_op *at)
     return msy_clash_look(at->replica, at->space->number, &leaf->leaf, at->op, at->lsn);
 }
 
-/* Looks up the collection of the op at hand. */
-static meshsync_status apply_enter(struct apply_op *at)
+/* Looks up the collection of the current op. */
+static meshsync_status apply_find_collection(struct apply_op *at)
 {
     struct msy_collection_state *collection = NULL;
     meshsync_bytes name = at->change->collections[at->op->collection];
@@ -684,7 +687,7 @@ meshsync_status msy_apply_change(struct msy_replica *replica, struct msy_space_s
         at.op = &change->ops[i];
         at.index = i;
         at.op_hash = op_hashes + (size_t)i * MSY_CHANGE_HASH_BYTES;
-        status = same ? MESHSYNC_OK : apply_enter(&at);
+        status = same ? MESHSYNC_OK : apply_find_collection(&at);
         if (status == MESHSYNC_OK) {
             status = apply_op(&at);
         }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the per-batch arena allocator as a list of reusable chunks. */
 #include "replica/arena.h"
 
 enum { ARENA_CHUNK_BYTES = 64 * 1024 };

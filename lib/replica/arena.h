@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Memory of one batch: taken in small pieces, given back all at once, kept for the next batch. */
+/* An arena allocator for one batch. All allocations are released at once, and the memory is reused
+ * by the next batch. */
 #ifndef MSY_REPLICA_ARENA_H
 #define MSY_REPLICA_ARENA_H
 
@@ -7,7 +8,7 @@
 
 struct msy_arena_chunk {
     struct msy_arena_chunk *next;
-    size_t size; /* Of data. */
+    size_t size; /* Capacity of `data` in bytes. */
     size_t used;
     uint8_t data[];
 };
@@ -20,9 +21,9 @@ struct msy_arena {
 
 void msy_arena_init(struct msy_arena *arena, struct msy_alloc *alloc);
 void msy_arena_fini(struct msy_arena *arena);
-/* Not zeroed, aligned to 8; NULL when out of memory. */
+/* Returns uninitialized memory aligned to 8 bytes, or NULL if out of memory. */
 void *msy_arena_take(struct msy_arena *arena, size_t size);
-/* Takes everything back; the memory is kept for the next batch. */
+/* Releases all allocations but keeps the chunks for the next batch. */
 void msy_arena_reset(struct msy_arena *arena);
 
 #endif

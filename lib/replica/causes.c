@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the missing causal dependencies of a received change, both in its header and in its ops. */
 #include "replica/causes.h"
 
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 
-/* Is the named change here, with the hash (of hash_len bytes) that was named? */
+/* Sets *has if the change `cause` is stored and the first `hash_len` bytes of its hash match. */
 static meshsync_status causes_has(struct msy_replica *replica, uint32_t space,
                                   const struct msy_tip *cause, size_t hash_len, bool *has)
 {
@@ -22,9 +23,9 @@ static meshsync_status causes_has(struct msy_replica *replica, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* A number that a CLEAR or RESET names and that is not here: what it takes away would depend on
- * what came before it. Who is honest names what the change builds on, and the change itself, so
- * that nothing is missing any more. */
+/* Finds a missing change that a CLEAR or RESET op references. Without this check, the op's effect
+ * would depend on the order of arrival. An honest author references only the change's own
+ * dependencies and the change itself, so its ops never cause an extra wait. */
 static meshsync_status causes_missing_seen(struct msy_replica *replica, uint32_t space,
                                            const struct msy_op *op, struct msy_tip *missing)
 {
@@ -55,11 +56,11 @@ static meshsync_status causes_missing_seen(struct msy_replica *replica, uint32_t
             *missing = tip;
         }
     }
-    return good ? status : MESHSYNC_E_INTERNAL; /* Its form was checked with the change. */
+    return good ? status : MESHSYNC_E_INTERNAL; /* The parser has checked the format. */
 }
 
-/* A change that a decision leaves as it was and that is not here: what the decision means would
- * depend on what this node has. */
+/* Finds a missing change in the cutoff of an access decision. Without this check, the meaning of
+ * the decision would depend on which changes this node has. */
 static meshsync_status causes_missing_from(struct msy_replica *replica, uint32_t space,
                                            const struct msy_op *op, struct msy_tip *missing)
 {
@@ -81,13 +82,13 @@ static meshsync_status causes_missing_from(struct msy_replica *replica, uint32_t
     return status;
 }
 
-/* A change of which an undo takes something back and that is not here: increments that come later
- * than the undo would have an effect. */
+/* Finds a missing change that a counter undo references. Without this check, an undone increment
+ * that arrived after the undo would still take effect. */
 static meshsync_status causes_missing_undone(struct msy_replica *replica, uint32_t space,
                                              const struct msy_op *op, struct msy_tip *missing)
 {
     const struct msy_change *change = &replica->change;
-    uint32_t looked = 0; /* Ops of one change are named one after the other. */
+    uint32_t looked = 0; /* References to the same change are adjacent. */
     bool has = true;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < op->kills_count && has && status == MESHSYNC_OK; i++) {

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a change of a peer must wait for: the changes that its header and its ops name. */
+/* Determines which changes a received change must wait for: the changes that its header and its ops
+ * reference. */
 #ifndef MSY_REPLICA_CAUSES_H
 #define MSY_REPLICA_CAUSES_H
 
 #include "replica/machine.h"
 
-/* The first cause of replica->change that is not here; seq 0: none is missing. */
+/* Sets *missing to the first dependency of replica->change that is not stored. missing->seq is 0 if
+ * none is missing. */
 meshsync_status msy_causes_missing(struct msy_replica *replica, const struct msy_space_state *state,
                                    const struct msy_change_header *header, struct msy_tip *missing);
 

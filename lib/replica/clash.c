@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Programs that disagree on what a collection is: told when the record arrives that shows it. */
+/* Raises an alarm when an arriving schema record shows that applications disagree about a
+ * collection's type or view. */
 #include "replica/clash.h"
 
 #include "base/error.h"
@@ -7,8 +8,9 @@
 #include "replica/common.h"
 #include "state/state.h"
 
-static meshsync_status clash_tell(struct msy_replica *replica, uint32_t space, meshsync_bytes name,
-                                  const struct msy_schema *here, const struct msy_schema *other)
+static meshsync_status conflict_alarm(struct msy_replica *replica, uint32_t space,
+                                      meshsync_bytes name, const struct msy_schema *here,
+                                      const struct msy_schema *other)
 {
     struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_ALARM);
     if (effect == NULL) {
@@ -18,8 +20,7 @@ static meshsync_status clash_tell(struct msy_replica *replica, uint32_t space, m
     replica->stats.alarms += 1;
     (void)(here != NULL
                ? msy_fail(&effect->error, MESHSYNC_E_TYPE,
-                          "\"%.*s\" was made with two types, as a %s and as a %s: the one made "
-                          "first counts",
+                          "\"%.*s\" was created with two types, %s and %s: the first one applies",
                           (int)name.len, (const char *)name.data, msy_schema_type_name(here->type),
                           msy_schema_type_name(other->type))
                : msy_fail(&effect->error, MESHSYNC_E_TYPE,
@@ -43,20 +44,20 @@ meshsync_status msy_clash_look(struct msy_replica *replica, uint32_t space,
         return MESHSYNC_OK;
     }
     meshsync_status status = MESHSYNC_OK;
-    bool lives = false;
+    bool live = false;
     for (uint32_t i = 0; i < leaf->entries_count && status == MESHSYNC_OK; i++) {
         const struct msy_leaf_entry *entry = &leaf->entries[i];
         meshsync_bytes payload;
-        lives = lives || entry->lsn == lsn;
-        /* What cannot be read now is told by whoever reads it. */
+        live = live || entry->lsn == lsn;
+        /* An unreadable record is reported later, when it is needed. */
         if (entry->lsn != lsn && entry->kind == MSY_CONTROL_KIND_VALUE &&
             msy_control_payload(replica->txn, entry, &payload) == MESHSYNC_OK &&
             msy_schema_parse(payload, &other) && other.type != made.type) {
-            status = clash_tell(replica, space, part, &other, &made);
+            status = conflict_alarm(replica, space, part, &other, &made);
         }
     }
-    if (status == MESHSYNC_OK && lives && msy_schema_went_back(&made)) {
-        status = clash_tell(replica, space, part, NULL, &made);
+    if (status == MESHSYNC_OK && live && msy_schema_went_back(&made)) {
+        status = conflict_alarm(replica, space, part, NULL, &made);
     }
     return status;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Schema records that are at odds. */
+/* Detects conflicting schema records. */
 #ifndef MSY_REPLICA_CLASH_H
 #define MSY_REPLICA_CLASH_H
 
 #include "replica/machine.h"
 
-/* Tells when a schema record that was just applied, from the change at lsn, is at odds
- * with the others at its path, or with its past. */
+/* Raises an alarm if the schema record that `op` has just written conflicts with a sibling at its
+ * path, or reverts to an earlier view. `lsn` is the change that contains `op`. */
 meshsync_status msy_clash_look(struct msy_replica *replica, uint32_t space,
                                const struct msy_leaf *leaf, const struct msy_op *op, uint64_t lsn);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Local commits: requests that waited together become one change of this device. */
+/* Commits local requests. Requests that were queued together are checked, applied and signed as a
+ * single change of this device. */
 #include "replica/commit.h"
 
 #include "base/error.h"
@@ -34,7 +35,7 @@ static uint32_t commit_context_count(meshsync_bytes context)
 
 /* ---- Checking ---- */
 
-static meshsync_status commit_enter(struct msy_commit *at, meshsync_bytes name, bool make)
+static meshsync_status commit_use_collection(struct msy_commit *at, meshsync_bytes name, bool make)
 {
     at->name = name;
     return msy_replica_collection(at->replica, at->space, name, make, &at->collection);
@@ -54,7 +55,8 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
     if (intent->condition != MESHSYNC_IF_ABSENT &&
         (intent->context.len < MSY_CONTEXT_HEAD_BYTES || intent->context.data[0] != 1 ||
          memcmp(intent->context.data + 1, at->replica->store_id, MSY_CONTEXT_STORE_BYTES) != 0)) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the context is malformed or of another store");
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "the context is malformed or from another store");
     }
     if (intent->condition == MESHSYNC_WITH_CONTEXT) {
         return MESHSYNC_OK;
@@ -63,7 +65,7 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    const struct msy_leaf *leaf = &kept->leaf; /* As reads show it. */
+    const struct msy_leaf *leaf = &kept->leaf; /* Reduced below to the unexpired values. */
     status =
         msy_leaf_lasting(at->replica->txn, &leaf, at->replica->now_ms, &at->replica->scratch_leaf);
     if (status != MESHSYNC_OK) {
@@ -72,7 +74,7 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
     if (intent->condition == MESHSYNC_IF_ABSENT) {
         return msy_leaf_empty(leaf)
                    ? MESHSYNC_OK
-                   : msy_fail(error, MESHSYNC_E_CONFLICT, "something lives at the path already");
+                   : msy_fail(error, MESHSYNC_E_CONFLICT, "the key or field already exists");
     }
     bool same = commit_context_count(intent->context) == leaf->entries_count;
     for (uint32_t i = 0; i < leaf->entries_count && same; i++) {
@@ -80,11 +82,11 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
     }
     return same ? MESHSYNC_OK
                 : msy_fail(error, MESHSYNC_E_CONFLICT,
-                           "what lives at the path is not what the context saw");
+                           "the value has changed since the context was read");
 }
 
-/* All checks of a request come before its first effect, so that it happens whole or not at all.
- * Conditions see the state before the request. E_NO_MEMORY and damage fail the batch. */
+/* Runs all checks of a request before its first effect, so that the request is atomic. Conditions
+ * see the state before the request. E_NO_MEMORY and store damage fail the whole batch. */
 static meshsync_status commit_check(struct msy_commit *at, const struct msy_request *request,
                                     meshsync_error *error)
 {
@@ -92,7 +94,7 @@ static meshsync_status commit_check(struct msy_commit *at, const struct msy_requ
     size_t position = 0;
     while (msy_request_next(request, &position, &intent)) {
         bool control = intent.collection.len == 0;
-        meshsync_status status = commit_enter(at, intent.collection, control);
+        meshsync_status status = commit_use_collection(at, intent.collection, control);
         if (status == MESHSYNC_E_NOT_FOUND ||
             (status == MESHSYNC_OK && !control && at->collection->type == 0)) {
             return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no collection \"%.*s\"",
@@ -111,7 +113,7 @@ static meshsync_status commit_check(struct msy_commit *at, const struct msy_requ
     return MESHSYNC_OK;
 }
 
-/* ---- The change ---- */
+/* ---- Building the change ---- */
 
 static meshsync_status commit_apply_request(struct msy_commit *at,
                                             const struct msy_request *request)
@@ -120,7 +122,7 @@ static meshsync_status commit_apply_request(struct msy_commit *at,
     size_t position = 0;
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && msy_request_next(request, &position, &intent)) {
-        status = commit_enter(at, intent.collection, true);
+        status = commit_use_collection(at, intent.collection, true);
         if (status == MESHSYNC_OK) {
             status = msy_commit_intent(at, &intent);
         }
@@ -135,8 +137,10 @@ static meshsync_status commit_apply_request(struct msy_commit *at,
     return status;
 }
 
-/* The op hashes and places that were not known while building; the dots enter the digests. */
-static meshsync_status commit_settle(struct msy_commit *at, const struct msy_change *change)
+/* Fills in the op hashes and payload offsets, which were unknown while the change was being built,
+ * and adds the new dots to the digests. */
+static meshsync_status commit_complete_entries(struct msy_commit *at,
+                                               const struct msy_change *change)
 {
     struct msy_replica *replica = at->replica;
     meshsync_status status = MESHSYNC_OK;
@@ -145,12 +149,12 @@ static meshsync_status commit_settle(struct msy_commit *at, const struct msy_cha
         const uint8_t *op_hash =
             replica->hashes.data + (size_t)added->index * MSY_CHANGE_HASH_BYTES;
         if (added->counter && at->space->row.totals) {
-            continue; /* The write set puts the counter's totals there. */
+            continue; /* The write set adds the counter's totals to the digest. */
         }
         if (!added->counter) {
             int64_t found = msy_leaf_find(&added->leaf->leaf, at->lsn, added->index);
             if (found < 0) {
-                continue; /* A later op of the same change killed it. */
+                continue; /* A later op of the same change superseded this op. */
             }
             struct msy_leaf_entry *entry = &added->leaf->leaf.entries[found];
             memcpy(entry->op_hash, op_hash, sizeof entry->op_hash);
@@ -179,8 +183,9 @@ static void commit_sign(void *user, meshsync_bytes message,
                       msy_identity_public(replica->identity));
 }
 
-/* Causes other than the own chain, under the names of their actors. At most the format's cap; the
- * caller has merged before. A head that is stamped ahead of this change is none: peers hold it. */
+/* Lists the heads other than this device's own chain as dependencies, by actor id. The caller has
+ * already merged the heads to fit the format's limit. A head with a later timestamp than this
+ * change is omitted, because peers are holding that head. */
 static meshsync_status commit_heads(struct msy_replica *replica, struct msy_space_state *space,
                                     struct msy_change_header *header)
 {
@@ -212,13 +217,14 @@ static meshsync_status commit_heads(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
-/* A copy of this machine may have drawn the same tag, and its epoch may be here already. Beginning
- * that epoch again would be a fork which all nodes see but this one. */
-static meshsync_status commit_draw_tag(struct msy_replica *replica, uint32_t space)
+/* Chooses the random tag of a new epoch. A clone of this machine may have chosen the same tag, and
+ * its epoch may already be stored here. Starting that epoch again would create a fork that every
+ * node except this one detects. */
+static meshsync_status commit_choose_tag(struct msy_replica *replica, uint32_t space)
 {
     struct msy_change_header *header = &replica->header;
     replica->entropy.fill(replica->entropy.user, header->tag, sizeof header->tag);
-    for (;;) { /* Each round passes another epoch of the store. */
+    for (;;) { /* Each iteration skips one stored epoch, so the loop ends. */
         struct msy_actor actor;
         bool taken = false;
         msy_change_actor_id(&replica->hasher, header, &actor);
@@ -230,7 +236,8 @@ static meshsync_status commit_draw_tag(struct msy_replica *replica, uint32_t spa
     }
 }
 
-/* Who writes: the next change of this epoch, or the first of a new one. */
+/* Fills in the header's author: the next change of the current epoch, or the first change of a new
+ * epoch. */
 static meshsync_status commit_identify(struct msy_replica *replica,
                                        const struct msy_space_state *space)
 {
@@ -248,7 +255,7 @@ static meshsync_status commit_identify(struct msy_replica *replica,
     header->ordinal = space->own.ordinal + 1;
     header->has_predecessor = space->has_own;
     header->predecessor = space->own.last;
-    return commit_draw_tag(replica, space->number);
+    return commit_choose_tag(replica, space->number);
 }
 
 static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
@@ -276,7 +283,7 @@ static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = commit_settle(at, &replica->change);
+    status = commit_complete_entries(at, &replica->change);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -316,7 +323,7 @@ static meshsync_status commit_begin(struct msy_commit *at, struct msy_replica *r
     return commit_identify(replica, space);
 }
 
-/* A change that says nothing but which others came before it. */
+/* Commits a merge change, whose only purpose is to list heads as dependencies. */
 static meshsync_status commit_merge_some(struct msy_replica *replica, struct msy_space_state *space)
 {
     struct msy_commit at;
@@ -329,7 +336,7 @@ static meshsync_status commit_merge_some(struct msy_replica *replica, struct msy
         return status;
     }
     (void)msy_path_append(path, &len, sizeof path, msy_key_name("merge"));
-    status = commit_enter(&at, msy_bytes(NULL, 0), true);
+    status = commit_use_collection(&at, msy_bytes(NULL, 0), true);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -345,12 +352,12 @@ static meshsync_status commit_merge_some(struct msy_replica *replica, struct msy
     return commit_finish(&at, &tip);
 }
 
-/* More heads than one change may name: changes that only name them, until they fit. */
+/* Commits merge changes until the remaining heads fit in the header of one change. */
 static meshsync_status commit_merge_heads(struct msy_replica *replica,
                                           struct msy_space_state *space)
 {
     meshsync_status status = MESHSYNC_OK;
-    uint32_t before = UINT32_MAX; /* Heads that are no causes stay. */
+    uint32_t before = UINT32_MAX; /* Future-dated heads cannot be merged. */
     while (space->heads.count > MSY_CHANGE_HEADS_MAX && space->heads.count < before &&
            status == MESHSYNC_OK) {
         before = space->heads.count;
@@ -359,7 +366,7 @@ static meshsync_status commit_merge_heads(struct msy_replica *replica,
     return status;
 }
 
-/* Is it a failure of the request alone, or of the machine? */
+/* Returns true if `status` fails only the request rather than the whole batch. */
 static bool commit_is_refusal(meshsync_status status)
 {
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_CONFLICT ||
@@ -367,7 +374,8 @@ static bool commit_is_refusal(meshsync_status status)
            status == MESHSYNC_E_LIMIT || status == MESHSYNC_E_REFUSED;
 }
 
-/* Checks and applies one request; a refusal is answered here, anything else fails the batch. */
+/* Checks and applies one request. A refused request is answered here; any other error fails the
+ * batch. */
 static meshsync_status commit_one(struct msy_commit *at, const struct msy_replica_event *event,
                                   bool *taken)
 {
@@ -376,7 +384,7 @@ static meshsync_status commit_one(struct msy_commit *at, const struct msy_replic
     *taken = false;
     meshsync_status status =
         event->lsn != 0 && event->lsn < at->space->signed_lsn
-            ? msy_fail(&error, MESHSYNC_E_CONFLICT, "a checkpoint came meanwhile: try again")
+            ? msy_fail(&error, MESHSYNC_E_CONFLICT, "a checkpoint intervened: try again")
             : commit_check(at, event->request, &error);
     if (status == MESHSYNC_OK) {
         status = msy_guard_check(at->replica, at->space, event->request, &error);
@@ -434,7 +442,7 @@ meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_s
     }
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         if (done[i]) {
-            continue; /* Refused, and told so. */
+            continue; /* The refusal has already been reported. */
         }
         if (events[i].early != 0) {
             status = msy_replica_answer(replica, MSY_REPLICA_QUEUED, events[i].id, space->number,
@@ -463,7 +471,7 @@ meshsync_status msy_commit_own(struct msy_replica *replica, struct msy_space_sta
         *tip = replica->effects->items[before].tip;
         replica->effects->count = before;
     }
-    /* The leaves lend the payloads of this request: written before it is freed. */
+    /* The leaves borrow payloads from the request, so write them before the request is freed. */
     status = msy_writeset_flush_leaves(&replica->set);
     msy_writeset_drop_lent(&replica->set);
     return status;
@@ -479,7 +487,7 @@ meshsync_status msy_commit_record(struct msy_replica *replica, struct msy_space_
     struct msy_tip tip;
     const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = record->array};
     (void)msy_path_append(path, &len, sizeof path,
-                          msy_key_name(record->word)); /* Both have room. */
+                          msy_key_name(record->word)); /* Both parts fit. */
     (void)msy_path_append(path, &len, sizeof path, msy_bytes(record->device, 32));
     msy_request_init(&request, replica->alloc);
     msy_buf_init(&payload, replica->alloc, MSY_CHANGE_BYTES_MAX);

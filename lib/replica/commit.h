@@ -1,25 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Local commits: requests that waited together become one change of this device. */
+/* Commits local requests. Requests that were queued together become a single change of this
+ * device. */
 #ifndef MSY_REPLICA_COMMIT_H
 #define MSY_REPLICA_COMMIT_H
 
 #include "replica/machine.h"
 
-/* Commits requests events[0..count) (COMMIT, one space, mergeable) as one change; answers each. */
+/* Commits the requests of events[0..count) as one change and answers each of them. All events must
+ * be COMMIT events for `space` that can be merged. */
 meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_state *space,
                                  const struct msy_replica_event *events, uint32_t count);
-/* Commits a request of the machine's own as one change, tip. Nobody is answered. */
+/* Commits an internal request of the state machine as one change, and stores that change in *tip.
+ * Emits no answer. */
 meshsync_status msy_commit_own(struct msy_replica *replica, struct msy_space_state *space,
                                struct msy_request *request, struct msy_tip *tip);
 
-/* A control record at the path of a word and a device. */
+/* A control record at the path (word, device). */
 struct msy_own_record {
     const char *word;
     const uint8_t *device;
     meshsync_bytes array;
-    bool if_absent; /* Not where one lives. */
+    bool if_absent; /* Write only if no live record exists at the path. */
 };
-/* Commits it in the same way. */
+/* Commits `record` as one change, like msy_commit_own(). */
 meshsync_status msy_commit_record(struct msy_replica *replica, struct msy_space_state *space,
                                   const struct msy_own_record *record);
 

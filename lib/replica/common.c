@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the files of the write side share: effects, spaces, collections, and caches. */
+/* Helpers shared by the files of the replica state machine: effects, lookup of spaces and
+ * collections, and caches. */
 #include "replica/common.h"
 
 #include "base/array.h"
@@ -141,7 +142,7 @@ static meshsync_status replica_new_collection(struct msy_replica *replica,
         msy_store_put(replica->txn, MSY_TABLE_NAMES, msy_key_collection(key, space->number, name),
                       msy_bytes(value, sizeof value), MSY_PUT_ANY);
     if (status == MESHSYNC_OK) {
-        /* An empty name is stored as one zero byte: values are not empty. */
+        /* An empty name is stored as one zero byte, because values cannot be empty. */
         static const uint8_t none[1] = {0};
         status = msy_store_put(replica->txn, MSY_TABLE_NAMES,
                                msy_key_collection_number(key, space->number, *number),
@@ -150,7 +151,8 @@ static meshsync_status replica_new_collection(struct msy_replica *replica,
     return status;
 }
 
-/* The number of a collection that has none here yet; E_NOT_FOUND when it is not to be made. */
+/* Gets the local number of a collection. Assigns a new number if `make` is set or the collection
+ * has a schema; otherwise returns E_NOT_FOUND. */
 static meshsync_status replica_number(struct msy_replica *replica,
                                       const struct msy_space_state *space, meshsync_bytes name,
                                       bool make, uint32_t *number)
@@ -160,7 +162,7 @@ static meshsync_status replica_number(struct msy_replica *replica,
     if (status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
-    if (!make) { /* Declared, perhaps, but nothing was written to it yet. */
+    if (!make) { /* The collection may be declared but not yet written to. */
         status = msy_schema_find(replica->txn, space->number, name, &schema);
     }
     return make || status == MESHSYNC_OK ? replica_new_collection(replica, space, name, number)
@@ -182,7 +184,8 @@ meshsync_status msy_replica_collection(struct msy_replica *replica, struct msy_s
     uint32_t number = 0;
     struct msy_collection_state *slot = replica->collection_last;
     *collection = NULL;
-    if (slot == NULL || !replica_slot_is(slot, space, name)) { /* Hashing takes longer. */
+    if (slot == NULL || !replica_slot_is(slot, space, name)) { /* Comparing is cheaper than
+                                                                  hashing. */
         uint64_t at = msy_hash_short(replica->set.hash_key, name) + space->number;
         slot = &replica->collections[at & (MSY_COLLECTION_CACHE_SLOTS - 1)];
         replica->collection_last = slot;
@@ -212,11 +215,12 @@ meshsync_status msy_replica_collection(struct msy_replica *replica, struct msy_s
     return MESHSYNC_OK;
 }
 
-/* ---- Caches of what never changes ---- */
+/* ---- Caches ---- */
 
-/* Actor and number of the change in a record, whose checksum nobody has looked at. */
-static meshsync_status replica_name(struct msy_replica *replica, const struct msy_record *record,
-                                    uint64_t lsn, struct msy_tip *name)
+/* Reads the actor and sequence number from a record whose checksum has not been verified. */
+static meshsync_status replica_record_id(struct msy_replica *replica,
+                                         const struct msy_record *record, uint64_t lsn,
+                                         struct msy_tip *name)
 {
     struct msy_change_header *header = &replica->scratch_header;
     if (msy_record_forgotten(record)) {
@@ -239,8 +243,9 @@ meshsync_status msy_replica_ref(struct msy_replica *replica, uint64_t lsn, struc
     }
     struct msy_tip name;
     meshsync_status status = msy_history_record_raw(replica->txn, lsn, &record);
-    if (status == MESHSYNC_OK) { /* What it says goes into a signed change. */
-        status = msy_store_suspect(replica->txn, lsn, replica_name(replica, &record, lsn, &name));
+    if (status == MESHSYNC_OK) { /* The result goes into a signed change, so it must be checked. */
+        status =
+            msy_store_suspect(replica->txn, lsn, replica_record_id(replica, &record, lsn, &name));
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;

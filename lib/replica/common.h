@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the files of the write side share: effects, spaces, collections, and caches. */
+/* Helpers shared by the files of the replica state machine: effects, lookup of spaces and
+ * collections, and caches. */
 #ifndef MSY_REPLICA_COMMON_H
 #define MSY_REPLICA_COMMON_H
 
@@ -9,36 +10,40 @@ struct msy_space_state *msy_replica_space(struct msy_replica *replica, uint32_t 
 meshsync_status msy_replica_add_space(struct msy_replica *replica,
                                       const struct msy_space_row_descriptor *row, uint32_t number,
                                       struct msy_space_state **space);
-/* The mesh machine is to read the row of this space again. */
+/* Arranges for the mesh state machine to reload the row of this space. */
 void msy_replica_space_changed(struct msy_replica *replica, const struct msy_space_state *space);
 meshsync_status msy_replica_put_row(struct msy_replica *replica,
                                     const struct msy_space_state *space);
-/* Now, as stamps of others are judged: a clock that is behind its peers' does not hold them up. */
+/* Returns the current time for checking the timestamps of received changes. The peers' time is used
+ * if it is later, so that a slow local clock does not hold their changes. */
 uint64_t msy_replica_judging_ms(const struct msy_replica *replica);
-/* A new effect, zeroed but for its type; NULL: no memory. */
+/* Appends a zeroed effect of the given type. Returns NULL if out of memory. */
 struct msy_replica_effect *msy_replica_effect(struct msy_replica *replica,
                                               enum msy_replica_effect_type type);
-/* Answers the request with this id; tip and error may be NULL. */
+/* Emits the answer to the request `id`. `tip` and `error` may be NULL. */
 meshsync_status msy_replica_answer(struct msy_replica *replica, enum msy_replica_effect_type type,
                                    uint64_t id, uint32_t space, const struct msy_tip *tip,
                                    const meshsync_error *error);
-/* Number of a collection, made when make is set; E_NOT_FOUND. Lent until the next call. */
+/* Looks up a collection, creating its local number if `make` is set. Returns E_NOT_FOUND if the
+ * collection is unknown. *collection is borrowed until the next call. */
 meshsync_status msy_replica_collection(struct msy_replica *replica, struct msy_space_state *space,
                                        meshsync_bytes name, bool make,
                                        struct msy_collection_state **collection);
-/* Name of the change at an LSN. */
+/* Gets the reference (actor, sequence number and hash prefix) of the change at `lsn`. */
 meshsync_status msy_replica_ref(struct msy_replica *replica, uint64_t lsn, struct msy_ref *ref);
-/* Device key of an actor whose first change is here. E_NOT_FOUND. */
+/* Gets the device key of an actor. Returns E_NOT_FOUND if the actor's first change is unknown. */
 meshsync_status msy_replica_device(struct msy_replica *replica, uint32_t space,
                                    const struct msy_actor *actor, uint8_t device[32]);
-/* Keeps the device of an actor whose id was checked. */
+/* Caches the device key of an actor whose id has been verified. */
 void msy_replica_know_device(struct msy_replica *replica, uint32_t space,
                              const struct msy_actor *actor, const uint8_t device[32]);
-/* Membership by the control records. The answer is kept until one of them changes. */
+/* Sets *member if the control records admit `device`. The result is cached until a control record
+ * changes. */
 meshsync_status msy_replica_is_member(struct msy_replica *replica,
                                       const struct msy_space_state *space, const uint8_t device[32],
                                       bool *member);
-/* Is our clock so far ahead of the peers' that they would hold our changes back? */
+/* Returns true if the local clock is so far ahead of the peers' clocks that they would hold this
+ * node's changes. */
 bool msy_replica_is_ahead(const struct msy_replica *replica);
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks and applies exact intents, which specify their op kind and the dots to supersede. */
 #include "replica/exact.h"
 
 #include "base/error.h"
@@ -15,7 +16,7 @@ meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *
     struct msy_exact exact;
     struct msy_floor floor;
     if (!msy_exact_read(intent->context, &exact)) {
-        return MESHSYNC_E_INTERNAL; /* The request was built by us. */
+        return MESHSYNC_E_INTERNAL; /* The library built this request. */
     }
     meshsync_status status = msy_floor_read(at->replica->txn, at->space->number, &floor);
     if (status != MESHSYNC_OK) {
@@ -29,17 +30,17 @@ meshsync_status msy_exact_check(struct msy_commit *at, const struct msy_intent *
         if (status != MESHSYNC_OK) {
             return status;
         }
-        /* What emptied a path may be forgotten, and its leaf with it. */
+        /* Compaction may have discarded both the change that emptied the path and its leaf. */
         if (leaf->leaf.last_lsn > exact.looked_lsn ||
             (leaf->leaf.last_lsn == 0 && floor.lsn > exact.looked_lsn + 1)) {
-            return msy_fail(error, MESHSYNC_E_CONFLICT, "the path was written meanwhile");
+            return msy_fail(error, MESHSYNC_E_CONFLICT, "the path was written concurrently");
         }
     }
     return MESHSYNC_OK;
 }
 
-/* Names a dot that is dead already, or that never lived as a value. */
-static meshsync_status exact_name(struct msy_commit *at, uint64_t lsn, uint32_t index)
+/* Adds a kill reference to a dot that is already superseded or was never a value. */
+static meshsync_status exact_reference(struct msy_commit *at, uint64_t lsn, uint32_t index)
 {
     struct msy_ref ref;
     meshsync_status status = msy_replica_ref(at->replica, lsn, &ref);
@@ -77,8 +78,8 @@ meshsync_status msy_exact_commit(struct msy_commit *at, const struct msy_intent 
                                  : MESHSYNC_E_INTERNAL;
     while (status == MESHSYNC_OK && msy_exact_dot(&exact, &lsn, &index)) {
         const int64_t found = msy_leaf_find(&leaf->leaf, lsn, index);
-        status =
-            found >= 0 ? msy_commit_kill(at, leaf, (uint32_t)found) : exact_name(at, lsn, index);
+        status = found >= 0 ? msy_commit_kill(at, leaf, (uint32_t)found)
+                            : exact_reference(at, lsn, index);
     }
     if (status == MESHSYNC_OK && (exact.kind == MSY_OP_ADD || exact.kind == MSY_OP_RESET)) {
         status = exact_count(&leaf->leaf, exact.kind, intent->payload);

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts the entries that a request or a received change would delete from guarded collections.
+ * Refuses local mass deletions and reports remote mass deletions. */
 #include "replica/guard.h"
 
 #include <stdio.h>
@@ -14,9 +16,10 @@ enum { GUARD_MINUTE_MS = 60000, GUARD_WINDOW_MS = MSY_GUARD_MINUTES * GUARD_MINU
 #define GUARD_OLD_MS (UINT64_C(7) * 24 * 60 * GUARD_MINUTE_MS)
 enum { GUARD_ROW_BYTES = 8 + 4 * MSY_GUARD_MINUTES, GUARD_KEY_BYTES = 7 + 4 + 4 };
 
-/* ---- What is guarded ---- */
+/* ---- Guarded collections ---- */
 
-/* META: "removed", be32 space, be32 collection -> be64 minute, be32 for it and each one before. */
+/* Builds the key of a guard's row in the META table: "removed", be32 space, be32 collection. The
+ * value is a be64 minute, then a be32 deletion count for that minute and each preceding minute. */
 static meshsync_bytes guard_key(uint8_t key[GUARD_KEY_BYTES], const struct msy_guard *guard)
 {
     const meshsync_bytes name = msy_key_name(MSY_META_REMOVED);
@@ -42,7 +45,7 @@ static meshsync_status guard_read(struct msy_replica *replica, struct msy_guard 
     return MESHSYNC_OK;
 }
 
-/* Guards are in order of this. */
+/* Returns the sort key of a guard. */
 static uint64_t guard_id(uint32_t space, uint32_t collection)
 {
     return (uint64_t)space << 32 | collection;
@@ -81,10 +84,10 @@ static meshsync_status guard_insert(struct msy_replica *replica, uint32_t at,
     return guard_read(replica, guard);
 }
 
-/* Reads the policy of a collection, if a control record may have changed since the last time. What
- * was removed lately stays known. Moves guards. */
-static meshsync_status guard_learn(struct msy_replica *replica, struct msy_space_state *space,
-                                   meshsync_bytes name)
+/* Reloads the guard policy of a collection if a control record may have changed. Keeps the recent
+ * deletion counts. Invalidates pointers to guards. */
+static meshsync_status guard_load_policy(struct msy_replica *replica, struct msy_space_state *space,
+                                         meshsync_bytes name)
 {
     struct msy_collection_state *collection = NULL;
     struct msy_policy policy;
@@ -118,7 +121,8 @@ static meshsync_status guard_learn(struct msy_replica *replica, struct msy_space
     return MESHSYNC_OK;
 }
 
-/* NULL: the collection has none. Its policy was read. */
+/* Returns the guard of a collection, or NULL if it has none. The collection's policy must have been
+ * loaded. */
 static struct msy_guard *guard_find(struct msy_replica *replica, struct msy_space_state *space,
                                     meshsync_bytes name)
 {
@@ -133,7 +137,7 @@ static struct msy_guard *guard_find(struct msy_replica *replica, struct msy_spac
                : NULL;
 }
 
-/* Has the space any guard at all? */
+/* Updates space->guarded, which is true if any collection of the space has a guard. */
 static meshsync_status guard_refresh(struct msy_replica *replica, struct msy_space_state *space)
 {
     struct msy_policy policy = {.name = ""};
@@ -163,12 +167,12 @@ void msy_guard_fini(struct msy_replica *replica)
     replica->guards_cap = 0;
 }
 
-/* ---- What was removed lately ---- */
+/* ---- Recent deletions ---- */
 
 static void guard_pass_time(struct msy_guard *guard, uint64_t minute)
 {
     if (minute <= guard->minute) {
-        return; /* Also when the clock was set back: nothing is forgotten early. */
+        return; /* If the clock was set back, the counts must not expire early. */
     }
     const uint64_t passed = minute - guard->minute;
     const uint32_t gone = passed < MSY_GUARD_MINUTES ? (uint32_t)passed : MSY_GUARD_MINUTES;
@@ -179,7 +183,7 @@ static void guard_pass_time(struct msy_guard *guard, uint64_t minute)
     guard->live_known = 0;
 }
 
-static uint64_t guard_lately(const struct msy_guard *guard)
+static uint64_t guard_recent(const struct msy_guard *guard)
 {
     uint64_t sum = 0;
     for (uint32_t i = 0; i < MSY_GUARD_MINUTES; i++) {
@@ -217,7 +221,7 @@ meshsync_status msy_guard_write(struct msy_replica *replica)
     return status;
 }
 
-/* ---- What lives ---- */
+/* ---- Counting live entries ---- */
 
 struct guard_scan {
     uint64_t found, enough;
@@ -235,9 +239,9 @@ static meshsync_status guard_scan_leaf(void *user, meshsync_bytes key, struct ms
     return scan->found < scan->enough ? MESHSYNC_OK : MESHSYNC_E_END;
 }
 
-/* How many places of the collection live, or at least `enough`. Where each has one dot the digest
- * has counted them. Others are counted, up to twice of what is needed, so that the next deletions
- * need no count. */
+/* Counts the live entries of the collection; the count may stop once it reaches `enough`. Registers
+ * and sets use the digest's dot count. Other types are scanned up to twice `enough`, so that the
+ * next deletions need no scan. */
 static meshsync_status guard_live(struct msy_replica *replica, struct msy_guard *guard,
                                   uint64_t enough, uint64_t *live)
 {
@@ -258,9 +262,10 @@ static meshsync_status guard_live(struct msy_replica *replica, struct msy_guard 
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Is it too much to remove so many, after `earlier` ones? *of: how many there were. */
-static meshsync_status guard_judge(struct msy_replica *replica, struct msy_guard *guard,
-                                   uint64_t count, uint64_t earlier, uint64_t *of)
+/* Returns E_REFUSED if deleting `count` entries after `earlier` recent deletions exceeds the guard.
+ * In that case, sets *of to the number of entries before all these deletions. */
+static meshsync_status guard_evaluate(struct msy_replica *replica, struct msy_guard *guard,
+                                      uint64_t count, uint64_t earlier, uint64_t *of)
 {
     const uint64_t all = count + earlier;
     uint64_t live = 0;
@@ -268,7 +273,7 @@ static meshsync_status guard_judge(struct msy_replica *replica, struct msy_guard
     if (count == 0 || all <= guard->keys) {
         return MESHSYNC_OK;
     }
-    /* With so many before all of it the share would be allowed. */
+    /* The smallest original number of entries for which this percentage is allowed. */
     const uint64_t needed =
         guard->percent > 0 ? (all * 100 + guard->percent - 1) / guard->percent : UINT64_MAX / 4;
     meshsync_status status = guard_live(replica, guard, needed - earlier, &live);
@@ -279,17 +284,17 @@ static meshsync_status guard_judge(struct msy_replica *replica, struct msy_guard
     return MESHSYNC_E_REFUSED;
 }
 
-/* ---- What a request or change would remove ---- */
+/* ---- Counting deletions ---- */
 
-enum guard_what { GUARD_PUTS, GUARD_ERASES, GUARD_CLEARS };
+enum guard_action { GUARD_PUTS, GUARD_ERASES, GUARD_CLEARS };
 
 struct guard_item {
     struct msy_guard *guard;
     meshsync_bytes path;
-    meshsync_bytes context; /* ERASES: only these dots; data NULL: all, or the first `kills`. */
-    uint32_t kills;         /* Of a peer's op; UINT32_MAX: all. */
+    meshsync_bytes context; /* GUARD_ERASES: the dots to delete; data is NULL if unrestricted. */
+    uint32_t kills;         /* Number of kill references in a peer's op, or UINT32_MAX for all. */
     uint32_t order;
-    enum guard_what what;
+    enum guard_action what;
 };
 
 static int guard_order(const void *a, const void *b)
@@ -303,21 +308,21 @@ static int guard_order(const void *a, const void *b)
     return order != 0 ? order : (left->order < right->order ? -1 : 1);
 }
 
-/* The items of one collection, sorted. */
+/* The sorted items of one collection. */
 struct guard_group {
     struct msy_replica *replica;
     const struct guard_item *items;
     uint32_t count;
-    uint32_t cleared; /* Order of the removal whose leaves are visited. */
+    uint32_t cleared; /* Position of the range delete whose leaves are being visited. */
     uint64_t removed;
 };
 
-/* Is something put at a path after the removal at hand? */
+/* Returns true if `path` is written again after the current range delete. */
 static bool guard_put_again(const struct guard_group *group, meshsync_bytes path)
 {
     uint32_t low = 0;
     uint32_t high = group->count;
-    while (low < high) { /* The first item behind the path. */
+    while (low < high) { /* Find the first item after the path. */
         const uint32_t middle = low + (high - low) / 2;
         if (msy_bytes_compare(group->items[middle].path, path) <= 0) {
             low = middle + 1;
@@ -352,19 +357,19 @@ static meshsync_status guard_count_erased(struct guard_group *group, const struc
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* To delete what has ended is no loss. A peer's clock may be a little ahead of ours. */
+    /* Deleting an expired value loses nothing. Allow for a peer's clock being slightly ahead. */
     const struct msy_leaf *leaf = &kept->leaf;
     status = msy_leaf_lasting(replica->txn, &leaf, replica->now_ms + replica->clock_ahead_ms_max,
                               &replica->scratch_leaf);
-    bool dies = !msy_leaf_empty(leaf) && leaf->entries_count <= item->kills;
-    for (uint32_t i = 0; i < leaf->entries_count && dies && item->context.data != NULL; i++) {
-        dies = msy_context_has(item->context, leaf->entries[i].lsn, leaf->entries[i].index);
+    bool deleted = !msy_leaf_empty(leaf) && leaf->entries_count <= item->kills;
+    for (uint32_t i = 0; i < leaf->entries_count && deleted && item->context.data != NULL; i++) {
+        deleted = msy_context_has(item->context, leaf->entries[i].lsn, leaf->entries[i].index);
     }
-    group->removed += dies ? 1 : 0;
+    group->removed += deleted ? 1 : 0;
     return status;
 }
 
-/* How many places live now, and would not afterwards. */
+/* Counts the entries that are live now and that the items would delete. */
 static meshsync_status guard_count(struct guard_group *group)
 {
     meshsync_bytes cleared = {NULL, 0};
@@ -373,7 +378,7 @@ static meshsync_status guard_count(struct guard_group *group)
         const struct guard_item *item = &group->items[i];
         if (cleared.data != NULL && item->path.len >= cleared.len &&
             memcmp(item->path.data, cleared.data, cleared.len) == 0) {
-            continue; /* Counted with what is above it. */
+            continue; /* Already counted with an ancestor path. */
         }
         if (item->what == GUARD_CLEARS) {
             cleared = item->path;
@@ -395,7 +400,7 @@ static meshsync_status guard_count(struct guard_group *group)
 typedef meshsync_status (*guard_group_fn)(struct msy_replica *replica, struct msy_guard *guard,
                                           uint64_t removed, void *user);
 
-/* Counts collection by collection. */
+/* Counts the deletions in each collection and calls `each` with the result. */
 static meshsync_status guard_each(struct msy_replica *replica, struct guard_item *items,
                                   uint32_t count, guard_group_fn each, void *user)
 {
@@ -417,7 +422,8 @@ static meshsync_status guard_each(struct msy_replica *replica, struct guard_item
 
 /* ---- Requests ---- */
 
-/* What an intent does to a guarded collection. False: nothing that counts. */
+/* Describes the effect of an intent on a guarded collection. Returns false if the collection has no
+ * guard. */
 static bool guard_item_of(struct msy_replica *replica, struct msy_space_state *space,
                           const struct msy_intent *intent, struct guard_item *item)
 {
@@ -441,7 +447,8 @@ static bool guard_item_of(struct msy_replica *replica, struct msy_space_state *s
     return true;
 }
 
-/* Does the request remove anything? Reads the policies of its collections. */
+/* Sets *removes if the request deletes anything, and loads the policies of the collections that it
+ * deletes from. */
 static meshsync_status guard_removes(struct msy_replica *replica, struct msy_space_state *space,
                                      const struct msy_request *request, bool *removes)
 {
@@ -457,7 +464,7 @@ static meshsync_status guard_removes(struct msy_replica *replica, struct msy_spa
         *removes = true;
         if (!msy_bytes_equal(last, intent.collection)) {
             last = intent.collection;
-            status = guard_learn(replica, space, last);
+            status = guard_load_policy(replica, space, last);
         }
     }
     return status;
@@ -475,8 +482,8 @@ static meshsync_status guard_allow(struct msy_replica *replica, struct msy_guard
     char before[64] = "";
     uint64_t of = 0;
     guard_pass_time(guard, replica->now_ms / GUARD_MINUTE_MS);
-    const uint64_t earlier = guard_lately(guard);
-    meshsync_status status = guard_judge(replica, guard, removed, earlier, &of);
+    const uint64_t earlier = guard_recent(guard);
+    meshsync_status status = guard_evaluate(replica, guard, removed, earlier, &of);
     guard->asked = removed;
     if (status != MESHSYNC_E_REFUSED) {
         return status;
@@ -487,14 +494,14 @@ static meshsync_status guard_allow(struct msy_replica *replica, struct msy_guard
     }
     const uint64_t gone = removed + earlier;
     return msy_fail(error, status,
-                    "%llu of %llu %s of \"%s\" would be gone%s; the guard allows %llu, or %llu %%: "
-                    "commit with the option mass if it is meant",
+                    "%llu of %llu %s of \"%s\" would be deleted%s; the guard allows %llu, or %llu "
+                    "%%: commit with the option mass to override",
                     (unsigned long long)gone, (unsigned long long)of, guard_unit(guard->type),
                     guard->name, before, (unsigned long long)guard->keys,
                     (unsigned long long)guard->percent);
 }
 
-/* Judges what the intents of a request remove. */
+/* Checks the deletions in the intents of a request against the guards. */
 static meshsync_status guard_check_intents(struct msy_replica *replica,
                                            struct msy_space_state *space,
                                            const struct msy_request *request, meshsync_error *error)
@@ -535,7 +542,7 @@ meshsync_status msy_guard_check(struct msy_replica *replica, struct msy_space_st
     status = guard_check_intents(replica, space, request, error);
     for (size_t at = 0; at < request->removals.len && status == MESHSYNC_OK; at += sizeof removal) {
         memcpy(&removal, request->removals.data + at, sizeof removal);
-        status = guard_learn(replica, space, msy_key_name(removal.collection));
+        status = guard_load_policy(replica, space, msy_key_name(removal.collection));
         struct msy_guard *guard = guard_find(replica, space, msy_key_name(removal.collection));
         if (status == MESHSYNC_OK && guard != NULL) {
             status = guard_allow(replica, guard, removal.count, error);
@@ -549,14 +556,15 @@ meshsync_status msy_guard_check(struct msy_replica *replica, struct msy_space_st
     return status;
 }
 
-/* ---- Changes of peers ---- */
+/* ---- Changes from peers ---- */
 
 struct guard_seen {
     const struct msy_space_state *space;
     const struct msy_change *change;
 };
 
-/* The last change that the space has now: what came before a deletion can be read there. */
+/* Finds the newest change of the space. It identifies the version at which the data can still be
+ * read after a deletion. */
 static meshsync_status guard_last(const struct msy_replica *replica,
                                   const struct msy_space_state *space, struct msy_tip *last)
 {
@@ -567,7 +575,7 @@ static meshsync_status guard_last(const struct msy_replica *replica,
         uint64_t lsn = 0;
         status = msy_history_find(replica->txn, space->number, &head->actor, head->seq, head->hash,
                                   &lsn);
-        if (lsn > last_lsn) { /* Nothing builds on it yet, so that it is among these. */
+        if (lsn > last_lsn) { /* The newest change has no dependents, so it is a head. */
             *last = *head;
             last_lsn = lsn;
         }
@@ -577,8 +585,8 @@ static meshsync_status guard_last(const struct msy_replica *replica,
                                  : status;
 }
 
-static meshsync_status guard_tell(struct msy_replica *replica, const struct msy_guard *guard,
-                                  uint64_t removed, uint64_t of, const struct guard_seen *seen)
+static meshsync_status guard_report(struct msy_replica *replica, const struct msy_guard *guard,
+                                    uint64_t removed, uint64_t of, const struct guard_seen *seen)
 {
     const struct msy_change_header *header = &seen->change->header;
     struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_GUARD);
@@ -590,7 +598,7 @@ static meshsync_status guard_tell(struct msy_replica *replica, const struct msy_
     effect->lsn_first = removed;
     memcpy(effect->collection, guard->name, sizeof effect->collection);
     (void)msy_fail(&effect->error, MESHSYNC_E_REFUSED,
-                   "a peer removed %llu of %llu %s of \"%s\": the version before shows them",
+                   "a peer removed %llu of %llu %s of \"%s\": the previous version has them",
                    (unsigned long long)removed, (unsigned long long)of, guard_unit(guard->type),
                    guard->name);
     if (header->seq == 1) {
@@ -609,7 +617,7 @@ static meshsync_status guard_note(struct msy_replica *replica, struct msy_guard 
     uint64_t of = 0;
     meshsync_status status = MESHSYNC_OK;
     if (removed == 0 || ms + GUARD_OLD_MS < replica->now_ms) {
-        return MESHSYNC_OK; /* Who joins a space gets all that was ever removed. */
+        return MESHSYNC_OK; /* Ignore old deletions: a joining node receives all of them. */
     }
     if (ms > from_ms + GUARD_WINDOW_MS || ms + GUARD_WINDOW_MS < from_ms) {
         guard->others_from_ms = ms;
@@ -618,17 +626,17 @@ static meshsync_status guard_note(struct msy_replica *replica, struct msy_guard 
         status = guard_last(replica, seen->space, &guard->others_before);
     }
     if (status == MESHSYNC_OK && !guard->others_told) {
-        status = guard_judge(replica, guard, removed, guard->others_removed, &of);
+        status = guard_evaluate(replica, guard, removed, guard->others_removed, &of);
     }
     guard->others_removed += removed;
     if (status != MESHSYNC_E_REFUSED) {
         return status;
     }
-    guard->others_told = true; /* Once for all of these ten minutes. */
-    return guard_tell(replica, guard, guard->others_removed, of, seen);
+    guard->others_told = true; /* Report only once per ten-minute window. */
+    return guard_report(replica, guard, guard->others_removed, of, seen);
 }
 
-/* The same of an op as of an intent. */
+/* Like guard_item_of(), but for an op of a received change. */
 static bool guard_item_of_op(struct msy_replica *replica, struct msy_space_state *space,
                              const struct msy_change *change, uint32_t index,
                              struct guard_item *item)
@@ -666,7 +674,7 @@ meshsync_status msy_guard_look(struct msy_replica *replica, struct msy_space_sta
         removes = kind == MSY_OP_ERASE || kind == MSY_OP_CLEAR || kind == MSY_OP_RESET;
     }
     for (uint32_t i = 0; i < change->collections_count && removes && status == MESHSYNC_OK; i++) {
-        status = guard_learn(replica, space, change->collections[i]);
+        status = guard_load_policy(replica, space, change->collections[i]);
     }
     if (status != MESHSYNC_OK) {
         return status;

@@ -1,21 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Guards against mass deletion. A request that would empty too much of a guarded collection,
- * together with what this node removed in the last ten minutes, is refused. What a peer removes is
- * applied and told. Spaces without a guard pay one comparison for each request and change.
+ * Guards against mass deletion. A local request is refused if it would delete too much of a guarded
+ * collection, including this node's deletions in the last ten minutes. A peer's mass deletion is
+ * applied and reported. A space without guards costs one comparison per request or change.
  */
 #ifndef MSY_REPLICA_GUARD_H
 #define MSY_REPLICA_GUARD_H
 
 #include "replica/machine.h"
 
-/* Before the first effect of a request. E_REFUSED, with words. */
+/* Returns E_REFUSED with an error message if the request exceeds a guard. Call before the request
+ * has any effect. */
 meshsync_status msy_guard_check(struct msy_replica *replica, struct msy_space_state *space,
                                 const struct msy_request *request, meshsync_error *error);
-/* Before a change of a peer is applied. */
+/* Emits a GUARD effect if a peer's change exceeds a guard. Call before the change is applied. */
 meshsync_status msy_guard_look(struct msy_replica *replica, struct msy_space_state *space,
                                const struct msy_change *change);
-/* Writes down what was removed, so that a program that ends after each commit is guarded, too. */
+/* Stores the recent deletion counts, so that the guard also covers programs that exit after each
+ * commit. */
 meshsync_status msy_guard_write(struct msy_replica *replica);
 void msy_guard_fini(struct msy_replica *replica);
 

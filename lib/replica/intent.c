@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From intents to ops: what lives at a path decides which dots an op kills. */
+/* Translates the intents of a request into ops. The live values at a path determine which dots an
+ * op supersedes. */
 #include "replica/intent.h"
 
 #include "base/array.h"
@@ -17,7 +18,7 @@
 
 /* ---- Building blocks ---- */
 
-static meshsync_status commit_note_added(struct msy_commit *at, struct msy_ws_leaf *leaf,
+static meshsync_status intent_note_added(struct msy_commit *at, struct msy_ws_leaf *leaf,
                                          uint32_t index, bool counter)
 {
     struct msy_replica *replica = at->replica;
@@ -33,41 +34,42 @@ static meshsync_status commit_note_added(struct msy_commit *at, struct msy_ws_le
 
 meshsync_status msy_commit_kill(struct msy_commit *at, struct msy_ws_leaf *leaf, uint32_t entry)
 {
-    struct msy_leaf_entry dead = leaf->leaf.entries[entry];
+    struct msy_leaf_entry old = leaf->leaf.entries[entry];
     struct msy_ref ref;
-    if (dead.lsn == at->lsn) {
-        msy_builder_kill_own(&at->replica->builder, dead.index);
+    if (old.lsn == at->lsn) {
+        msy_builder_kill_own(&at->replica->builder, old.index);
         msy_leaf_remove(&leaf->leaf, entry);
-        return MESHSYNC_OK; /* It never got into the digest. */
+        return MESHSYNC_OK; /* The dot was never added to the digest. */
     }
-    meshsync_status status = msy_replica_ref(at->replica, dead.lsn, &ref);
+    meshsync_status status = msy_replica_ref(at->replica, old.lsn, &ref);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    msy_builder_kill(&at->replica->builder, &ref, dead.index);
+    msy_builder_kill(&at->replica->builder, &ref, old.index);
     msy_leaf_remove(&leaf->leaf, entry);
-    const struct msy_dot dot = {.actor = ref.actor, .seq = ref.seq, .index = dead.index};
+    const struct msy_dot dot = {.actor = ref.actor, .seq = ref.seq, .index = old.index};
     return msy_apply_digest(at->replica, at->space->number, at->collection->number, &dot,
-                            dead.op_hash, false);
+                            old.op_hash, false);
 }
 
-/* Whether an entry of a leaf is among those to be killed. */
-typedef bool (*commit_dies_fn)(const struct msy_leaf_entry *entry, const void *of);
+/* Returns true if a leaf entry is to be superseded. */
+typedef bool (*intent_select_fn)(const struct msy_leaf_entry *entry, const void *of);
 
-/* By a write: all, or of a context's what it saw. */
-static bool commit_dies_seen(const struct msy_leaf_entry *entry, const void *of)
+/* Selects all entries or, for a write with a context, only the entries that the context saw. */
+static bool intent_select_seen(const struct msy_leaf_entry *entry, const void *of)
 {
     const struct msy_intent *intent = (const struct msy_intent *)of;
     return intent->condition != MESHSYNC_WITH_CONTEXT ||
            msy_context_has(intent->context, entry->lsn, entry->index);
 }
 
-/* What a vector cannot name: what this very change put, and what is stamped ahead of our clock,
- * which would hold up whoever waits for the vector. */
-static bool commit_dies_named(const struct msy_leaf_entry *entry, const void *of)
+/* Selects the entries that a CLEAR's version vector cannot cover: entries written by this change,
+ * and future-dated entries. A vector with a future-dated change would delay every node that waits
+ * for the vector. */
+static bool intent_select_uncovered(const struct msy_leaf_entry *entry, const void *of)
 {
     const struct msy_commit *at = (const struct msy_commit *)of;
-    uint64_t stamp = UINT64_MAX; /* A damaged record is met again, where it can be told. */
+    uint64_t stamp = UINT64_MAX; /* A damaged record is reported later, when it is read again. */
     if (entry->lsn == at->lsn || at->space->ahead_hlc <= at->replica->hlc.last) {
         return entry->lsn == at->lsn;
     }
@@ -75,39 +77,41 @@ static bool commit_dies_named(const struct msy_leaf_entry *entry, const void *of
     return stamp > at->replica->hlc.last;
 }
 
-static bool commit_dies_kind(const struct msy_leaf_entry *entry, const void *of)
+static bool intent_select_kind(const struct msy_leaf_entry *entry, const void *of)
 {
     return entry->kind == *(const uint32_t *)of;
 }
 
-/* What an op takes away at a leaf. */
-struct commit_taken {
-    commit_dies_fn dies;
+/* Selects the entries of a leaf that an op supersedes. */
+struct intent_selection {
+    intent_select_fn dies;
     const void *of;
-    const struct msy_intent *intent; /* NULL: the op names nothing but that. */
+    const struct msy_intent *intent; /* NULL if the op references only the selected entries. */
 };
 
-static bool commit_takes_any(const struct msy_leaf *leaf, const struct commit_taken *taken)
+static bool intent_selects_any(const struct msy_leaf *leaf,
+                               const struct intent_selection *selection)
 {
     bool any = false;
     for (uint32_t i = 0; i < leaf->entries_count && !any; i++) {
-        any = taken->dies(&leaf->entries[i], taken->of);
+        any = selection->dies(&leaf->entries[i], selection->of);
     }
     return any;
 }
 
-/* Kills those of a leaf's entries; the op that says so comes next. */
-static meshsync_status commit_take(struct msy_commit *at, struct msy_ws_leaf *leaf,
-                                   meshsync_bytes path, const struct commit_taken *taken)
+/* Supersedes the selected entries of a leaf. The caller must add the op next. */
+static meshsync_status intent_supersede(struct msy_commit *at, struct msy_ws_leaf *leaf,
+                                        meshsync_bytes path,
+                                        const struct intent_selection *selection)
 {
-    const struct msy_intent *intent = taken->intent;
+    const struct msy_intent *intent = selection->intent;
     meshsync_status status = MESHSYNC_OK;
     if (intent != NULL && !intent->exact) {
         const bool seen = intent->condition == MESHSYNC_WITH_CONTEXT;
         status = msy_dead_name(at, leaf, path, seen ? intent->context : msy_bytes(NULL, 0));
     }
     for (uint32_t i = 0; status == MESHSYNC_OK && i < leaf->leaf.entries_count;) {
-        if (taken->dies(&leaf->leaf.entries[i], taken->of)) {
+        if (selection->dies(&leaf->leaf.entries[i], selection->of)) {
             status = msy_commit_kill(at, leaf, i);
         } else {
             i++;
@@ -116,7 +120,6 @@ static meshsync_status commit_take(struct msy_commit *at, struct msy_ws_leaf *le
     return status;
 }
 
-/* Adds the op with the kills collected so far, and its dot to the leaf when it has one. */
 meshsync_status msy_commit_op(struct msy_commit *at, struct msy_ws_leaf *leaf, uint32_t kind,
                               meshsync_bytes path, meshsync_bytes payload)
 {
@@ -139,10 +142,10 @@ meshsync_status msy_commit_op(struct msy_commit *at, struct msy_ws_leaf *leaf, u
         if (leaf->leaf.entries_count > 1) {
             at->replica->stats.conflicts += 1;
         }
-        return status == MESHSYNC_OK ? commit_note_added(at, leaf, index, false) : status;
+        return status == MESHSYNC_OK ? intent_note_added(at, leaf, index, false) : status;
     }
     if (kind == MSY_OP_ADD || kind == MSY_OP_RESET) {
-        return commit_note_added(at, leaf, index, true);
+        return intent_note_added(at, leaf, index, true);
     }
     return MESHSYNC_OK;
 }
@@ -154,74 +157,75 @@ meshsync_status msy_commit_leaf(struct msy_commit *at, meshsync_bytes path,
                              leaf);
 }
 
-/* msgpack nil, the payload of ops that carry nothing. */
 const uint8_t msy_commit_nil[1] = {0xc0};
 
-/* ---- Removing ---- */
+/* ---- Deleting ---- */
 
-struct commit_below {
+struct intent_below {
     struct msy_commit *at;
-    size_t path_len;         /* Of the path whose subtree is visited. */
-    bool others;             /* Dots of earlier changes live below, or are to be covered. */
-    struct msy_buf own;      /* Paths below with dots to be killed by name: be16 length, path. */
-    struct msy_buf counters; /* Paths below with a counter that is not empty. */
+    size_t path_len;         /* Length of the path whose subtree is visited. */
+    bool others;             /* A CLEAR is needed: it was requested, or the subtree has older
+                                dots. */
+    struct msy_buf own;      /* Paths with dots that need explicit references: be16 length, path. */
+    struct msy_buf counters; /* Descendant paths that have a counter. */
     struct msy_buf vector;   /* Payload of the CLEAR. */
 };
 
-static meshsync_status commit_keep_path(struct msy_buf *list, meshsync_bytes path)
+static meshsync_status intent_keep_path(struct msy_buf *list, meshsync_bytes path)
 {
     meshsync_status status = msy_buf_append_be16(list, (uint16_t)path.len);
     return status == MESHSYNC_OK ? msy_buf_append(list, path.data, path.len) : status;
 }
 
 /* NOLINTBEGIN(readability-non-const-parameter): the type of msy_range_fn. */
-static meshsync_status commit_look(void *user, meshsync_bytes key, struct msy_leaf *leaf,
-                                   bool *changed)
+static meshsync_status intent_scan_leaf(void *user, meshsync_bytes key, struct msy_leaf *leaf,
+                                        bool *changed)
 /* NOLINTEND(readability-non-const-parameter) */
 {
-    struct commit_below *below = (struct commit_below *)user;
+    struct intent_below *below = (struct intent_below *)user;
     meshsync_bytes path = {key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES};
     bool own = false;
     meshsync_status status = MESHSYNC_OK;
     (void)changed;
     for (uint32_t i = 0; i < leaf->entries_count; i++) {
-        if (commit_dies_named(&leaf->entries[i], below->at)) {
+        if (intent_select_uncovered(&leaf->entries[i], below->at)) {
             own = true;
         } else {
             below->others = true;
         }
     }
     if (own) {
-        status = commit_keep_path(&below->own, path);
+        status = intent_keep_path(&below->own, path);
     }
     if (status == MESHSYNC_OK && leaf->has_counter && path.len > below->path_len) {
-        status = commit_keep_path(&below->counters, path);
+        status = intent_keep_path(&below->counters, path);
     }
     return status;
 }
 
-/* Kills those, and says so when there were any. */
-static meshsync_status commit_erase_which(struct msy_commit *at, struct msy_ws_leaf *leaf,
-                                          meshsync_bytes path, const struct commit_taken *taken)
+/* Supersedes the selected entries with an ERASE op. Adds no op if no entry is selected. */
+static meshsync_status intent_erase_selected(struct msy_commit *at, struct msy_ws_leaf *leaf,
+                                             meshsync_bytes path,
+                                             const struct intent_selection *selection)
 {
-    if (!commit_takes_any(&leaf->leaf, taken)) {
+    if (!intent_selects_any(&leaf->leaf, selection)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = commit_take(at, leaf, path, taken);
+    meshsync_status status = intent_supersede(at, leaf, path, selection);
     return status == MESHSYNC_OK
                ? msy_commit_op(at, leaf, MSY_OP_ERASE, path, msy_bytes(msy_commit_nil, 1))
                : status;
 }
 
-static meshsync_status commit_erase_own(struct msy_commit *at, meshsync_bytes path)
+static meshsync_status intent_erase_own(struct msy_commit *at, meshsync_bytes path)
 {
-    const struct commit_taken taken = {.dies = commit_dies_named, .of = at};
+    const struct intent_selection selection = {.dies = intent_select_uncovered, .of = at};
     struct msy_ws_leaf *leaf = NULL;
     meshsync_status status = msy_commit_leaf(at, path, &leaf);
-    return status == MESHSYNC_OK ? commit_erase_which(at, leaf, path, &taken) : status;
+    return status == MESHSYNC_OK ? intent_erase_selected(at, leaf, path, &selection) : status;
 }
 
-static meshsync_status commit_each_path(struct msy_commit *at, const struct msy_buf *list,
+static meshsync_status intent_each_path(struct msy_commit *at, const struct msy_buf *list,
                                         meshsync_status (*each)(struct msy_commit *at,
                                                                 meshsync_bytes path))
 {
@@ -239,24 +243,24 @@ static meshsync_status commit_each_path(struct msy_commit *at, const struct msy_
     return status;
 }
 
-static meshsync_status commit_kill_covered(void *user, meshsync_bytes key, struct msy_leaf *leaf,
+static meshsync_status intent_kill_covered(void *user, meshsync_bytes key, struct msy_leaf *leaf,
                                            bool *changed)
 {
     struct msy_commit *at = (struct msy_commit *)user;
     (void)key;
     while (leaf->entries_count > 0) {
-        struct msy_leaf_entry dead = leaf->entries[leaf->entries_count - 1];
+        struct msy_leaf_entry old = leaf->entries[leaf->entries_count - 1];
         struct msy_ref ref;
-        MSY_ASSERT(dead.lsn != at->lsn);
-        meshsync_status status = msy_replica_ref(at->replica, dead.lsn, &ref);
+        MSY_ASSERT(old.lsn != at->lsn);
+        meshsync_status status = msy_replica_ref(at->replica, old.lsn, &ref);
         if (status != MESHSYNC_OK) {
             return status;
         }
         msy_leaf_remove(leaf, leaf->entries_count - 1);
         *changed = true;
-        const struct msy_dot dot = {.actor = ref.actor, .seq = ref.seq, .index = dead.index};
+        const struct msy_dot dot = {.actor = ref.actor, .seq = ref.seq, .index = old.index};
         status = msy_apply_digest(at->replica, at->space->number, at->collection->number, &dot,
-                                  dead.op_hash, false);
+                                  old.op_hash, false);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -264,8 +268,8 @@ static meshsync_status commit_kill_covered(void *user, meshsync_bytes key, struc
     return MESHSYNC_OK;
 }
 
-/* The tips of all chains, under the names of their actors: changes know no others. */
-static meshsync_status commit_vector(struct msy_commit *at, struct msy_vector *vector)
+/* Collects the tips of all chains by actor id, because changes cannot refer to chain ids. */
+static meshsync_status intent_vector(struct msy_commit *at, struct msy_vector *vector)
 {
     struct msy_vector chains;
     msy_vector_init(&chains, at->replica->alloc);
@@ -286,7 +290,7 @@ static meshsync_status commit_vector(struct msy_commit *at, struct msy_vector *v
     return status;
 }
 
-static meshsync_status commit_put_tip(struct msy_buf *out, const struct msy_tip *tip)
+static meshsync_status intent_put_tip(struct msy_buf *out, const struct msy_tip *tip)
 {
     meshsync_status status = msy_mp_put_array(out, 2);
     if (status != MESHSYNC_OK) {
@@ -299,23 +303,23 @@ static meshsync_status commit_put_tip(struct msy_buf *out, const struct msy_tip 
     return msy_mp_put_uint(out, tip->seq);
 }
 
-/* The vector of everything accepted so far as a CLEAR carries it. */
-static meshsync_status commit_vector_payload(struct msy_commit *at, struct msy_buf *out)
+/* Encodes the version vector of all accepted changes as the payload of a CLEAR op. */
+static meshsync_status intent_vector_payload(struct msy_commit *at, struct msy_buf *out)
 {
     struct msy_vector *vector = &at->replica->scratch_vector;
-    meshsync_status status = commit_vector(at, vector);
+    meshsync_status status = intent_vector(at, vector);
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_mp_put_array(out, vector->count);
     for (uint32_t i = 0; i < vector->count && status == MESHSYNC_OK; i++) {
-        status = commit_put_tip(out, &vector->tips[i]);
+        status = intent_put_tip(out, &vector->tips[i]);
     }
     return status;
 }
 
-/* Resets the counter at a path, when there is one that is not empty. */
-static meshsync_status commit_reset(struct msy_commit *at, meshsync_bytes path)
+/* Resets the counter at `path`, unless there is none or it is empty. */
+static meshsync_status intent_reset(struct msy_commit *at, meshsync_bytes path)
 {
     struct msy_ws_leaf *leaf = NULL;
     struct msy_buf payload;
@@ -335,17 +339,17 @@ static meshsync_status commit_reset(struct msy_commit *at, meshsync_bytes path)
     return status;
 }
 
-/* One op that kills what the vector names at and below a path. */
-static meshsync_status commit_clear_named(struct msy_commit *at, meshsync_bytes path,
-                                          struct msy_buf *vector)
+/* Adds a CLEAR op, which supersedes all dots at and below `path` that its version vector covers. */
+static meshsync_status intent_clear_covered(struct msy_commit *at, meshsync_bytes path,
+                                            struct msy_buf *vector)
 {
     struct msy_ws_leaf *leaf = NULL;
     meshsync_status status = msy_range_each(at->replica, at->space->number, at->collection->number,
-                                            path, commit_kill_covered, at);
+                                            path, intent_kill_covered, at);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = commit_vector_payload(at, vector);
+    status = intent_vector_payload(at, vector);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -356,7 +360,7 @@ static meshsync_status commit_clear_named(struct msy_commit *at, meshsync_bytes 
     return msy_commit_op(at, leaf, MSY_OP_CLEAR, path, msy_buf_bytes(vector));
 }
 
-static meshsync_status commit_clear_below(struct commit_below *below, meshsync_bytes path)
+static meshsync_status intent_clear_below(struct intent_below *below, meshsync_bytes path)
 {
     struct msy_commit *at = below->at;
     meshsync_status status = msy_ahead_known(at->replica, at->space);
@@ -364,76 +368,81 @@ static meshsync_status commit_clear_below(struct commit_below *below, meshsync_b
         return status;
     }
     status = msy_range_each(at->replica, at->space->number, at->collection->number, path,
-                            commit_look, below);
+                            intent_scan_leaf, below);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = commit_each_path(at, &below->own, commit_erase_own);
+    status = intent_each_path(at, &below->own, intent_erase_own);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = commit_each_path(at, &below->counters, commit_reset);
+    status = intent_each_path(at, &below->counters, intent_reset);
     if (status != MESHSYNC_OK || !below->others) {
         return status;
     }
-    return commit_clear_named(at, path, &below->vector);
+    return intent_clear_covered(at, path, &below->vector);
 }
 
-/* One op that kills everything seen at and below a path; what its vector cannot name is erased by
- * name before it, and counters below are reset one by one. */
-static meshsync_status commit_clear(struct msy_commit *at, const struct msy_intent *intent)
+/* Deletes all visible values at and below a path with one CLEAR op. Before that, deletes by
+ * explicit reference the dots that the version vector cannot cover, and resets each descendant
+ * counter. */
+static meshsync_status intent_clear(struct msy_commit *at, const struct msy_intent *intent)
 {
     const meshsync_bytes path = intent->path;
-    struct commit_below below = {
+    struct intent_below below = {
         .at = at, .path_len = path.len, .others = intent->type == MSY_INTENT_CLEAR};
     msy_buf_init(&below.own, at->replica->alloc, (size_t)64 << 20);
     msy_buf_init(&below.counters, at->replica->alloc, (size_t)64 << 20);
     msy_buf_init(&below.vector, at->replica->alloc, MESHSYNC_VALUE_BYTES_MAX);
-    meshsync_status status = commit_clear_below(&below, path);
+    meshsync_status status = intent_clear_below(&below, path);
     msy_buf_fini(&below.vector);
     msy_buf_fini(&below.counters);
     msy_buf_fini(&below.own);
     return status;
 }
 
-/* Erases a leaf, as far as the intent's context saw it. */
-static meshsync_status commit_erase(struct msy_commit *at, const struct msy_intent *intent)
+/* Deletes the values of a leaf. If the intent has a context, deletes only the values that the
+ * context saw. */
+static meshsync_status intent_erase(struct msy_commit *at, const struct msy_intent *intent)
 {
-    const struct commit_taken taken = {.dies = commit_dies_seen, .of = intent, .intent = intent};
+    const struct intent_selection selection = {
+        .dies = intent_select_seen, .of = intent, .intent = intent};
     struct msy_ws_leaf *leaf = NULL;
     meshsync_status status = msy_commit_leaf(at, intent->path, &leaf);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    return commit_erase_which(at, leaf, intent->path, &taken);
+    return intent_erase_selected(at, leaf, intent->path, &selection);
 }
 
-static meshsync_status commit_delete(struct msy_commit *at, const struct msy_intent *intent)
+static meshsync_status intent_delete(struct msy_commit *at, const struct msy_intent *intent)
 {
     if (at->collection->type == MESHSYNC_SET || at->collection->type == MESHSYNC_MAP) {
         if (intent->condition != MESHSYNC_WITH_CONTEXT) {
-            meshsync_status cleared = commit_clear(at, intent);
-            return cleared == MESHSYNC_OK ? commit_reset(at, intent->path) : cleared;
+            meshsync_status cleared = intent_clear(at, intent);
+            return cleared == MESHSYNC_OK ? intent_reset(at, intent->path) : cleared;
         }
     }
     if (at->collection->type == MESHSYNC_COUNTER) {
-        return commit_reset(at, intent->path);
+        return intent_reset(at, intent->path);
     }
-    /* Who watches a register expects a delete. */
-    meshsync_status status = commit_erase(at, intent);
-    return status == MESHSYNC_OK && intent->type == MSY_INTENT_CLEAR ? commit_clear(at, intent)
+    /* A watcher of a register expects a delete event. */
+    meshsync_status status = intent_erase(at, intent);
+    return status == MESHSYNC_OK && intent->type == MSY_INTENT_CLEAR ? intent_clear(at, intent)
                                                                      : status;
 }
 
 /* ---- Writing ---- */
 
-/* Tells the paths above a field that something is put below them. A field makes a map of a scalar,
- * so scalars there are erased; but with a context nothing dies that it did not name. */
-static meshsync_status commit_pass_above(struct msy_commit *at, const struct msy_intent *intent,
-                                         bool erases)
+/* Flags each ancestor of a field as having a descendant. If `erases` is set, also deletes the
+ * scalars at the ancestors, because a field turns a scalar into a map. A write with a context does
+ * not set `erases`: it must supersede only the values in its context. */
+static meshsync_status intent_visit_ancestors(struct msy_commit *at,
+                                              const struct msy_intent *intent, bool erases)
 {
     static const uint32_t scalar = MSY_OP_VALUE;
-    const struct commit_taken taken = {.dies = commit_dies_kind, .of = &scalar, .intent = intent};
+    const struct intent_selection selection = {
+        .dies = intent_select_kind, .of = &scalar, .intent = intent};
     const meshsync_bytes path = intent->path;
     size_t len = 0;
     meshsync_status status = MESHSYNC_OK;
@@ -448,15 +457,15 @@ static meshsync_status commit_pass_above(struct msy_commit *at, const struct msy
         status = msy_commit_leaf(at, above, &leaf);
         if (status == MESHSYNC_OK) {
             leaf->below = true;
-            status = erases ? commit_erase_which(at, leaf, above, &taken) : MESHSYNC_OK;
+            status = erases ? intent_erase_selected(at, leaf, above, &selection) : MESHSYNC_OK;
         }
     }
 }
 
-/* Is anything below a path? Leaves without life count: clearing then does nothing. What the
- * batch has only in memory is written first, once for each change; what the change itself puts is
- * marked at the leaves above it. */
-static meshsync_status commit_has_below(struct msy_commit *at, meshsync_bytes path, bool *has)
+/* Sets *has if any leaf exists below `path`. Empty leaves are included, because clearing them has
+ * no effect. The batch's leaves are flushed first, once per change. Writes of the current change
+ * are detected by the flag on their ancestors' leaves. */
+static meshsync_status intent_has_below(struct msy_commit *at, meshsync_bytes path, bool *has)
 {
     struct msy_ws_leaf *leaf = NULL;
     uint8_t bytes[MSY_KEY_BYTES_MAX];
@@ -483,60 +492,63 @@ static meshsync_status commit_has_below(struct msy_commit *at, meshsync_bytes pa
     return row.status;
 }
 
-/* A value in a map takes the place of what lives above, at and below its path. */
-static meshsync_status commit_make_room(struct msy_commit *at, const struct msy_intent *intent)
+/* Deletes the values that a new map value replaces: the scalars at its ancestors, its subtree, and
+ * a counter at its own path. */
+static meshsync_status intent_displace(struct msy_commit *at, const struct msy_intent *intent)
 {
     const meshsync_bytes path = intent->path;
     bool below = false;
-    meshsync_status status = commit_pass_above(at, intent, true);
+    meshsync_status status = intent_visit_ancestors(at, intent, true);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = commit_has_below(at, path, &below);
+    status = intent_has_below(at, path, &below);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (below) {
-        status = commit_clear(at, intent);
+        status = intent_clear(at, intent);
         if (status != MESHSYNC_OK) {
             return status;
         }
     }
-    return commit_reset(at, path); /* A value in place of a counter. */
+    return intent_reset(at, path); /* The value replaces a counter. */
 }
 
-/* An op in the place of those of a leaf's entries. */
-static meshsync_status commit_replace(struct msy_commit *at, const struct commit_taken *taken,
-                                      uint32_t kind, meshsync_bytes payload)
+/* Adds an op that supersedes the selected entries of its leaf. */
+static meshsync_status intent_replace(struct msy_commit *at,
+                                      const struct intent_selection *selection, uint32_t kind,
+                                      meshsync_bytes payload)
 {
-    const meshsync_bytes path = taken->intent->path;
+    const meshsync_bytes path = selection->intent->path;
     struct msy_ws_leaf *leaf = NULL;
     meshsync_status status = msy_commit_leaf(at, path, &leaf);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = commit_take(at, leaf, path, taken);
+    status = intent_supersede(at, leaf, path, selection);
     if (status != MESHSYNC_OK) {
         return status;
     }
     return msy_commit_op(at, leaf, kind, path, payload);
 }
 
-static meshsync_status commit_put(struct msy_commit *at, const struct msy_intent *intent)
+static meshsync_status intent_put(struct msy_commit *at, const struct msy_intent *intent)
 {
-    const struct commit_taken taken = {.dies = commit_dies_seen, .of = intent, .intent = intent};
+    const struct intent_selection selection = {
+        .dies = intent_select_seen, .of = intent, .intent = intent};
     if (at->collection->type == MESHSYNC_MAP) {
         meshsync_status status = intent->condition == MESHSYNC_WITH_CONTEXT
-                                     ? commit_pass_above(at, intent, false)
-                                     : commit_make_room(at, intent);
+                                     ? intent_visit_ancestors(at, intent, false)
+                                     : intent_displace(at, intent);
         if (status != MESHSYNC_OK) {
             return status;
         }
     }
-    return commit_replace(at, &taken, MSY_OP_VALUE, intent->payload);
+    return intent_replace(at, &selection, MSY_OP_VALUE, intent->payload);
 }
 
-static meshsync_status commit_add(struct msy_commit *at, const struct msy_intent *intent)
+static meshsync_status intent_add(struct msy_commit *at, const struct msy_intent *intent)
 {
     struct msy_ws_leaf *leaf = NULL;
     struct msy_cursor cursor;
@@ -544,7 +556,7 @@ static meshsync_status commit_add(struct msy_commit *at, const struct msy_intent
     int64_t delta = 0;
     meshsync_status status = MESHSYNC_OK;
     if (at->collection->type == MESHSYNC_MAP) {
-        status = commit_pass_above(at, intent, true);
+        status = intent_visit_ancestors(at, intent, true);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -555,38 +567,40 @@ static meshsync_status commit_add(struct msy_commit *at, const struct msy_intent
     }
     msy_cursor_init(&cursor, intent->payload);
     if (!msy_mp_read(&cursor, &head)) {
-        return MESHSYNC_E_INTERNAL; /* The request was built by us. */
+        return MESHSYNC_E_INTERNAL; /* The library built this request. */
     }
     memcpy(&delta, &head.number, sizeof delta);
     msy_leaf_add_delta(&leaf->leaf, delta);
     return msy_commit_op(at, leaf, MSY_OP_ADD, intent->path, intent->payload);
 }
 
-/* Set elements and markers: present once; the dots seen are replaced. */
-static meshsync_status commit_presence(struct msy_commit *at, const struct msy_intent *intent,
+/* Writes a set element or a marker. The new dot supersedes the visible dots of the same kind, so
+ * the element is present only once. */
+static meshsync_status intent_presence(struct msy_commit *at, const struct msy_intent *intent,
                                        uint32_t kind)
 {
-    const struct commit_taken taken = {.dies = commit_dies_kind, .of = &kind, .intent = intent};
+    const struct intent_selection selection = {
+        .dies = intent_select_kind, .of = &kind, .intent = intent};
     if (at->collection->type == MESHSYNC_MAP) {
-        meshsync_status status = commit_pass_above(at, intent, true);
+        meshsync_status status = intent_visit_ancestors(at, intent, true);
         if (status != MESHSYNC_OK) {
             return status;
         }
     }
-    return commit_replace(at, &taken, kind, msy_bytes(msy_commit_nil, 1));
+    return intent_replace(at, &selection, kind, msy_bytes(msy_commit_nil, 1));
 }
 
 meshsync_status msy_commit_intent(struct msy_commit *at, const struct msy_intent *intent)
 {
     at->exact = at->exact || intent->exact;
     switch (intent->type) {
-    case MSY_INTENT_PUT: return commit_put(at, intent);
+    case MSY_INTENT_PUT: return intent_put(at, intent);
     case MSY_INTENT_CLEAR:
-    case MSY_INTENT_DELETE: return commit_delete(at, intent);
-    case MSY_INTENT_ADD: return commit_add(at, intent);
-    case MSY_INTENT_SET_ADD: return commit_presence(at, intent, MSY_OP_MEMBER);
-    case MSY_INTENT_SET_REMOVE: return commit_erase(at, intent);
-    case MSY_INTENT_TOUCH: return commit_presence(at, intent, MSY_OP_MARKER);
+    case MSY_INTENT_DELETE: return intent_delete(at, intent);
+    case MSY_INTENT_ADD: return intent_add(at, intent);
+    case MSY_INTENT_SET_ADD: return intent_presence(at, intent, MSY_OP_MEMBER);
+    case MSY_INTENT_SET_REMOVE: return intent_erase(at, intent);
+    case MSY_INTENT_TOUCH: return intent_presence(at, intent, MSY_OP_MARKER);
     case MSY_INTENT_EXACT: return msy_exact_commit(at, intent);
     }
     return MESHSYNC_E_INTERNAL;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The structs of the replica machine, shared by the files of its write side. Each of these files
+/* The data structures of the replica state machine, shared by the files in this folder. Each file
  * declares its functions in its own header. */
 #ifndef MSY_REPLICA_MACHINE_H
 #define MSY_REPLICA_MACHINE_H
@@ -14,25 +14,26 @@
 #include "wire/change.h"
 
 enum {
-    MSY_REF_CACHE_SLOTS = 4096, /* A power of two. */
+    MSY_REF_CACHE_SLOTS = 4096, /* Must be a power of two. */
     MSY_DEVICE_CACHE_SLOTS = 1024,
     MSY_COLLECTION_CACHE_SLOTS = 1024,
-    /* Leaves kept in memory by one batch before it is written out in between. */
+    /* Number of leaves that a batch keeps in memory before an intermediate flush. */
     MSY_WRITESET_LEAVES_MAX = 100000,
-    /* Repairing a state: leaves in memory at one time, some 150 bytes each and more; ops, dots and
-     * leaves that one tick looks at, which takes some 20 ms. */
+    /* Limits for state repair. A pass keeps this many leaves in memory, at about 150 bytes or more
+     * each. A tick processes this many ops, dots and leaves, which takes about 20 ms. */
     MSY_REPAIR_PASS_MAX = 50000,
     MSY_REPAIR_TURN_MAX = 10000,
-    /* Rows of an erased space that go with the event that erases it, and with a tick, which is so
-     * short that others hardly wait for it. */
+    /* Number of rows of an erased space that are deleted by the erasing event itself, and by each
+     * tick. A tick stays short enough that it barely delays other writes. */
     MSY_SWEEP_ROWS = 128,
     MSY_SWEEP_TICK_ROWS = 2048
 };
 
-/* Name of the change behind an LSN; never changes, so it can be kept for ever. */
+/* Caches the reference of the change at an LSN. The reference is immutable, so the entry never
+ * needs to be invalidated. */
 struct msy_ref_slot {
     uint64_t lsn;
-    uint32_t flags; /* Of its record. */
+    uint32_t flags; /* Flags of the change's log record. */
     struct msy_ref ref;
 };
 
@@ -43,107 +44,114 @@ struct msy_device_slot {
     bool used;
 };
 
-/* Local number and type of a collection that was needed lately. */
+/* Caches the local number and type of a recently used collection. */
 struct msy_collection_state {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t name_len;
-    uint32_t space; /* 0: the slot is empty. */
+    uint32_t space; /* 0 if the slot is empty. */
     uint32_t number;
-    int32_t type;         /* 0: no schema record. */
-    uint64_t controls;    /* Of the space when the type was read; 0: it was not. */
-    uint64_t guards_seen; /* The same for its guard. */
+    int32_t type;         /* 0 if the collection has no schema record. */
+    uint64_t controls;    /* The space's `controls` when the type was read, or 0 if unread. */
+    uint64_t guards_seen; /* The space's `controls` when the guard was read, or 0. */
 };
 
-/* Whether a device is a member, as the control records of that moment say. */
+/* Caches whether the control records admit a device. */
 struct msy_access_slot {
     uint8_t device[32];
     uint32_t space;
     bool member;
-    uint64_t controls; /* Of the space when they were read; 0: the slot is empty. */
-    uint64_t judged;   /* Of the space when `free` was found out; 0: it was not. */
-    bool free;         /* All its changes of data count, as far as the judge knows. */
+    uint64_t controls; /* The space's `controls` when cached, or 0 if the slot is empty. */
+    uint64_t judged;   /* Snapshot generation for which the next member holds, or 0. */
+    bool free;         /* The permission snapshot authorizes all data changes of the device. */
 };
 
 struct msy_space_state {
     uint32_t number;
     struct msy_space_row_descriptor row;
     bool erased;
-    bool admitted; /* It stopped joining since its permissions were last evaluated. */
-    bool warned;   /* A write has logged that this device is not admitted. */
-    /* Our chain: the epoch of this opening, once it has begun. */
+    bool admitted; /* This device was admitted after the last permission evaluation. */
+    bool warned;   /* A write has already logged that this device is not admitted. */
+    /* This device has started an epoch since the store was opened. */
     bool has_epoch;
-    bool has_own; /* own is set: our last change in the space, of this or an earlier epoch. */
+    bool has_own; /* `own` holds this device's last change, from any epoch. */
     struct msy_own_row own;
-    struct msy_vector heads; /* By path. */
-    uint64_t ahead_hlc;      /* No head has a greater stamp; 0: none is ahead of our clock. */
-    struct msy_vector heads_stored; /* As their table has them. */
+    struct msy_vector heads; /* Keyed by index path (replica/forks.h). */
+    uint64_t ahead_hlc;      /* Upper bound on the heads' timestamps: 0 if none is future-dated,
+                                UINT64_MAX if unknown. */
+    struct msy_vector heads_stored; /* The heads as last written to their table. */
     uint64_t changes;
-    bool dirty;           /* own, heads or changes are to be written. */
-    bool control_dirty;   /* Control records changed: who waits for membership is to be tried. */
+    bool dirty;           /* `own`, `heads` or `changes` must be written. */
+    bool control_dirty;   /* Control records changed; retry the changes that await membership. */
     bool control_changed; /* Control records changed in this batch. */
-    bool members_changed; /* And it is to be said. */
-    bool totals_asked;    /* The control records were asked for the form of its digests. */
-    uint64_t controls;    /* From 1 on, raised when a control record may have changed. */
-    uint64_t guards_controls;  /* The same when the guards were read; 0: they were not. */
-    bool guarded;              /* Some collection has a guard. */
-    uint64_t door_controls;    /* Those by which it was last looked who waits at the door. */
-    uint64_t erasure_controls; /* The same for erasures (replica/erasure.h). */
-    uint64_t erasure_lsn;      /* The last of them that is not carried out; 0: none. */
-    uint64_t erasure_since_ms; /* A tick found it open first; 0: none did. */
-    uint64_t erasure_hold_ms;  /* Erasures wait until then (replica/erasure_copies.h). */
-    uint64_t copies_lsn;       /* Not yet checked for copies of erased values; 0: nothing. */
-    /* Of version 2 (replica/compact_checkpoint.h), since the opening: */
-    uint64_t confirm_controls; /* Those by which it was last looked for checkpoints. */
-    uint64_t signed_lsn;       /* The last checkpoint of this device, or answer to one. */
-    uint64_t final_lsn;        /* Changes before it are final by the judge at hand. */
-    /* Of version 2 (replica/access_update.h): */
-    struct msy_judge *judge;      /* What the log notes of changes follows from it. Owned; may be
-                                     NULL. */
-    struct msy_judge *judge_next; /* With records of this batch. Owned; NULL: it has none. */
-    bool judge_stale;             /* There are newer records than both know. */
-    bool judge_unsure;            /* What the log notes may be something else. */
-    bool judge_forked;            /* Chains have new names. */
-    uint64_t judged;              /* Raised with each other judge. */
-    uint64_t *noted;              /* LSNs of changes to be looked at. Owned. */
+    bool members_changed; /* A SPACES effect must report a change of membership. */
+    bool totals_asked;    /* The control records have been checked for the digest format. */
+    uint64_t controls;    /* Generation of the control records: starts at 1, and increases whenever
+                             a control record may have changed. */
+    uint64_t guards_controls;  /* Value of `controls` when the guards were read, or 0. */
+    bool guarded;              /* At least one collection has a guard. */
+    uint64_t door_controls;    /* Value of `controls` at the last search for waiting guests. */
+    uint64_t erasure_controls; /* Value of `controls` at the last search for erasures. */
+    uint64_t erasure_lsn;      /* LSN of the newest unfinished erasure, or 0 if none. */
+    uint64_t erasure_since_ms; /* When a tick first found an unfinished erasure, or 0. */
+    uint64_t erasure_hold_ms;  /* Erasures wait until this time (replica/erasure_copies.h). */
+    uint64_t copies_lsn;       /* First LSN not yet checked for copies of erased values, or 0. */
+    /* Checkpoint state of a version 2 space; not persistent (replica/compact_checkpoint.h): */
+    uint64_t confirm_controls; /* Value of `controls` at the last search for checkpoints. */
+    uint64_t signed_lsn;       /* LSN of this device's last checkpoint or acknowledgement. */
+    uint64_t final_lsn;        /* Changes before this LSN are stable under the current
+                                  permissions. */
+    /* Permission state of a version 2 space (replica/access_update.h): */
+    struct msy_judge *judge;      /* The snapshot that matches the exclusion marks, or NULL.
+                                     Owned. */
+    struct msy_judge *judge_next; /* A newer snapshot built in this batch, or NULL. Owned. */
+    bool judge_stale;             /* Control records are newer than both snapshots. */
+    bool judge_unsure;            /* The exclusion marks may not match the snapshot. */
+    bool judge_forked;            /* A fork has changed the chain ids. */
+    uint64_t judged;              /* Generation of the snapshot; increases when it is replaced. */
+    uint64_t *noted;              /* LSNs of new changes that must be evaluated. Owned. */
     uint32_t noted_count, noted_cap;
 };
 
-/* An op of the change being built whose hash is not known yet. */
+/* An op of the change being built; the op's hash is not known yet. */
 struct msy_added {
     struct msy_ws_leaf *leaf;
     uint32_t index;
-    uint32_t collection; /* Local number. */
-    bool counter;        /* Its dot lives for ever: delta or reset. */
+    uint32_t collection; /* Local collection number. */
+    bool counter;        /* The op is an increment or a reset, whose dot is never superseded. */
 };
 
-/* The end of a peer's chain that has to wait for its time, or for the time of what it builds on. */
+/* The end of a peer's chain that is held, because it is future-dated or depends on a future-dated
+ * change. */
 enum { MSY_HELD_MAX = 64 };
 struct msy_held {
     uint32_t space;
     struct msy_actor actor;
-    uint64_t seq;      /* Of the first that waits. */
-    uint64_t until_ms; /* Then the last may be taken. Unix time, by msy_replica_judging_ms(). */
-    uint64_t again_ms; /* Then the first that was not kept in memory; 0: all were. */
+    uint64_t seq;      /* Sequence number of the first held change. */
+    uint64_t until_ms; /* Release time of the last held change, in Unix ms as returned by
+                          msy_replica_judging_ms(). */
+    uint64_t again_ms; /* Release time of the first change that did not fit in memory, or 0 if all
+                          fit. */
 };
 
-/* What a device vouches for whose clock was ahead: it is taken whatever its stamps are. */
+/* Changes that a device has vouched for after correcting its clock. They are accepted regardless of
+ * their timestamps. */
 enum { MSY_VOUCHED_MAX = 64 };
 struct msy_vouched {
     uint32_t space;
     struct msy_actor actor;
-    uint64_t seq; /* Up to here. */
+    uint64_t seq; /* Last sequence number vouched for. */
     uint64_t since_ms;
-    bool missed; /* It did not come: nobody waits for it any more. */
+    bool missed; /* The changes did not arrive in time and are no longer awaited. */
 };
 
-/* A change of ours that peers may hold back. */
+/* A local change that peers may be holding because it is future-dated. */
 struct msy_suspect {
-    uint32_t space; /* 0: none. */
+    uint32_t space; /* 0 if there is no such change. */
     struct msy_tip tip;
     uint64_t since_ms;
 };
 
-/* The guard of a collection, and what was removed from it lately. */
+/* The mass-deletion guard of a collection, with its recent deletion counts. */
 enum { MSY_GUARD_MINUTES = 10 };
 struct msy_guard {
     uint32_t space;
@@ -151,27 +159,28 @@ struct msy_guard {
     int32_t type; /* enum meshsync_collection_type. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     uint64_t keys, percent;
-    /* By this node: */
-    uint64_t minute;                     /* Of the first number; Unix time. */
-    uint32_t removed[MSY_GUARD_MINUTES]; /* In that minute, and in each one before. */
-    bool dirty;                          /* To be written. */
-    uint64_t asked;                      /* By the request at hand. */
-    uint64_t live_known;                 /* So many live at least; 0: not known. */
-    /* By others, since a time: */
+    /* Deletions by this node: */
+    uint64_t minute;                     /* Unix time, in minutes, of removed[0]. */
+    uint32_t removed[MSY_GUARD_MINUTES]; /* Deletions per minute, newest first. */
+    bool dirty;                          /* The counts must be written. */
+    uint64_t asked;                      /* Deletions in the current request. */
+    uint64_t live_known;                 /* Lower bound on the number of live entries, or 0 if
+                                            unknown. */
+    /* Deletions by peers in the current window: */
     uint64_t others_from_ms;
     uint64_t others_removed;
-    struct msy_tip others_before; /* What came last before that. */
+    struct msy_tip others_before; /* The last change before the window's first deletion. */
     bool others_told;
 };
 
-/* A device that waits to be let in (replica/access_admit.h). */
+/* A device that awaits admission (replica/access_admit.h). */
 struct msy_guest {
     uint32_t space;
     uint8_t device[32];
-    uint64_t due_ms; /* Then this device does it, if nobody has. */
+    uint64_t due_ms; /* When this device admits the guest, unless another member has. */
 };
 
-/* A row of the peers table that is to be written. */
+/* A buffered row of the peers table. */
 enum { MSY_REMEMBERED_MAX = 64, MSY_REMEMBER_MS = 60000 };
 struct msy_remembered {
     uint32_t space;
@@ -180,15 +189,15 @@ struct msy_remembered {
     uint32_t value_len;
 };
 
-/* How far the removal of an erased space has come. */
+/* Progress of deleting the rows of an erased space. */
 struct msy_sweep {
-    uint32_t space; /* 0: there is none. */
-    uint32_t table; /* Which one it is at, and its last row. */
+    uint32_t space; /* 0 if no space is being swept. */
+    uint32_t table; /* Index of the current table; `from` is the last key deleted. */
     uint8_t from[MSY_KEY_BYTES_MAX];
     size_t from_len;
 };
 
-/* Changes of an actor in whose place others were found: from one number on, before another. */
+/* The changes of an actor that a fork affects: sequence numbers in [from, until). */
 enum { MSY_FORKED_MAX = 64 };
 struct msy_forked {
     uint32_t space;
@@ -203,40 +212,40 @@ struct msy_replica {
     struct msy_entropy entropy;
     const struct msy_log *log;
     uint64_t clock_ahead_ms_max;
-    struct msy_verified *verified; /* Lent; may be NULL. */
+    struct msy_verified *verified; /* Borrowed; may be NULL. */
     uint8_t store_id[16];
     struct msy_hasher hasher;
-    struct msy_store_txn *txn; /* Of the step. */
+    struct msy_store_txn *txn; /* Transaction of the current step. */
     struct msy_replica_effects *effects;
     uint64_t now_ms;
-    uint64_t peers_at_least_ms; /* By the peers' clocks; 0: not known. */
+    uint64_t peers_at_least_ms; /* Lower bound on the peers' time, or 0 if unknown. */
     uint64_t peers_at_most_ms;
-    uint64_t assertions; /* Of the process that had failed when this was opened. */
+    uint64_t assertions; /* The process's count of failed assertions at open. */
     struct msy_hlc hlc;
     uint64_t lsn_last;
-    struct msy_space_state *spaces; /* Ascending by number. */
+    struct msy_space_state *spaces; /* Sorted by space number. */
     uint32_t spaces_count, spaces_cap;
     uint32_t collection_next;
     uint32_t space_next;
-    bool numbers_dirty;   /* collection_next or space_next are to be written. */
-    uint64_t kills_count; /* Rows of the kills table, */
-    uint64_t peers_count; /* and of that of peers: counted once, as that takes long. */
+    bool numbers_dirty;   /* collection_next or space_next must be written. */
+    uint64_t kills_count; /* Number of rows in the kills table. */
+    uint64_t peers_count; /* Number of rows in the peers table; cached, as counting is slow. */
     struct msy_writeset set;
-    struct msy_change change; /* Being applied. */
+    struct msy_change change; /* The change being applied. */
     struct msy_change_builder builder;
-    struct msy_change_header header; /* Of the change being built. */
+    struct msy_change_header header; /* Header of the change being built. */
     struct msy_buf hashes;
     struct msy_buf record;
     struct msy_added *added;
     uint32_t added_count, added_cap;
-    uint64_t *previous; /* Per op of the change at hand: LSN that wrote its path before. */
+    uint64_t *previous; /* For each op of the current change, the LSN that last wrote its path. */
     uint32_t previous_cap;
     struct msy_ref_slot *refs;
-    struct msy_dead *dead; /* Owned; NULL until it is needed. */
+    struct msy_dead *dead; /* Cache for replica/supersede.h, or NULL until needed. Owned. */
     struct msy_device_slot *devices;
-    struct msy_access_slot *access; /* As many slots as devices. */
+    struct msy_access_slot *access; /* Has as many slots as `devices`. */
     struct msy_collection_state *collections;
-    struct msy_collection_state *collection_last; /* One of them, used last; NULL: none. */
+    struct msy_collection_state *collection_last; /* The slot used last, or NULL. */
     struct msy_replica_effects early;
     struct msy_pending pending;
     struct msy_held held[MSY_HELD_MAX];
@@ -244,10 +253,10 @@ struct msy_replica {
     struct msy_vouched vouched[MSY_VOUCHED_MAX];
     uint32_t vouched_count;
     struct msy_suspect suspect;
-    bool peers_agree;     /* Their clocks confirm ours. */
-    bool puts_right;      /* They lack what our clock was ahead for: the next tick goes on anew. */
-    uint64_t ahead_at_ms; /* Not before. */
-    struct msy_ticking *ticking; /* That of the options, or the next member. */
+    bool peers_agree;     /* The peers' clocks agree with the local clock. */
+    bool puts_right;      /* Peers are holding local changes; the next tick starts a new epoch. */
+    uint64_t ahead_at_ms; /* Earliest time for the next clock recovery attempt. */
+    struct msy_ticking *ticking; /* Comes from the options, or points to own_ticking. */
     struct msy_ticking own_ticking;
     struct msy_replica_stats stats;
     struct msy_vector scratch_vector;
@@ -255,48 +264,50 @@ struct msy_replica {
     struct msy_change_header scratch_header;
     struct msy_remembered remembered[MSY_REMEMBERED_MAX];
     uint32_t remembered_count;
-    uint64_t remembered_ms;   /* Since when the first of them waits. */
-    struct msy_guard *guards; /* Of all spaces, ascending; those that were needed. */
+    uint64_t remembered_ms;   /* When the oldest buffered row was added. */
+    struct msy_guard *guards; /* Guards loaded so far, sorted by space and collection. */
     uint32_t guards_count, guards_cap;
     struct msy_guest guests[MSY_GUESTS_MAX];
     uint32_t guests_count;
-    uint64_t decided_lsn; /* The batch's first change with control records in version 2, or 0. */
-    bool upgraded;        /* A space got version 2, or totals, in this batch. */
+    uint64_t decided_lsn; /* LSN of the batch's first version 2 change with control records, or
+                             0. */
+    bool upgraded;        /* A space switched to version 2 or to counter totals in this batch. */
     bool spaces_changed;
-    uint32_t space_changed; /* The only one; 0: several. */
+    uint32_t space_changed; /* Number of the space that changed, or 0 if several did. */
     struct msy_sweep sweep;
-    bool noted;  /* A refusal note was written in this batch. */
-    bool swept;  /* Something of it was done in this batch, or something expired. */
-    bool forgot; /* Something was forgotten in this batch, or learned of what others forgot. */
-    bool mended; /* A record of the log, or of the state, was written anew in this batch. */
-    struct msy_forget *forget;   /* Owned: what a space that is forgetting knows; else NULL. */
-    struct msy_erasure *erasure; /* Owned: of erasures that are under way; else NULL. */
-    uint32_t erased;             /* Values, since the opening. */
-    struct msy_repair *repair;   /* Owned: of a space whose state is doubted; else NULL. */
-    uint32_t repair_pass_max;    /* As above; tests take less. */
+    bool noted;                  /* A refusal note was written in this batch. */
+    bool swept;                  /* This batch swept rows of an erased space or expired values. */
+    bool forgot;                 /* This batch compacted changes or recorded a peer's compaction. */
+    bool mended;                 /* This batch rewrote a record of the log or of the state. */
+    struct msy_forget *forget;   /* State of the running compaction, or NULL. Owned. */
+    struct msy_erasure *erasure; /* State of the erasures in progress, or NULL. Owned. */
+    uint32_t erased;             /* Number of values redacted since the store was opened. */
+    struct msy_repair *repair;   /* State of the running state repair, or NULL. Owned. */
+    uint32_t repair_pass_max;    /* Defaults to MSY_REPAIR_PASS_MAX; tests lower both limits. */
     uint32_t repair_turn_max;
-    struct msy_forked forked[MSY_FORKED_MAX]; /* Found in this batch (replica/forks_affected.h). */
+    struct msy_forked forked[MSY_FORKED_MAX]; /* Forks detected in this batch. */
     uint32_t forked_count;
 };
 
-/* What names of dead values may still take of a change's limits. */
+/* The part of a change's limits that is still available for references to values that are already
+ * superseded (replica/supersede.h). */
 struct msy_names_left {
     uint32_t kills, bytes;
-    uint32_t ops; /* That the change gets in all, at least. */
+    uint32_t ops; /* Lower bound on the final number of ops in the change. */
 };
 
-/* A local change while it is being built. */
+/* A local change that is being built. */
 struct msy_commit {
     struct msy_replica *replica;
     struct msy_space_state *space;
-    struct msy_collection_state *collection; /* Of the intent at hand. */
-    meshsync_bytes name;                     /* Of the collection. */
-    uint64_t lsn;                            /* Of the change being built. */
+    struct msy_collection_state *collection; /* Collection of the current intent. */
+    meshsync_bytes name;                     /* Name of that collection. */
+    uint64_t lsn;                            /* LSN of the change being built. */
     bool explicit_txn;
-    struct msy_access rights; /* Of this device. */
-    bool unadmitted;          /* It may write, but peers may not accept that. */
-    bool flushed;             /* The state table shows all that came before this change. */
-    bool exact;               /* An intent of it names just what it takes away. */
+    struct msy_access rights; /* Permissions of this device. */
+    bool unadmitted;          /* This device may write, but peers may not accept its changes. */
+    bool flushed;             /* The state table reflects all earlier changes. */
+    bool exact;               /* The change contains an exact intent (replica/exact.h). */
     struct msy_names_left names_left;
     meshsync_bytes meta;
 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opening the replica machine: making or checking the tables' first records, loading what is kept
- * in memory. */
+/* Opens and closes the replica state machine. Opening creates or checks the store's metadata and
+ * loads the in-memory state. */
 #include "replica/replica.h"
 
 #include "base/error.h"
@@ -23,7 +23,7 @@ static meshsync_status open_get_u64(struct msy_store_txn *txn, const char *name,
     meshsync_bytes bytes;
     meshsync_status status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(name), &bytes);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        return MESHSYNC_OK; /* Keeps its default. */
+        return MESHSYNC_OK; /* Keep the default value. */
     }
     if (status == MESHSYNC_OK && bytes.len != 8) {
         return MESHSYNC_E_STORE_CORRUPT;
@@ -53,7 +53,8 @@ static meshsync_status open_new_store(struct msy_replica *replica)
     return status;
 }
 
-/* A store that has lost the record of its format is no new one. */
+/* Fails unless the store is empty, so that a store that has lost its format record is not mistaken
+ * for a new store. */
 static meshsync_status open_check_empty(struct msy_replica *replica, meshsync_error *error)
 {
     struct msy_store_stats stats;
@@ -61,14 +62,14 @@ static meshsync_status open_check_empty(struct msy_replica *replica, meshsync_er
     for (int table = 0; table < MSY_TABLE_COUNT && status == MESHSYNC_OK; table++) {
         if (stats.entries[table] > 0 && table != MSY_TABLE_PEERS) {
             return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                            "the store's format record is missing, and it is not empty");
+                            "the store is not empty, but its format record is missing");
         }
     }
     return status;
 }
 
-/* A store of a newer version is refused before anything is written. *fresh: there is nothing
- * yet. */
+/* Checks the store's format and identity, so that a store with a newer format is refused before
+ * anything is written. Sets *fresh if the store is new. */
 static meshsync_status open_check(struct msy_replica *replica, bool *fresh, meshsync_error *error)
 {
     meshsync_bytes value;
@@ -97,7 +98,7 @@ static meshsync_status open_check(struct msy_replica *replica, bool *fresh, mesh
         status = MESHSYNC_E_STORE_CORRUPT;
     }
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the store's first records cannot be read");
+        return msy_fail(error, status, "the store's metadata cannot be read");
     }
     if (memcmp(value.data, msy_identity_public(replica->identity), 32) != 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the store belongs to another identity");
@@ -105,7 +106,7 @@ static meshsync_status open_check(struct msy_replica *replica, bool *fresh, mesh
     return MESHSYNC_OK;
 }
 
-/* The last change of this device in a space. */
+/* Loads this device's last change in a space. */
 static meshsync_status open_own(struct msy_replica *replica, struct msy_space_state *space)
 {
     uint8_t key[5];
@@ -260,7 +261,7 @@ static meshsync_status open_tables(struct msy_replica *replica, meshsync_error *
         status = msy_store_learn(replica->txn);
         status = status == MESHSYNC_OK ? open_load(replica) : status;
         if (status != MESHSYNC_OK) {
-            (void)msy_fail(error, status, "the store's records of spaces cannot be read");
+            (void)msy_fail(error, status, "the store's space records cannot be read");
         }
     }
     if (status == MESHSYNC_OK && fresh) {
@@ -275,14 +276,14 @@ static meshsync_status open_tables(struct msy_replica *replica, meshsync_error *
     return status;
 }
 
-/* Before anything is read of a store that was not closed in order: the whole log, and the state
- * that follows from it. Without memory for that the store is opened unchecked, as a large one. */
-static meshsync_status open_mend(struct msy_replica *replica, uint64_t entries_max,
-                                 meshsync_error *error)
+/* Verifies the whole log and repairs the state of a store that was not closed cleanly. Runs before
+ * anything else is read. The check is skipped if the store is too large or memory runs out. */
+static meshsync_status open_repair(struct msy_replica *replica, uint64_t entries_max,
+                                   meshsync_error *error)
 {
     struct msy_store_stats stats;
     struct msy_store_txn *txn = NULL;
-    uint64_t mended = 0;
+    uint64_t repaired = 0;
     meshsync_status status = msy_store_get_stats(replica->store, &stats);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the store's tables cannot be counted");
@@ -295,16 +296,16 @@ static meshsync_status open_mend(struct msy_replica *replica, uint64_t entries_m
         return msy_fail(error, status, "the store cannot be written");
     }
     msy_store_use_reserve(txn);
-    status = msy_verify_opening(replica->alloc, txn, &mended, error);
-    if (status == MESHSYNC_OK && mended > 0) {
+    status = msy_verify_opening(replica->alloc, txn, &repaired, error);
+    if (status == MESHSYNC_OK && repaired > 0) {
         status = msy_store_commit(txn);
         msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                      "%llu records of the state were damaged and made anew from the log",
-                      (unsigned long long)mended);
+                      "%llu damaged state records were rebuilt from the log",
+                      (unsigned long long)repaired);
     } else {
         msy_store_abort(txn);
     }
-    replica->stats.alarms += mended;
+    replica->stats.alarms += repaired;
     return status == MESHSYNC_E_NO_MEMORY ? MESHSYNC_OK : status;
 }
 
@@ -334,7 +335,7 @@ meshsync_status msy_replica_open(const struct msy_replica_options *options, uint
     if (status != MESHSYNC_OK) {
         (void)msy_fail(error, status, "no memory for the replica");
     } else if (options->check_entries_max > 0) {
-        status = open_mend(replica, options->check_entries_max, error);
+        status = open_repair(replica, options->check_entries_max, error);
     }
     if (status == MESHSYNC_OK) {
         status = open_tables(replica, error);

@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What the mesh machine wants to know of peers after a restart. It is a saving, and worth no sync
- * of its own while the node runs: it waits for a commit that is made anyway, at most a minute, or
- * for the node's end. It is lost when the process is.
- */
+/* Stores the information about peers that the mesh state machine reuses after a restart. The
+ * information is only an optimization, so it does not justify its own disk sync. It is written with
+ * the next commit, after at most a minute, or at shutdown. A crash loses the buffered rows. */
 #include "replica/peers.h"
 
 #include "base/error.h"
 #include "replica/common.h"
 
-/* Rows of the table: beyond it another one goes. */
+/* Maximum number of rows in the table; a further row evicts an existing row. */
 enum { PEERS_ROWS_MAX = 16384 };
 
 void msy_replica_remember(struct msy_replica *replica, const struct msy_replica_event *event)
@@ -45,7 +43,7 @@ bool msy_peers_due(const struct msy_replica *replica)
             replica->now_ms - replica->remembered_ms >= MSY_REMEMBER_MS);
 }
 
-/* The table is full: the row behind a new one goes, or the first. */
+/* Evicts the row that follows `key`, or the first row if none follows. */
 static meshsync_status peers_evict(struct msy_replica *replica, meshsync_bytes key)
 {
     struct msy_store_iter *iter = NULL;
@@ -70,13 +68,14 @@ static meshsync_status peers_evict(struct msy_replica *replica, meshsync_bytes k
                : MESHSYNC_OK;
 }
 
-/* Makes room for a row that is not there yet. */
-static meshsync_status peers_room(struct msy_replica *replica, meshsync_bytes key)
+/* If `key` is new and the table is full, evicts a row. */
+static meshsync_status peers_reserve(struct msy_replica *replica, meshsync_bytes key)
 {
     meshsync_bytes value;
     meshsync_status status = msy_store_get(replica->txn, MSY_TABLE_PEERS, key, &value);
     if (status != MESHSYNC_E_NOT_FOUND) {
-        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* It is written over. */
+        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status; /* A damaged row is
+                                                                             overwritten. */
     }
     status = replica->peers_count >= PEERS_ROWS_MAX ? peers_evict(replica, key) : MESHSYNC_OK;
     replica->peers_count += 1;
@@ -94,7 +93,7 @@ meshsync_status msy_peers_write(struct msy_replica *replica)
         if (space == NULL || space->erased) {
             continue;
         }
-        status = peers_room(replica, key);
+        status = peers_reserve(replica, key);
         if (status == MESHSYNC_OK) {
             status = msy_store_put(replica->txn, MSY_TABLE_PEERS, key,
                                    msy_bytes(note->value, note->value_len), MSY_PUT_ANY);
@@ -111,7 +110,7 @@ void msy_replica_rest(struct msy_replica *replica)
         return;
     }
     if (msy_peers_write(replica) == MESHSYNC_OK) {
-        (void)msy_store_commit(replica->txn); /* Else the peers are asked for more next time. */
+        (void)msy_store_commit(replica->txn); /* A failure only makes the next sync larger. */
     } else {
         msy_store_abort(replica->txn);
     }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is known of devices, written down with the next commit. */
+/* Writes the buffered information about peers to the peers table. */
 #ifndef MSY_REPLICA_PEERS_H
 #define MSY_REPLICA_PEERS_H
 
 #include "replica/machine.h"
 
-/* Has something waited for long enough? */
+/* Returns true if the buffer is full or its oldest row has waited long enough. */
 bool msy_peers_due(const struct msy_replica *replica);
 meshsync_status msy_peers_write(struct msy_replica *replica);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the bounded in-memory queue of received changes that cannot be applied yet. */
 #include "replica/pending.h"
 
 #include <string.h>
@@ -75,12 +76,12 @@ static void pending_counted(struct msy_pending *pending, const struct msy_pendin
     }
 }
 
-meshsync_status msy_pending_add(struct msy_pending *pending, const struct msy_pending_item *what,
+meshsync_status msy_pending_add(struct msy_pending *pending, const struct msy_pending_item *entry,
                                 meshsync_bytes change)
 {
-    size_t bytes = sizeof *what + change.len;
+    size_t bytes = sizeof *entry + change.len;
     if (pending->bytes + bytes > MSY_PENDING_BYTES_MAX ||
-        *pending_actor_bytes(pending, &what->tip.actor) + bytes > MSY_PENDING_ACTOR_BYTES_MAX) {
+        *pending_actor_bytes(pending, &entry->tip.actor) + bytes > MSY_PENDING_ACTOR_BYTES_MAX) {
         pending->dropped += 1;
         return MESHSYNC_OK;
     }
@@ -88,7 +89,7 @@ meshsync_status msy_pending_add(struct msy_pending *pending, const struct msy_pe
     if (item == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    *item = *what;
+    *item = *entry;
     item->len = change.len;
     memcpy(item->bytes, change.data, change.len);
     struct msy_pending_item **list = &pending->waiting;
@@ -116,8 +117,9 @@ static bool pending_same(const struct msy_pending_item *item, uint32_t space,
 
 bool msy_pending_has(const struct msy_pending *pending, uint32_t space, const struct msy_tip *tip)
 {
-    /* A change waits at most once per place: under its most likely cause, for proof, or in the
-     * list. Another cause's bucket is not looked at: a second copy does no harm. */
+    /* Search the likely places: the bucket for missing proof, the bucket of the change's
+     * predecessor, and the waiting list. The buckets of other dependencies are skipped, because a
+     * duplicate entry is harmless. */
     const struct msy_actor *actor = &tip->actor;
     const struct msy_pending_item *lists[] = {
         pending->buckets[pending_bucket(pending, space, actor, tip->seq)],
@@ -134,7 +136,7 @@ bool msy_pending_has(const struct msy_pending *pending, uint32_t space, const st
     return false;
 }
 
-/* Takes *link out of its list and makes it ready. */
+/* Moves *link from its list to the ready list. */
 static void pending_ready(struct msy_pending *pending, struct msy_pending_item **link)
 {
     struct msy_pending_item *item = *link;
@@ -220,8 +222,8 @@ void msy_pending_time(struct msy_pending *pending, uint64_t now_ms)
     pending_sweep(pending, MSY_PENDING_TIME, 0, now_ms);
 }
 
-static void pending_forget_list(struct msy_pending *pending, struct msy_pending_item **link,
-                                uint32_t space)
+static void pending_drop_list(struct msy_pending *pending, struct msy_pending_item **link,
+                              uint32_t space)
 {
     while (*link != NULL) {
         struct msy_pending_item *item = *link;
@@ -238,9 +240,9 @@ static void pending_forget_list(struct msy_pending *pending, struct msy_pending_
 void msy_pending_forget(struct msy_pending *pending, uint32_t space)
 {
     for (uint32_t i = 0; i < MSY_PENDING_BUCKETS; i++) {
-        pending_forget_list(pending, &pending->buckets[i], space);
+        pending_drop_list(pending, &pending->buckets[i], space);
     }
-    pending_forget_list(pending, &pending->waiting, space);
+    pending_drop_list(pending, &pending->waiting, space);
 }
 
 struct msy_pending_item *msy_pending_take(struct msy_pending *pending)

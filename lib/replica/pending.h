@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Changes that cannot be applied yet: a cause, a proof, a membership or the time is missing. Kept
- * in memory, bounded in all and per actor; what is dropped or lost by a restart is fetched again,
- * because vectors never counted it.
+ * Received changes that cannot be applied yet, because a dependency, a valid signature or the
+ * author's membership is missing, or because they are future-dated.
+ *
+ * The changes are kept in memory, with a total limit and a limit per actor. Version vectors do not
+ * include them, so a change that is dropped or lost in a restart is fetched again.
  */
 #ifndef MSY_REPLICA_PENDING_H
 #define MSY_REPLICA_PENDING_H
@@ -11,22 +13,22 @@
 #include "clock/dot.h"
 
 enum msy_pending_reason {
-    MSY_PENDING_CAUSE = 0,  /* wants: the cause's actor and seq. */
-    MSY_PENDING_PROOF = 1,  /* Its signature does not verify; a successor's may. wants: itself. */
-    MSY_PENDING_MEMBER = 2, /* Its device is no member yet. */
-    MSY_PENDING_TIME = 3    /* Its stamp is too far ahead; until_ms. */
+    MSY_PENDING_CAUSE = 0,  /* A dependency is missing; see `wants` and `wants_seq`. */
+    MSY_PENDING_PROOF = 1,  /* The signature is invalid, but a successor's may cover it. */
+    MSY_PENDING_MEMBER = 2, /* The author is not a member yet. */
+    MSY_PENDING_TIME = 3    /* The change is future-dated; see `until_ms`. */
 };
 
 struct msy_pending_item {
-    struct msy_pending_item *next; /* In its bucket or list. */
+    struct msy_pending_item *next; /* Next item in the same bucket or list. */
     enum msy_pending_reason reason;
     uint32_t space;
-    struct msy_tip tip;     /* Of the change itself. */
-    uint8_t prev[32];       /* Hash of the change before it in its chain. */
-    struct msy_actor wants; /* CAUSE. */
+    struct msy_tip tip;     /* Identifies the waiting change. */
+    uint8_t prev[32];       /* Hash of the preceding change in the chain. */
+    struct msy_actor wants; /* For CAUSE: the actor of the missing dependency. */
     uint64_t wants_seq;
     uint64_t until_ms;
-    bool proven; /* A successor's signature covers it. */
+    bool proven; /* The change's own signature or a successor's has been verified. */
     size_t len;
     uint8_t bytes[];
 };
@@ -35,41 +37,47 @@ enum { MSY_PENDING_BUCKETS = 1024 };
 
 struct msy_pending {
     struct msy_alloc *alloc;
-    struct msy_pending_item *buckets[MSY_PENDING_BUCKETS]; /* CAUSE and PROOF, by what they want. */
-    struct msy_pending_item *waiting;                      /* MEMBER and TIME. */
-    struct msy_pending_item *ready; /* Taken out: to be tried again, oldest first. */
+    struct msy_pending_item *buckets[MSY_PENDING_BUCKETS]; /* CAUSE and PROOF items, hashed by the
+                                                              awaited change. */
+    struct msy_pending_item *waiting;                      /* MEMBER and TIME items. */
+    struct msy_pending_item *ready;                        /* Items to retry, oldest first. */
     struct msy_pending_item **ready_end;
     uint64_t bytes;
     uint64_t count;
-    uint64_t held;                             /* Of reason TIME. */
-    uint64_t dropped;                          /* Over the bounds. */
-    uint64_t actor_bytes[MSY_PENDING_BUCKETS]; /* By hash of the actor: an upper bound per actor. */
+    uint64_t held;                             /* Number of TIME items. */
+    uint64_t dropped;                          /* Number of changes dropped because of the
+                                                  limits. */
+    uint64_t actor_bytes[MSY_PENDING_BUCKETS]; /* Bytes per actor hash: an upper bound for each
+                                                  actor. */
     uint8_t key[16];
 };
 
 void msy_pending_init(struct msy_pending *pending, struct msy_alloc *alloc, const uint8_t key[16]);
 void msy_pending_fini(struct msy_pending *pending);
-/* Copies the change. Over a bound it is dropped and counted: OK all the same. */
-meshsync_status msy_pending_add(struct msy_pending *pending, const struct msy_pending_item *what,
+/* Copies a change into the queue. If that would exceed a limit, drops the change, counts it in
+ * `dropped`, and still returns OK. */
+meshsync_status msy_pending_add(struct msy_pending *pending, const struct msy_pending_item *entry,
                                 meshsync_bytes change);
-/* Is this change waiting already? */
+/* Returns true if the change `tip` is already waiting. */
 bool msy_pending_has(const struct msy_pending *pending, uint32_t space, const struct msy_tip *tip);
-/* (actor, seq) was accepted: what waited for it becomes ready. */
+/* Makes ready the changes that were waiting for change `seq` of `actor`. */
 void msy_pending_accepted(struct msy_pending *pending, uint32_t space,
                           const struct msy_actor *actor, uint64_t seq);
-/* A verified successor names the change (actor, seq, hash): when it waits for proof it becomes
- * ready, proven. Says whether it did. */
+/* Call when a verified successor references the change `tip`. If that change is waiting for proof,
+ * marks it as proven, makes it ready and returns true. */
 bool msy_pending_proven(struct msy_pending *pending, uint32_t space, const struct msy_tip *tip);
-/* A change that waits for tip and is the next of its chain; NULL. Lent until the next call. */
+/* Returns the waiting change that follows `tip` in its chain, or NULL if there is none. The item is
+ * borrowed until the next call. */
 const struct msy_pending_item *msy_pending_successor(const struct msy_pending *pending,
                                                      uint32_t space, const struct msy_tip *tip);
-/* Control records of space changed: what waits for membership there becomes ready. */
+/* Makes ready the changes that await membership in `space`. Call when its control records
+ * change. */
 void msy_pending_members(struct msy_pending *pending, uint32_t space);
-/* Time has passed. */
+/* Makes ready the future-dated changes whose release time has been reached. */
 void msy_pending_time(struct msy_pending *pending, uint64_t now_ms);
-/* Forgets everything of a space. */
+/* Discards the waiting changes of a space. */
 void msy_pending_forget(struct msy_pending *pending, uint32_t space);
-/* The next ready item, or NULL; the caller frees it. */
+/* Removes and returns the next ready item, or NULL if there is none. The caller frees the item. */
 struct msy_pending_item *msy_pending_take(struct msy_pending *pending);
 void msy_pending_free(struct msy_pending *pending, struct msy_pending_item *item);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The leaves at and below a path, in portions, so that a map of millions costs bounded memory. */
+/* Iterates over the leaves at and below a path. Keys are read in portions, so that memory stays
+ * bounded even for a map with millions of fields. */
 #include "replica/range.h"
 
 enum { RANGE_PORTION_KEYS = 256 };
@@ -11,7 +12,8 @@ struct range_portion {
     bool end;
 };
 
-/* The next keys with the prefix, from key `from` on (after it when skip is set). */
+/* Collects the next portion of keys with `prefix`, starting at `from`, or after it if `skip` is
+ * set. */
 static meshsync_status range_collect(struct msy_replica *replica, meshsync_bytes prefix,
                                      meshsync_bytes from, bool skip, struct range_portion *portion)
 {
@@ -47,7 +49,7 @@ static meshsync_status range_visit(struct msy_replica *replica, meshsync_bytes k
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* Copied: what the store lends ends with the put. */
+    /* Copy the value, because a write invalidates bytes borrowed from the store. */
     msy_buf_reset(&replica->record);
     status = msy_buf_append(&replica->record, value.data, value.len);
     if (status != MESHSYNC_OK) {
@@ -78,7 +80,7 @@ meshsync_status msy_range_each(struct msy_replica *replica, uint32_t space, uint
     meshsync_bytes prefix = msy_key_state(prefix_bytes, space, collection, path);
     meshsync_bytes from = prefix;
     bool skip = false;
-    /* Leaves that exist only in memory so far must be seen by the walk. */
+    /* Flush first, so that the scan also finds the leaves that exist only in memory. */
     status = msy_writeset_flush_leaves(&replica->set);
     do {
         if (status == MESHSYNC_OK) {

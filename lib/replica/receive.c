@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Changes of peers: proof, causes, membership and time are looked at in this order; what passes is
- * applied, what lacks something waits (replica/pending.h), what is malformed or forged is refused.
+ * Validates and applies changes received from peers. Each change is checked for its dependencies,
+ * its signature, its author's membership and its timestamp. A change that cannot be applied yet
+ * waits in the pending queue (replica/pending.h). A malformed or forged change is rejected.
  */
 #include "replica/receive.h"
 
@@ -22,14 +23,14 @@
 
 enum { RECEIVE_ACTORS_MAX = 64 };
 
-/* One change of a delivery, before it is taken apart. */
+/* One change of a delivery, before its ops are parsed. */
 struct receive_item {
     meshsync_bytes bytes;
-    struct msy_tip tip; /* Actor, seq, hash. */
+    struct msy_tip tip; /* Actor, sequence number and hash. */
     uint8_t prev[MSY_CHANGE_HASH_BYTES];
     bool duplicate;
     bool proven;
-    bool checked; /* Its signature was looked at. */
+    bool checked; /* The change's own signature has been checked. */
 };
 
 struct receive_counts {
@@ -47,9 +48,10 @@ static meshsync_status receive_verify(struct msy_replica *replica, meshsync_byte
     return status;
 }
 
-/* Header, hash, and whether it is here already. A seq 1 makes its actor's device known. */
-static meshsync_status receive_look(struct msy_replica *replica, struct msy_space_state *space,
-                                    meshsync_bytes bytes, struct receive_item *item)
+/* Parses the header, computes the hash and checks whether the change is a duplicate. For an actor's
+ * first change, also caches the actor's device key. */
+static meshsync_status receive_inspect(struct msy_replica *replica, struct msy_space_state *space,
+                                       meshsync_bytes bytes, struct receive_item *item)
 {
     struct msy_change_header *header = &replica->header;
     meshsync_bytes header_bytes;
@@ -72,7 +74,7 @@ static meshsync_status receive_look(struct msy_replica *replica, struct msy_spac
         if (!msy_actor_equal(&actor, &header->actor)) {
             return MESHSYNC_E_PROTOCOL;
         }
-        /* The id is a hash over the key, so this holds whoever brought it. */
+        /* The actor id is a hash over the device key, so the sender need not be trusted. */
         msy_replica_know_device(replica, space->number, &actor, header->device);
     }
     meshsync_status status = msy_history_find(replica->txn, space->number, &header->actor,
@@ -84,8 +86,9 @@ static meshsync_status receive_look(struct msy_replica *replica, struct msy_spac
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* The key that a change must be signed with. A first change names it itself, bound by the actor's
- * id; for others the first one is here, or was seen and is still in the cache. */
+/* Gets the key that must have signed a change. An actor's first change contains the key, which the
+ * actor id authenticates. For a later change, the key comes from the cache or from the stored first
+ * change. */
 static meshsync_status receive_device(struct msy_replica *replica, uint32_t space,
                                       const struct msy_change_header *header, uint8_t device[32])
 {
@@ -96,7 +99,8 @@ static meshsync_status receive_device(struct msy_replica *replica, uint32_t spac
     return msy_replica_device(replica, space, &header->actor, device);
 }
 
-/* Whoever brought it may have forged it, but a store or memory that fails proves nothing. */
+/* Verifies the signature of a change and sets item->proven. A store or memory failure is returned
+ * as an error, because it is no evidence of forgery. */
 static meshsync_status receive_check(struct msy_replica *replica, struct msy_space_state *space,
                                      struct receive_item *item)
 {
@@ -107,14 +111,14 @@ static meshsync_status receive_check(struct msy_replica *replica, struct msy_spa
     if (item->proven || item->checked) {
         return MESHSYNC_OK;
     }
-    /* It was parsed before. */
+    /* This header has been parsed successfully before. */
     meshsync_status status =
         msy_change_parse_header(item->bytes, &replica->header, &header_bytes, &signature, &body);
     if (status == MESHSYNC_OK) {
         status = receive_device(replica, space->number, &replica->header, device);
     }
     if (status == MESHSYNC_E_NOT_FOUND) {
-        return MESHSYNC_OK; /* Its first change is missing: it will wait for that. */
+        return MESHSYNC_OK; /* The change will wait for its actor's first change. */
     }
     if (status == MESHSYNC_OK) {
         item->checked = true;
@@ -123,7 +127,8 @@ static meshsync_status receive_check(struct msy_replica *replica, struct msy_spa
     return status;
 }
 
-/* One signature proves a run: from the end, each change that a proven successor names is proven. */
+/* Authenticates a delivery from last change to first. A change whose hash appears in an
+ * authenticated successor needs no signature check, so one signature covers a whole run. */
 static meshsync_status receive_prove(struct msy_replica *replica, struct msy_space_state *space,
                                      struct receive_item *items, uint32_t count)
 {
@@ -158,25 +163,26 @@ static meshsync_status receive_wait(struct msy_replica *replica,
                                     const struct receive_item *item, enum msy_pending_reason reason,
                                     const struct msy_tip *wants, uint64_t until_ms)
 {
-    struct msy_pending_item what;
+    struct msy_pending_item entry;
     if (msy_pending_has(&replica->pending, space->number, &item->tip)) {
         return MESHSYNC_OK;
     }
-    memset(&what, 0, sizeof what);
-    what.reason = reason;
-    what.space = space->number;
-    what.tip = item->tip;
-    memcpy(what.prev, item->prev, sizeof what.prev);
-    what.until_ms = until_ms;
-    what.proven = item->proven;
+    memset(&entry, 0, sizeof entry);
+    entry.reason = reason;
+    entry.space = space->number;
+    entry.tip = item->tip;
+    memcpy(entry.prev, item->prev, sizeof entry.prev);
+    entry.until_ms = until_ms;
+    entry.proven = item->proven;
     if (wants != NULL) {
-        what.wants = wants->actor;
-        what.wants_seq = wants->seq;
+        entry.wants = wants->actor;
+        entry.wants_seq = wants->seq;
     }
-    return msy_pending_add(&replica->pending, &what, item->bytes);
+    return msy_pending_add(&replica->pending, &entry, item->bytes);
 }
 
-/* Waits for its time, or for a cause that does: until_ms. Nobody is to ask for it before. */
+/* Holds a change until `until_ms`, because it or its dependency `wants` is future-dated. The change
+ * should not be requested again before that time. */
 static meshsync_status receive_hold(struct msy_replica *replica,
                                     const struct msy_space_state *space,
                                     const struct receive_item *item, const struct msy_tip *wants,
@@ -194,9 +200,9 @@ static meshsync_status receive_hold(struct msy_replica *replica,
 static meshsync_status receive_report_missing(struct msy_replica *replica, uint32_t space,
                                               const struct msy_tip *tip)
 {
-    static const uint8_t unnamed[MSY_CHANGE_HASH_BYTES];
-    if (memcmp(tip->hash, unnamed, sizeof unnamed) == 0) {
-        return MESHSYNC_OK; /* Of a CLEAR or RESET: peers who have it tell of it. */
+    static const uint8_t no_hash[MSY_CHANGE_HASH_BYTES];
+    if (memcmp(tip->hash, no_hash, sizeof no_hash) == 0) {
+        return MESHSYNC_OK; /* A CLEAR or RESET gives no hash; peers will advertise the change. */
     }
     struct msy_replica_effect *effect = msy_replica_effect(replica, MSY_REPLICA_MISSING);
     if (effect == NULL) {
@@ -207,7 +213,7 @@ static meshsync_status receive_report_missing(struct msy_replica *replica, uint3
     return MESHSYNC_OK;
 }
 
-/* A change that carries its device's own member record lets itself in. */
+/* Sets *member if the change contains a valid member record for its own device. */
 static meshsync_status receive_admits_itself(struct msy_replica *replica,
                                              const struct msy_space_state *space,
                                              const uint8_t device[32], bool *member)
@@ -242,7 +248,8 @@ static meshsync_status receive_admits_itself(struct msy_replica *replica,
     return MESHSYNC_OK;
 }
 
-/* Of all changes of version 2 a space of version 1 takes only this one. Others wait for it. */
+/* Returns true if the change is the founder's upgrade. A version 1 space accepts no other version 2
+ * change; such changes wait for the upgrade. */
 static bool receive_upgrades(const struct msy_change *change, const struct msy_space_state *space,
                              const uint8_t device[32])
 {
@@ -286,11 +293,11 @@ meshsync_status msy_receive_own_epoch(struct msy_replica *replica, struct msy_sp
     effect->space = space->number;
     replica->stats.alarms += 1;
     (void)msy_fail(&effect->error, MESHSYNC_E_STATE,
-                   "another machine writes as this node's running epoch: a new epoch begins");
+                   "another machine writes in this node's epoch: starting a new epoch");
     return MESHSYNC_OK;
 }
 
-/* Hashes the ops of the parsed change. *good: they are those that its header names. */
+/* Hashes the ops of the parsed change. Sets *good if they match the Merkle root in the header. */
 static meshsync_status receive_hash_ops(struct msy_replica *replica, bool *good)
 {
     const struct msy_change *change = &replica->change;
@@ -338,10 +345,11 @@ static meshsync_status receive_apply(struct msy_replica *replica, struct msy_spa
     return status;
 }
 
-/* Its own signature fails, but its successors may be waiting for it: one that verifies proves
- * it. */
-static meshsync_status receive_look_ahead(struct msy_replica *replica,
-                                          struct msy_space_state *space, struct receive_item *item)
+/* Tries to authenticate a change whose own signature is invalid, by verifying the signatures of its
+ * successors in the pending queue. */
+static meshsync_status receive_prove_by_successor(struct msy_replica *replica,
+                                                  struct msy_space_state *space,
+                                                  struct receive_item *item)
 {
     meshsync_status status = MESHSYNC_OK;
     struct msy_tip tip = item->tip;
@@ -360,11 +368,12 @@ static meshsync_status receive_look_ahead(struct msy_replica *replica,
     return status;
 }
 
-/* A removal of this device may never come so far that it is applied: members tell it nothing else,
- * also not what the decision builds on. So it is told while that waits. */
-static meshsync_status receive_tell_removal(struct msy_replica *replica,
-                                            struct msy_space_state *space,
-                                            const struct receive_item *item)
+/* Raises an alarm if a change that is waiting for its dependencies revokes this device. The
+ * revocation may never be applied here, because members send a revoked device nothing else, not
+ * even the revocation's dependencies. */
+static meshsync_status receive_alarm_revoked(struct msy_replica *replica,
+                                             struct msy_space_state *space,
+                                             const struct receive_item *item)
 {
     const struct msy_change *change = &replica->change;
     uint8_t path[64 + 32];
@@ -395,14 +404,15 @@ static meshsync_status receive_tell_removal(struct msy_replica *replica,
     }
     effect->space = space->number;
     replica->stats.alarms += 1;
-    (void)msy_fail(&effect->error, MESHSYNC_E_REFUSED,
-                   "a member says that this device was removed from \"%s\": what it writes may "
-                   "count nowhere",
-                   space->row.name);
+    (void)msy_fail(
+        &effect->error, MESHSYNC_E_REFUSED,
+        "a member says that this device was removed from \"%s\": its writes may be excluded",
+        space->row.name);
     return MESHSYNC_OK;
 }
 
-/* A change waits for one that is not here, or for the time when that may come. */
+/* Queues a change whose dependency `missing` is not stored. If that dependency is held, the change
+ * is held too. */
 static meshsync_status receive_gate_cause(struct msy_replica *replica,
                                           struct msy_space_state *space, struct receive_item *item,
                                           const struct msy_tip *missing)
@@ -411,7 +421,7 @@ static meshsync_status receive_gate_cause(struct msy_replica *replica,
     uint64_t until_ms = msy_held_until(replica, space->number, missing);
     meshsync_status status = receive_check(replica, space, item);
     if (status == MESHSYNC_OK) {
-        status = receive_tell_removal(replica, space, item);
+        status = receive_alarm_revoked(replica, space, item);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -430,7 +440,7 @@ static meshsync_status receive_gate_cause(struct msy_replica *replica,
     return receive_report_missing(replica, space->number, missing);
 }
 
-/* What is missing before the change may be applied? *waits says that it was put aside. */
+/* Checks whether the change can be applied now. If not, queues the change and sets *waits. */
 static meshsync_status receive_gate(struct msy_replica *replica, struct msy_space_state *space,
                                     struct receive_item *item, bool *waits)
 {
@@ -449,7 +459,7 @@ static meshsync_status receive_gate(struct msy_replica *replica, struct msy_spac
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = receive_look_ahead(replica, space, item);
+    status = receive_prove_by_successor(replica, space, item);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -490,7 +500,7 @@ static meshsync_status receive_one(struct msy_replica *replica, struct msy_space
     bool flag = false;
     uint64_t lsn = 0;
     meshsync_status status = MESHSYNC_OK;
-    if (!item->duplicate) { /* It may stand twice in one delivery. */
+    if (!item->duplicate) { /* A delivery may contain the same change twice. */
         status = msy_history_find(replica->txn, space->number, &item->tip.actor, item->tip.seq,
                                   item->tip.hash, &lsn);
         item->duplicate = status == MESHSYNC_OK;
@@ -533,7 +543,8 @@ meshsync_status msy_receive_retry(struct msy_replica *replica)
     while (status == MESHSYNC_OK && (waiting = msy_pending_take(&replica->pending)) != NULL) {
         struct msy_space_state *space = msy_replica_space(replica, waiting->space);
         struct receive_counts counts = {0};
-        /* The batch's memory outlives the item: leaves lend payloads until they are written. */
+        /* Copy the change into the batch's arena, because leaves borrow its payloads until they are
+         * written. */
         meshsync_bytes kept =
             msy_writeset_keep(&replica->set, msy_bytes(waiting->bytes, waiting->len));
         struct receive_item item = {.bytes = kept, .tip = waiting->tip, .proven = waiting->proven};
@@ -564,18 +575,18 @@ static meshsync_status receive_split(struct msy_replica *replica, struct msy_spa
     while (msy_cursor_left(&cursor) > 0 && status == MESHSYNC_OK) {
         uint32_t len = 0;
         meshsync_bytes bytes;
-        /* All that are whole were counted. */
+        /* items_max is the number of complete changes, so any further bytes are malformed. */
         if (*count == items_max || !msy_cursor_be32(&cursor, &len) ||
             !msy_cursor_bytes(&cursor, len, &bytes)) {
             return MESHSYNC_E_PROTOCOL;
         }
-        status = receive_look(replica, space, bytes, &items[*count]);
+        status = receive_inspect(replica, space, bytes, &items[*count]);
         *count += status == MESHSYNC_OK ? 1 : 0;
     }
     return status;
 }
 
-/* How many changes a delivery claims to hold. */
+/* Returns the number of complete length-prefixed changes in a delivery. */
 static uint32_t receive_count(meshsync_bytes delivery)
 {
     struct msy_cursor cursor;
@@ -592,8 +603,9 @@ static uint32_t receive_count(meshsync_bytes delivery)
     return count;
 }
 
-/* Others may have them before they are durable here, but nothing that was refused or must wait, nor
- * what came with a decision about who is in: some of the others may be out now. */
+/* Emits VERIFIED, which allows the changes to be forwarded before they are durable. Does not do so
+ * if any change was rejected or is waiting. Nor does it after a change of permissions, because some
+ * peers may have just been revoked. */
 static meshsync_status receive_early(struct msy_replica *replica,
                                      const struct msy_space_state *space,
                                      const struct msy_replica_event *event,
@@ -613,7 +625,7 @@ static meshsync_status receive_early(struct msy_replica *replica,
     return MESHSYNC_OK;
 }
 
-/* The changes of one delivery, and what waited for them. */
+/* Processes the changes of one delivery, and the pending changes that they unblock. */
 static meshsync_status receive_all(struct msy_replica *replica, struct msy_space_state *space,
                                    struct receive_item *items, uint32_t count,
                                    struct receive_counts *counts)

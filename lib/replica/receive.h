@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changes of peers. */
+/* Validates and applies changes received from peers. */
 #ifndef MSY_REPLICA_RECEIVE_H
 #define MSY_REPLICA_RECEIVE_H
 
@@ -7,11 +7,12 @@
 
 meshsync_status msy_receive_changes(struct msy_replica *replica, struct msy_space_state *space,
                                     const struct msy_replica_event *event);
-/* A change that is not here came under the name of an actor. If that is our running epoch somebody
- * else writes in it, too: a machine that was cloned alive. The next commit starts a new epoch. */
+/* Call when a new change of `actor` arrives. If the actor is this node's current epoch, a clone of
+ * the running machine is writing in that epoch too. In that case, raises an alarm and makes the
+ * next commit start a new epoch. */
 meshsync_status msy_receive_own_epoch(struct msy_replica *replica, struct msy_space_state *space,
                                       const struct msy_actor *actor);
-/* Tries again what waits and may go on now. */
+/* Retries the pending changes that have become ready. */
 meshsync_status msy_receive_retry(struct msy_replica *replica);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Resets of counters: what each actor added at a path, read from the path's history in the log. */
+/* Implements counter resets. A reset lists the amounts that each actor has added at a path, which
+ * are read from the path's history in the log. */
 #include "replica/reset.h"
 
 #include "base/array.h"
@@ -14,7 +15,8 @@ struct reset_sums {
     struct msy_alloc *alloc;
 };
 
-/* The sums of an actor, up to seq at least. NULL: no memory. */
+/* Finds or adds the sums of `actor`, and raises their sequence number to at least `seq`. Returns
+ * NULL if out of memory. */
 static struct msy_leaf_reset *reset_item(struct reset_sums *sums, const struct msy_actor *actor,
                                          uint64_t seq)
 {
@@ -55,14 +57,15 @@ static meshsync_status reset_add(struct reset_sums *sums, const struct msy_actor
     return MESHSYNC_OK;
 }
 
-/* Where in the history the walk stands. */
+/* The current position of the walk through a path's history. */
 struct reset_place {
-    meshsync_bytes collection; /* Its name. */
+    meshsync_bytes collection; /* Name of the collection. */
     meshsync_bytes path;
     uint64_t lsn;
 };
 
-/* Adds the deltas of one change at a path; *before becomes the LSN that wrote it before. */
+/* Adds the increments that one change made at the path. Sets *before to the LSN of the path's
+ * previous writer. */
 static meshsync_status reset_visit(struct reset_sums *sums, const struct msy_change *change,
                                    const struct reset_place *place, meshsync_bytes trailer,
                                    uint64_t *before)
@@ -110,7 +113,7 @@ static meshsync_status reset_history(struct msy_commit *at, meshsync_bytes path,
         uint64_t before = 0;
         status = msy_history_record(at->replica->txn, lsn, &record);
         if (status == MESHSYNC_OK && msy_record_forgotten(&record)) {
-            break; /* From a path's first increment on nothing of it is forgotten. */
+            break; /* A path's history is never compacted after its first increment. */
         }
         if (status == MESHSYNC_OK) {
             status = msy_change_parse(change, record.change, NULL);
@@ -118,7 +121,7 @@ static meshsync_status reset_history(struct msy_commit *at, meshsync_bytes path,
                          ? status
                          : MESHSYNC_E_STORE_CORRUPT;
         }
-        if (status != MESHSYNC_OK) { /* The leaf names it, so that it must be there. */
+        if (status != MESHSYNC_OK) { /* The history references this record, so it must exist. */
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
             break;
         }
@@ -131,7 +134,7 @@ static meshsync_status reset_history(struct msy_commit *at, meshsync_bytes path,
     return status;
 }
 
-/* Where the path's history before the change being built begins. */
+/* Returns the LSN that last wrote the path before the change being built. */
 static uint64_t reset_start(const struct msy_commit *at, const struct msy_ws_leaf *leaf)
 {
     return leaf->leaf.last_lsn == at->lsn ? leaf->lsn_before : leaf->leaf.last_lsn;
@@ -172,7 +175,7 @@ static meshsync_status reset_write(const struct reset_sums *sums, struct msy_buf
     return status;
 }
 
-/* Actor and seq of the change being built. */
+/* Gets the actor and sequence number of the change being built. */
 static void reset_self(const struct msy_commit *at, struct msy_tip *self)
 {
     const struct msy_change_header *header = &at->replica->header;
@@ -184,30 +187,31 @@ static void reset_self(const struct msy_commit *at, struct msy_tip *self)
     }
 }
 
-/* Some increments may not be in a leaf's sums: they do not count, or were taken back by name. */
-static bool reset_some_miss(const struct msy_replica *replica, bool names)
+/* Returns true if a leaf's sums may omit some increments, because the increments are excluded or an
+ * undo references them. */
+static bool reset_sums_partial(const struct msy_replica *replica, bool undo_by_ref)
 {
-    return names || msy_store_holed(replica->txn);
+    return undo_by_ref || msy_store_holed(replica->txn);
 }
 
-/* What this very change added, where the sums need not have all increments. *plus and *minus are
- * those of the leaf. */
+/* Computes the amounts that the current change added, for a leaf whose sums may omit some
+ * increments. On entry, *plus and *minus are the leaf's sums. */
 static meshsync_status reset_own(struct msy_commit *at, const struct msy_ws_leaf *leaf,
                                  uint64_t *plus, uint64_t *minus)
 {
     const struct msy_replica *replica = at->replica;
-    struct msy_without without;
+    struct msy_without rewind_state;
     struct msy_leaf before;
     msy_leaf_init(&before, replica->alloc);
     before.last_lsn = reset_start(at, leaf);
     meshsync_status status =
-        msy_without_init(&without, replica->alloc, replica->txn, at->space->number);
+        msy_without_init(&rewind_state, replica->alloc, replica->txn, at->space->number);
     if (status == MESHSYNC_OK) {
-        status = msy_without_counter(&without, msy_bytes(leaf->key, leaf->key_len), &before);
+        status = msy_without_counter(&rewind_state, msy_bytes(leaf->key, leaf->key_len), &before);
     }
     *plus -= before.plus;
     *minus -= before.minus;
-    msy_without_fini(&without);
+    msy_without_fini(&rewind_state);
     msy_leaf_fini(&before);
     return status;
 }
@@ -216,20 +220,20 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
                                          meshsync_bytes path, struct msy_buf *payload)
 {
     struct reset_sums sums = {.alloc = at->replica->alloc};
-    const bool some_miss = reset_some_miss(at->replica, at->space->row.version > 1);
+    const bool partial = reset_sums_partial(at->replica, at->space->row.version > 1);
     uint64_t plus = leaf->leaf.plus;
     uint64_t minus = leaf->leaf.minus;
     meshsync_status status = reset_history(at, path, reset_start(at, leaf), &sums);
-    if (status == MESHSYNC_OK && some_miss && leaf->reset_lsn != at->lsn) {
+    if (status == MESHSYNC_OK && partial && leaf->reset_lsn != at->lsn) {
         status = reset_own(at, leaf, &plus, &minus);
-    } else { /* All of the history is in the sums, also after an earlier reset of this change. */
+    } else { /* The sums include the whole history, also after an earlier reset in this change. */
         for (uint32_t i = 0; i < sums.count; i++) {
             plus -= sums.items[i].plus;
             minus -= sums.items[i].minus;
         }
     }
     if (status == MESHSYNC_OK && (plus != 0 || minus != 0)) {
-        /* The rest is what this very change added; under its own name. */
+        /* The remainder was added by the current change, so attribute it to that change. */
         struct msy_tip self;
         reset_self(at, &self);
         struct msy_leaf_reset *own = reset_item(&sums, &self.actor, self.seq);
@@ -240,8 +244,8 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
             own->minus += minus;
         }
     }
-    if (status == MESHSYNC_OK && some_miss) {
-        /* The reset takes away all that was ever added here, so all of it is in the sums. */
+    if (status == MESHSYNC_OK && partial) {
+        /* The reset subtracts every increment ever made here, so the sums must include them all. */
         leaf->reset_lsn = at->lsn;
         leaf->leaf.plus = 0;
         leaf->leaf.minus = 0;
@@ -258,19 +262,19 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
     return status;
 }
 
-/* ---- Counters that are made anew ---- */
+/* ---- Recomputing counters ---- */
 
-static meshsync_status reset_settle_leaf(struct msy_replica *replica, struct msy_ws_leaf *at)
+static meshsync_status reset_recompute_leaf(struct msy_replica *replica, struct msy_ws_leaf *at)
 {
-    struct msy_without without;
+    struct msy_without rewind_state;
     struct msy_leaf sums;
     struct msy_leaf *leaf = &at->leaf;
     msy_leaf_init(&sums, replica->alloc);
     sums.last_lsn = leaf->last_lsn;
     meshsync_status status =
-        msy_without_init(&without, replica->alloc, replica->txn, msy_get_be32(at->key));
+        msy_without_init(&rewind_state, replica->alloc, replica->txn, msy_get_be32(at->key));
     if (status == MESHSYNC_OK) {
-        status = msy_without_counter(&without, msy_bytes(at->key, at->key_len), &sums);
+        status = msy_without_counter(&rewind_state, msy_bytes(at->key, at->key_len), &sums);
     }
     leaf->resets_count = 0;
     for (uint32_t i = 0; i < sums.resets_count && status == MESHSYNC_OK; i++) {
@@ -280,7 +284,7 @@ static meshsync_status reset_settle_leaf(struct msy_replica *replica, struct msy
     leaf->minus = sums.minus;
     leaf->has_counter = sums.has_counter;
     at->dirty = true;
-    msy_without_fini(&without);
+    msy_without_fini(&rewind_state);
     msy_leaf_fini(&sums);
     return status;
 }
@@ -288,7 +292,8 @@ static meshsync_status reset_settle_leaf(struct msy_replica *replica, struct msy
 meshsync_status msy_reset_settle(struct msy_replica *replica, struct msy_space_state *space,
                                  const struct msy_change *change, bool own)
 {
-    const uint32_t count = reset_some_miss(replica, space->row.version > 1) ? change->ops_count : 0;
+    const uint32_t count =
+        reset_sums_partial(replica, space->row.version > 1) ? change->ops_count : 0;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         const struct msy_op *op = &change->ops[i];
@@ -305,7 +310,7 @@ meshsync_status msy_reset_settle(struct msy_replica *replica, struct msy_space_s
                                        &leaf);
         }
         if (status == MESHSYNC_OK) {
-            status = reset_settle_leaf(replica, leaf);
+            status = reset_recompute_leaf(replica, leaf);
         }
     }
     return status;

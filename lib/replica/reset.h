@@ -1,20 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Resets of counters. */
+/* Builds the payload of counter resets, and recomputes counters after a reset. */
 #ifndef MSY_REPLICA_RESET_H
 #define MSY_REPLICA_RESET_H
 
 #include "replica/machine.h"
 
-/* What each actor added to the counter at path so far, from the path's history in the log and the
- * change being built. */
+/* Encodes the payload of a RESET op: the amounts that each actor has added to the counter at
+ * `path`. The amounts come from the path's history and from the change being built. */
 meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_leaf *leaf,
                                          meshsync_bytes path, struct msy_buf *payload);
 
 /*
- * After a change with RESETs has come into the log: makes these counters anew where some increments
- * are not in the sums, since they do not count or an undo took them back
- * (docs/internals/format.md). That reads the path's history. own: the change was committed here,
- * which has done so for all but undos.
+ * Recomputes the counters that `change` resets, if their sums may omit excluded or undone
+ * increments (docs/internals/format.md). Reads the history of each path. Call after the change is
+ * in the log. Set `own` for a local commit, which has already handled all resets except undos.
  */
 meshsync_status msy_reset_settle(struct msy_replica *replica, struct msy_space_state *space,
                                  const struct msy_change *change, bool own);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Spaces: founding, joining, leaving. Founding and joining write the first control record. */
+/* Creates, joins and leaves spaces. Creating or joining a space writes this device's first control
+ * record. */
 #include "replica/spaces.h"
 
 #include "base/error.h"
@@ -17,14 +18,14 @@
 enum { RECORD_BYTES_MAX = 512 };
 
 static meshsync_status spaces_refuse(struct msy_replica *replica, uint64_t id,
-                                     meshsync_status status, const char *words)
+                                     meshsync_status status, const char *message)
 {
     meshsync_error error;
-    (void)msy_fail(&error, status, "%s", words);
+    (void)msy_fail(&error, status, "%s", message);
     return msy_replica_answer(replica, MSY_REPLICA_DONE, id, 0, NULL, &error);
 }
 
-static bool spaces_name_good(meshsync_bytes name)
+static bool spaces_name_valid(meshsync_bytes name)
 {
     return name.len >= 1 && name.len <= MESHSYNC_NAME_BYTES_MAX && msy_utf8_valid(name) &&
            memchr(name.data, 0, name.len) == NULL;
@@ -40,7 +41,7 @@ static struct msy_space_state *spaces_by_name(struct msy_replica *replica, const
     return NULL;
 }
 
-/* Commits one control record, wrapped as a MSGPACK value, as a change of its own. */
+/* Commits one control record, wrapped in a MSGPACK value, as a separate change. */
 static meshsync_status spaces_record(struct msy_replica *replica, struct msy_space_state *space,
                                      const meshsync_bytes *parts, size_t parts_count,
                                      meshsync_bytes array, struct msy_tip *tip)
@@ -75,10 +76,10 @@ static meshsync_status spaces_new(struct msy_replica *replica,
                                   const struct msy_space_row_descriptor *row,
                                   struct msy_space_state **space)
 {
-    uint32_t count = replica->spaces_count; /* In ascending number. */
+    uint32_t count = replica->spaces_count; /* The spaces are sorted by number. */
     uint32_t number = count == 0 ? 1 : replica->spaces[count - 1].number + 1;
     if (number < replica->space_next) {
-        number = replica->space_next; /* Numbers of erased spaces are not used again. */
+        number = replica->space_next; /* Never reuse the number of an erased space. */
     }
     replica->space_next = number + 1;
     meshsync_status status = msy_replica_add_space(replica, row, number, space);
@@ -89,7 +90,7 @@ static meshsync_status spaces_new(struct msy_replica *replica,
     return msy_replica_put_row(replica, *space);
 }
 
-/* terms: empty in version 1. */
+/* Encodes the genesis record. `terms` is empty for a version 1 space. */
 static meshsync_status spaces_genesis_array(const struct msy_space_row_descriptor *row,
                                             meshsync_bytes terms, struct msy_buf *array)
 {
@@ -109,9 +110,10 @@ static meshsync_status spaces_genesis_array(const struct msy_space_row_descripto
     return status == MESHSYNC_OK && terms.len > 0 ? msy_mp_put_bin(array, terms) : status;
 }
 
-/* The first change of a space. */
-static meshsync_status spaces_found(struct msy_replica *replica, struct msy_space_state *space,
-                                    meshsync_bytes terms, struct msy_tip *tip)
+/* Commits the first change of a space. */
+static meshsync_status spaces_commit_genesis(struct msy_replica *replica,
+                                             struct msy_space_state *space, meshsync_bytes terms,
+                                             struct msy_tip *tip)
 {
     const meshsync_bytes parts[] = {msy_key_name("genesis")};
     struct msy_buf array;
@@ -124,11 +126,12 @@ static meshsync_status spaces_found(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
-/* The nonce is random, or the hash of terms that have something random in them. */
-static meshsync_status spaces_draw_nonce(struct msy_replica *replica,
-                                         const struct msy_replica_event *event,
-                                         struct msy_space_row_descriptor *row,
-                                         struct msy_buf *terms)
+/* Chooses the nonce of a new space. It is random in version 1. In version 2 it is the hash of the
+ * terms, which contain random bytes. */
+static meshsync_status spaces_choose_nonce(struct msy_replica *replica,
+                                           const struct msy_replica_event *event,
+                                           struct msy_space_row_descriptor *row,
+                                           struct msy_buf *terms)
 {
     replica->entropy.fill(replica->entropy.user, row->nonce, sizeof row->nonce);
     row->version = event->version == 2 ? 2 : 1;
@@ -151,20 +154,20 @@ meshsync_status msy_spaces_create(struct msy_replica *replica,
     struct msy_space_state *space = NULL;
     struct msy_buf terms;
     struct msy_tip tip;
-    if (!spaces_name_good(event->bytes)) {
+    if (!spaces_name_valid(event->bytes)) {
         return spaces_refuse(replica, event->id, MESHSYNC_E_INVALID,
-                             "a space's name is 1 to 64 bytes of UTF-8 without zero bytes");
+                             "a space's name must be 1 to 64 bytes of UTF-8 without zero bytes");
     }
     memset(&row, 0, sizeof row);
     memset(&tip, 0, sizeof tip);
     memcpy(row.name, event->bytes.data, event->bytes.len);
     if (spaces_by_name(replica, row.name) != NULL) {
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
-                             "a space of that name is here already");
+                             "a space of that name already exists");
     }
     memcpy(row.founder, msy_identity_public(replica->identity), sizeof row.founder);
     msy_buf_init(&terms, replica->alloc, RECORD_BYTES_MAX);
-    meshsync_status status = spaces_draw_nonce(replica, event, &row, &terms);
+    meshsync_status status = spaces_choose_nonce(replica, event, &row, &terms);
     replica->entropy.fill(replica->entropy.user, row.discovery, sizeof row.discovery);
     msy_space_id(row.id, row.founder, row.nonce);
     row.created_lsn = replica->lsn_last + 1;
@@ -172,7 +175,7 @@ meshsync_status msy_spaces_create(struct msy_replica *replica,
         status = spaces_new(replica, &row, &space);
     }
     if (status == MESHSYNC_OK) {
-        status = spaces_found(replica, space, msy_buf_bytes(&terms), &tip);
+        status = spaces_commit_genesis(replica, space, msy_buf_bytes(&terms), &tip);
     }
     msy_buf_fini(&terms);
     return status == MESHSYNC_OK
@@ -219,13 +222,13 @@ static const char *spaces_join_refusal(struct msy_replica *replica,
     if (ticket->expires_ms != 0 && ticket->expires_ms < replica->now_ms) {
         return "the ticket has expired";
     }
-    if (!spaces_name_good(msy_key_name(row->name))) {
-        return "a space's name is 1 to 64 bytes of UTF-8 without zero bytes";
+    if (!spaces_name_valid(msy_key_name(row->name))) {
+        return "a space's name must be 1 to 64 bytes of UTF-8 without zero bytes";
     }
     return NULL;
 }
 
-/* The record by which this device applies for membership, under the ticket's invitation. */
+/* Commits the member record by which this device applies to join with the ticket's invitation. */
 static meshsync_status spaces_apply(struct msy_replica *replica, struct msy_space_state *space,
                                     const struct msy_ticket *ticket, struct msy_tip *tip)
 {
@@ -241,7 +244,8 @@ static meshsync_status spaces_apply(struct msy_replica *replica, struct msy_spac
     return status;
 }
 
-/* Gets why this device is refused, unless it has already joined with this ticket. */
+/* Gets the reason why this device is refused. Reports no reason if the device has already joined
+ * with this ticket. */
 static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_space_state *space,
                                       const struct msy_ticket *ticket, int32_t *reason)
 {
@@ -260,8 +264,8 @@ static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_sp
     return status;
 }
 
-/* Joins a space whose data is here: one that was left, or one that refuses this device's earlier
- * ticket. A device that was never admitted writes a member record for the new ticket. */
+/* Joins a space whose data is already stored, because this device left it or its earlier ticket was
+ * refused. A device that was never admitted writes a member record for the new ticket. */
 static meshsync_status spaces_rejoin(struct msy_replica *replica,
                                      const struct msy_replica_event *event,
                                      struct msy_space_state *space)
@@ -281,11 +285,12 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
             "restore it: ask an administrator to grant it a role");
     }
     if (!space->row.left && (!space->row.joining || reason <= MESHSYNC_REFUSAL_NOT_SYNCED)) {
-        return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS, "this space is here already");
+        return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
+                             "this space already exists here");
     }
     if (event->bytes.len > 0 && !msy_bytes_equal(event->bytes, msy_key_name(space->row.name))) {
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
-                             "this space is still here under another name, which it keeps: join "
+                             "this space is already here under another name: join "
                              "without a name, or erase it first");
     }
     space->row.left = false;
@@ -328,7 +333,7 @@ meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_re
     }
     if (spaces_by_name(replica, row.name) != NULL) {
         return spaces_refuse(replica, event->id, MESHSYNC_E_EXISTS,
-                             "a space of that name is here already: give another");
+                             "a space of that name already exists: give another name");
     }
     row.version = ticket->version == 2 ? 2 : 1;
     memcpy(row.id, ticket->space, sizeof row.id);
@@ -348,8 +353,9 @@ meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_re
                : status;
 }
 
-/* A ticket may be wrong about the version: the founder's records are not. complete: the ticket's
- * invitation is here, and so is an upgrade that came before it. */
+/* Corrects the space version from the founder's records, because the ticket may be wrong. Set
+ * `complete` once the ticket's invitation has arrived, since any earlier upgrade has then arrived
+ * too. */
 static meshsync_status spaces_learn_version(struct msy_replica *replica,
                                             struct msy_space_state *space, bool complete)
 {
@@ -382,7 +388,7 @@ meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_
         return status;
     }
     const uint8_t *device = msy_identity_public(replica->identity);
-    if (space->row.version == 2) { /* Its changes are taken before it is let in. */
+    if (space->row.version == 2) { /* Peers accept a guest's changes before admitting it. */
         struct msy_access access;
         status = msy_standing_now(replica, space, device, &access);
         member = status == MESHSYNC_OK && access.member;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Spaces are founded, joined and left. */
+/* Handles the events that create, join and leave spaces. */
 #ifndef MSY_REPLICA_SPACES_H
 #define MSY_REPLICA_SPACES_H
 
@@ -10,7 +10,7 @@ meshsync_status msy_spaces_create(struct msy_replica *replica,
 meshsync_status msy_spaces_join(struct msy_replica *replica, const struct msy_replica_event *event);
 meshsync_status msy_spaces_leave(struct msy_replica *replica,
                                  const struct msy_replica_event *event);
-/* A space that was joining and whose membership is on record now joins no more. */
+/* Ends the joining state of a space once the control records show that this device is a member. */
 meshsync_status msy_spaces_settle(struct msy_replica *replica, struct msy_space_state *space);
 
 #endif

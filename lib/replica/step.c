@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The step of the replica machine: each event goes to the file that it is for, and what the batch
- * kept in memory to its tables. */
+/* Runs one step of the replica state machine: dispatches each event to its handler, then writes the
+ * batch's in-memory state to the tables and commits. */
 #include "replica/replica.h"
 
 #include "base/error.h"
@@ -26,7 +26,7 @@
 #include "replica/ttl.h"
 #include "wire/message.h"
 
-/* ---- The tables ---- */
+/* ---- Flushing ---- */
 
 static meshsync_status replica_put_u64(struct msy_replica *replica, const char *name,
                                        uint64_t value)
@@ -132,7 +132,7 @@ static meshsync_status replica_flush_numbers(struct msy_replica *replica)
     return replica_put_u64(replica, MSY_META_HLC, replica->hlc.last);
 }
 
-/* Everything that is kept in memory during a batch goes to its tables. */
+/* Writes all state that the batch kept in memory to the tables. */
 static meshsync_status replica_flush(struct msy_replica *replica)
 {
     meshsync_status status = msy_writeset_flush(&replica->set);
@@ -153,8 +153,8 @@ static meshsync_status replica_flush(struct msy_replica *replica)
     return replica_flush_numbers(replica);
 }
 
-/* How many of the events from here on become one change: plain commits of one space, to the
- * caps. */
+/* Returns the number of leading events to merge into one change. Only plain commits to the same
+ * space are merged, up to the group limits. */
 static uint32_t replica_group(const struct msy_replica_event *events, uint32_t count)
 {
     uint64_t ops = 0;
@@ -186,7 +186,8 @@ void msy_replica_set_time(struct msy_replica *replica, uint64_t at_least_ms, uin
     replica->peers_at_most_ms = at_most_ms;
 }
 
-/* Is this event refused, because its stamp would be one that the peers hold back? */
+/* Returns true if the event must be refused because peers would hold a change with the current
+ * timestamp. */
 static bool replica_clock_off(const struct msy_replica *replica,
                               const struct msy_replica_event *event)
 {
@@ -264,9 +265,9 @@ static meshsync_status replica_sweep(struct msy_replica *replica,
                                  : status;
 }
 
-/* What is forgotten, here or by peers. */
-static meshsync_status replica_forget(struct msy_replica *replica, struct msy_space_state *space,
-                                      const struct msy_replica_event *event)
+/* Dispatches the events for local compaction and for compacted data from peers. */
+static meshsync_status replica_compact(struct msy_replica *replica, struct msy_space_state *space,
+                                       const struct msy_replica_event *event)
 {
     if (event->type == MSY_REPLICA_FORGET) {
         return msy_forget(replica, space, event);
@@ -311,13 +312,13 @@ static meshsync_status replica_event(struct msy_replica *replica,
     case MSY_REPLICA_NAMES:
     case MSY_REPLICA_DEAD:
     case MSY_REPLICA_SETTLED:
-        return open && !space->row.left ? replica_forget(replica, space, &events[0])
+        return open && !space->row.left ? replica_compact(replica, space, &events[0])
                                         : replica_no_space(replica, events, 1);
     }
     return MESHSYNC_E_INTERNAL;
 }
 
-static bool replica_commit_makes_room(const struct msy_request *request)
+static bool replica_commit_frees_space(const struct msy_request *request)
 {
     struct msy_intent intent;
     size_t at = 0;
@@ -352,7 +353,7 @@ bool msy_replica_makes_room(const struct msy_replica_event *events, uint32_t cou
             events[i].type == MSY_REPLICA_ERASURE ||
             (events[i].type == MSY_REPLICA_LEAVE && events[i].erase != 0) ||
             (events[i].type == MSY_REPLICA_CHANGES && replica_only_control(events[i].bytes)) ||
-            (events[i].type == MSY_REPLICA_COMMIT && replica_commit_makes_room(events[i].request));
+            (events[i].type == MSY_REPLICA_COMMIT && replica_commit_frees_space(events[i].request));
     }
     return removes;
 }
@@ -366,7 +367,7 @@ static bool replica_ticks(const struct msy_replica_event *events, uint32_t count
     return ticks;
 }
 
-/* With the time that passes a doubted state is repaired, behind all that the batch wrote. */
+/* On a tick, continues the repair of a suspect state. Runs after all writes of the batch. */
 static meshsync_status replica_repair(struct msy_replica *replica, bool ticks)
 {
     return ticks && msy_store_doubted(replica->store) != 0 ? msy_repair_tick(replica) : MESHSYNC_OK;
@@ -386,7 +387,7 @@ static meshsync_status replica_batch(struct msy_replica *replica,
         }
     }
     for (uint32_t i = 0; i < replica->spaces_count; i++) {
-        if (replica->spaces[i].control_dirty) { /* Own commits may let somebody in, too. */
+        if (replica->spaces[i].control_dirty) { /* Local commits can also admit a device. */
             replica->spaces[i].control_dirty = false;
             msy_pending_members(&replica->pending, replica->spaces[i].number);
         }
@@ -397,8 +398,8 @@ static meshsync_status replica_batch(struct msy_replica *replica,
     return status;
 }
 
-/* Who is in has changed in spaces of this version. */
-static meshsync_status replica_say_members(struct msy_replica *replica, uint32_t version)
+/* Emits SPACES for each space of the given version whose membership has changed. */
+static meshsync_status replica_emit_members(struct msy_replica *replica, uint32_t version)
 {
     for (uint32_t i = 0; i < replica->spaces_count; i++) {
         struct msy_space_state *space = &replica->spaces[i];
@@ -415,8 +416,8 @@ static meshsync_status replica_say_members(struct msy_replica *replica, uint32_t
     return MESHSYNC_OK;
 }
 
-/* The records behind `before`, up to `last`, are new; there may be none. */
-static meshsync_status replica_say_new(struct msy_replica *replica, uint64_t before, uint64_t last)
+/* Emits COMMITTED for the records in (before, last], unless the range is empty. */
+static meshsync_status replica_emit_new(struct msy_replica *replica, uint64_t before, uint64_t last)
 {
     if (last <= before) {
         return MESHSYNC_OK;
@@ -430,8 +431,8 @@ static meshsync_status replica_say_new(struct msy_replica *replica, uint64_t bef
     return MESHSYNC_OK;
 }
 
-/* Spaces were made, joined, left or upgraded. */
-static meshsync_status replica_say_spaces(struct msy_replica *replica)
+/* Emits SPACES if a space was created, joined, left or upgraded. */
+static meshsync_status replica_emit_spaces(struct msy_replica *replica)
 {
     if (!replica->spaces_changed) {
         return MESHSYNC_OK;
@@ -444,33 +445,33 @@ static meshsync_status replica_say_spaces(struct msy_replica *replica)
     return MESHSYNC_OK;
 }
 
-static meshsync_status replica_say_committed(struct msy_replica *replica, uint64_t lsn_before)
+static meshsync_status replica_emit_committed(struct msy_replica *replica, uint64_t lsn_before)
 {
     const uint64_t decided = replica->decided_lsn > lsn_before ? replica->decided_lsn : lsn_before;
-    /* Peers that cannot read an upgrade are shut out before it is sent on. */
-    meshsync_status status = replica->upgraded ? replica_say_spaces(replica) : MESHSYNC_OK;
+    /* Peers that cannot read an upgrade must be refused before it is forwarded. */
+    meshsync_status status = replica->upgraded ? replica_emit_spaces(replica) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && replica->upgraded) {
-        status = replica_say_members(replica, 2);
+        status = replica_emit_members(replica, 2);
     }
-    /* Any control record may be a removal. The removed device is sent the first one of the batch,
-     * and is refused before anything that follows is pushed. */
+    /* Any control record may be a revocation. The revoked device is sent the changes up to the
+     * batch's first control record, and is refused before any later change is pushed. */
     if (status == MESHSYNC_OK) {
-        status = replica_say_new(replica, lsn_before, decided);
-    }
-    if (status == MESHSYNC_OK) {
-        status = replica_say_members(replica, 2);
+        status = replica_emit_new(replica, lsn_before, decided);
     }
     if (status == MESHSYNC_OK) {
-        status = replica_say_new(replica, decided, replica->lsn_last);
+        status = replica_emit_members(replica, 2);
+    }
+    if (status == MESHSYNC_OK) {
+        status = replica_emit_new(replica, decided, replica->lsn_last);
     }
     if (status == MESHSYNC_OK && !replica->upgraded) {
-        status = replica_say_spaces(replica);
+        status = replica_emit_spaces(replica);
     }
-    return status == MESHSYNC_OK ? replica_say_members(replica, 1) : status;
+    return status == MESHSYNC_OK ? replica_emit_members(replica, 1) : status;
 }
 
-/* The batch in its transaction, up to what is to be said when it is durable. *wrote: there is
- * something to commit. */
+/* Runs the batch in its transaction and prepares the effects to return after the commit. Sets
+ * *wrote if there is anything to commit. */
 static meshsync_status replica_run(struct msy_replica *replica,
                                    const struct msy_replica_event *events, uint32_t count,
                                    bool *wrote)
@@ -500,7 +501,7 @@ static meshsync_status replica_run(struct msy_replica *replica,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* A refused commit may have numbered a collection: memory and store must agree on that. */
+    /* A refused commit may still have assigned a collection number, which must be stored. */
     *wrote = replica->lsn_last != lsn_before || replica->spaces_changed || replica->numbers_dirty ||
              replica->mended || replica->swept || replica->forgot || replica->noted ||
              msy_peers_due(replica);
@@ -515,7 +516,7 @@ static meshsync_status replica_run(struct msy_replica *replica,
         return status;
     }
     *wrote = *wrote || replica->mended;
-    return replica_say_committed(replica, lsn_before);
+    return replica_emit_committed(replica, lsn_before);
 }
 
 meshsync_status msy_replica_step(struct msy_replica *replica,
@@ -544,7 +545,7 @@ meshsync_status msy_replica_step(struct msy_replica *replica,
     }
     status = replica_run(replica, events, count, &wrote);
     if (msy_assert_failures() != replica->assertions) {
-        /* Memory cannot be trusted any more: nothing of it goes to disk, nothing is said of it. */
+        /* Memory can no longer be trusted, so write nothing and report no effects. */
         status = MESHSYNC_E_INTERNAL;
     }
     if (status == MESHSYNC_OK && replica->early.count > 0 && early != NULL) {

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Walks a path's history in the log to find the values that are already superseded, and adds kill
+ * references for them to a new op. */
 #include "replica/supersede.h"
 
 #include <stdlib.h>
@@ -9,72 +11,75 @@
 #include "wire/msgpack_check.h"
 
 enum {
-    DEAD_SLOTS = 256,      /* Changes of many ops that are kept: a power of two. */
-    DEAD_LARGE_OPS = 32,   /* From so many on a change is read only once, */
-    DEAD_KEPT_OPS_MIN = 4, /* and from so many on while half of the slots are free. */
-    /* Ops of them, at 24 bytes: for the change being built, and for the next one. */
-    DEAD_KEPT_OPS_MAX = 1 << 20,
-    DEAD_LEFT_OPS_MAX = 1 << 16,
-    DEAD_WORD_BYTES = 16, /* Of a path's first part. */
-    /* The checksum of a larger record takes longer than reading what is needed of it. A wrong name
-     * does no harm: it kills nothing. */
-    DEAD_CHECKED_BYTES_MAX = 4096,
-    /* What a name adds to a change, at most, and what the change that it is of adds once. */
-    DEAD_NAME_BYTES = 10,
-    DEAD_REF_BYTES = 40
+    SUPERSEDE_SLOTS = 256,    /* Slots for cached changes; must be a power of two. */
+    SUPERSEDE_LARGE_OPS = 32, /* A change with this many ops is always cached. */
+    SUPERSEDE_KEPT_OPS_MIN =
+        4, /* The lower threshold that applies while half of the slots are free. */
+    /* Limits on cached ops, at 24 bytes each: while one change is built, and carried over to the
+     * next change. */
+    SUPERSEDE_KEPT_OPS_MAX = 1 << 20,
+    SUPERSEDE_LEFT_OPS_MAX = 1 << 16,
+    SUPERSEDE_PART_BYTES = 16, /* Buffer size for the first component of a path. */
+    /* Larger records are not checksummed, because that takes longer than reading the needed parts.
+     * A wrong reference is harmless, since it supersedes nothing. */
+    SUPERSEDE_CHECKED_BYTES_MAX = 4096,
+    /* Maximum size of one kill reference, and the one-time cost of referencing another change. */
+    SUPERSEDE_KILL_BYTES = 10,
+    SUPERSEDE_REF_BYTES = 40
 };
 
-/* An op as far as its path's history needs it. */
-struct dead_op {
+/* The fields of an op that the walk through a path's history needs. */
+struct supersede_op {
     uint64_t path;   /* Keyed hash of the collection's name and the path. */
-    uint64_t before; /* LSN that wrote the path before; 0: none, or this change's own. */
+    uint64_t before; /* LSN of the path's previous writer; 0 if none or this same change. */
     uint32_t index;
-    bool puts;   /* A value that no later op of the same change kills. */
-    bool takes;  /* It took away all that it found; markers and increments leave values alone. */
-    bool clears; /* And all below. */
+    bool puts;   /* The op writes a value that no later op of its change supersedes. */
+    bool takes;  /* The op superseded all values that it saw, unlike markers and increments. */
+    bool clears; /* The op also superseded all descendant paths. */
 };
 
-struct dead_change {
-    uint64_t lsn; /* 0: the slot is empty. */
+struct supersede_change {
+    uint64_t lsn; /* 0 if the slot is empty. */
     struct msy_ref ref;
-    bool named;          /* It named all that was dead at its paths when it was committed here. */
-    struct dead_op *ops; /* Owned; ascending by path and index. */
+    bool named; /* A local change that referenced all superseded values at its paths. */
+    struct supersede_op *ops; /* Sorted by path and index. Owned. */
     uint32_t count;
 };
 
 struct msy_dead {
     struct msy_alloc *alloc;
-    struct dead_op *ops; /* Scratch: of the change that was read last. */
+    struct supersede_op *ops; /* Scratch space: the ops of the change read last. */
     uint32_t ops_cap;
-    struct dead_change kept[DEAD_SLOTS]; /* Open addressing, by LSN. */
+    struct supersede_change kept[SUPERSEDE_SLOTS]; /* Open-addressing hash table, keyed by LSN. */
     uint32_t kept_count, kept_ops;
 };
 
 /* ---- Reading changes ---- */
 
-static void dead_forget(struct msy_dead *dead)
+static void supersede_clear(struct msy_dead *cache)
 {
-    for (uint32_t i = 0; i < DEAD_SLOTS && dead->kept_count > 0; i++) {
-        struct dead_change *slot = &dead->kept[i];
-        msy_free(dead->alloc, slot->ops, slot->count * sizeof *slot->ops);
-        *slot = (struct dead_change){0};
+    for (uint32_t i = 0; i < SUPERSEDE_SLOTS && cache->kept_count > 0; i++) {
+        struct supersede_change *slot = &cache->kept[i];
+        msy_free(cache->alloc, slot->ops, slot->count * sizeof *slot->ops);
+        *slot = (struct supersede_change){0};
     }
-    dead->kept_count = 0;
-    dead->kept_ops = 0;
+    cache->kept_count = 0;
+    cache->kept_ops = 0;
 }
 
-void msy_dead_free(struct msy_dead *dead)
+void msy_dead_free(struct msy_dead *cache)
 {
-    if (dead == NULL) {
+    if (cache == NULL) {
         return;
     }
-    dead_forget(dead);
-    msy_free(dead->alloc, dead->ops, dead->ops_cap * sizeof *dead->ops);
-    msy_free(dead->alloc, dead, sizeof *dead);
+    supersede_clear(cache);
+    msy_free(cache->alloc, cache->ops, cache->ops_cap * sizeof *cache->ops);
+    msy_free(cache->alloc, cache, sizeof *cache);
 }
 
-/* Made when it is needed first: many replicas have one writer. */
-static bool dead_room(struct msy_replica *replica)
+/* Allocates the cache on first use, because many replicas have only one writer. Returns false if
+ * out of memory. */
+static bool supersede_ensure_cache(struct msy_replica *replica)
 {
     if (replica->dead == NULL) {
         replica->dead = (struct msy_dead *)msy_new(replica->alloc, sizeof *replica->dead);
@@ -85,30 +90,31 @@ static bool dead_room(struct msy_replica *replica)
     return replica->dead != NULL;
 }
 
-/* Of a path in a collection whose name has this hash. */
-static uint64_t dead_path(const struct msy_replica *replica, uint64_t name, meshsync_bytes path)
+/* Hashes a path within the collection whose name has the hash `name`. */
+static uint64_t supersede_path(const struct msy_replica *replica, uint64_t name,
+                               meshsync_bytes path)
 {
     return msy_hash_short(replica->set.hash_key, path) ^ (name << 1 | name >> 63);
 }
 
-static uint64_t dead_hash(const struct msy_replica *replica, meshsync_bytes collection,
-                          meshsync_bytes path)
+static uint64_t supersede_hash(const struct msy_replica *replica, meshsync_bytes collection,
+                               meshsync_bytes path)
 {
-    return dead_path(replica, msy_hash_short(replica->set.hash_key, collection), path);
+    return supersede_path(replica, msy_hash_short(replica->set.hash_key, collection), path);
 }
 
-static int dead_order(const void *a, const void *b)
+static int supersede_order(const void *a, const void *b)
 {
-    const struct dead_op *left = (const struct dead_op *)a;
-    const struct dead_op *right = (const struct dead_op *)b;
+    const struct supersede_op *left = (const struct supersede_op *)a;
+    const struct supersede_op *right = (const struct supersede_op *)b;
     if (left->path != right->path) {
         return left->path < right->path ? -1 : 1;
     }
     return left->index < right->index ? -1 : (left->index > right->index ? 1 : 0);
 }
 
-/* Reads actor and number in the header, and goes on behind the signature. */
-static bool dead_read_header(struct msy_cursor *cursor, struct msy_ref *ref)
+/* Reads the actor and sequence number from the header, and advances past the signature. */
+static bool supersede_read_header(struct msy_cursor *cursor, struct msy_ref *ref)
 {
     enum { READ = 4 };
     meshsync_bytes part = {NULL, 0};
@@ -124,9 +130,9 @@ static bool dead_read_header(struct msy_cursor *cursor, struct msy_ref *ref)
     return good && msy_mp_bin(cursor, &part);
 }
 
-/* Hashes the names of the collections, and goes on to the ops. */
-static bool dead_read_tables(const struct msy_replica *replica, struct msy_cursor *cursor,
-                             uint64_t *names, uint32_t *ops_count)
+/* Hashes the collection names and advances to the ops. */
+static bool supersede_read_tables(const struct msy_replica *replica, struct msy_cursor *cursor,
+                                  uint64_t *names, uint32_t *ops_count)
 {
     meshsync_bytes part = {cursor->at, msy_cursor_left(cursor)};
     uint32_t count = 0;
@@ -139,8 +145,10 @@ static bool dead_read_tables(const struct msy_replica *replica, struct msy_curso
            *ops_count <= MSY_CHANGE_OPS_MAX;
 }
 
-/* Kills within the change take away what its earlier ops had put. */
-static bool dead_read_kills(struct msy_cursor *cursor, struct dead_op *ops, uint32_t index)
+/* Reads an op's kill references. A reference within the same change cancels the value of the
+ * earlier op. */
+static bool supersede_read_kills(struct msy_cursor *cursor, struct supersede_op *ops,
+                                 uint32_t index)
 {
     uint32_t numbers = 0;
     bool good = msy_mp_array(cursor, &numbers);
@@ -156,8 +164,8 @@ static bool dead_read_kills(struct msy_cursor *cursor, struct dead_op *ops, uint
     return good;
 }
 
-static bool dead_read_op(const struct msy_replica *replica, struct msy_cursor *cursor,
-                         const uint64_t *names, uint32_t index)
+static bool supersede_read_op(const struct msy_replica *replica, struct msy_cursor *cursor,
+                              const uint64_t *names, uint32_t index)
 {
     meshsync_bytes path;
     meshsync_bytes payload;
@@ -165,7 +173,7 @@ static bool dead_read_op(const struct msy_replica *replica, struct msy_cursor *c
     uint64_t kind = 0;
     uint32_t parts = 0;
     if (msy_change_at_gone(cursor)) {
-        replica->dead->ops[index] = (struct dead_op){.index = index};
+        replica->dead->ops[index] = (struct supersede_op){.index = index};
         return msy_mp_uint(cursor, &collection);
     }
     if (!msy_mp_array(cursor, &parts) || !msy_mp_uint(cursor, &collection) ||
@@ -175,33 +183,35 @@ static bool dead_read_op(const struct msy_replica *replica, struct msy_cursor *c
     }
     const bool adds = kind == MSY_OP_ADD || kind == MSY_OP_RESET;
     replica->dead->ops[index] =
-        (struct dead_op){.path = dead_path(replica, names[collection], path),
-                         .index = index,
-                         .puts = kind != MSY_OP_ERASE && kind != MSY_OP_CLEAR && !adds,
-                         .takes = kind != MSY_OP_MARKER && !adds,
-                         .clears = kind == MSY_OP_CLEAR};
-    return dead_read_kills(cursor, replica->dead->ops, index) &&
-           (parts == MSY_OP_ELEMENTS || msy_mp_raw(cursor, &payload)); /* Its salts. */
+        (struct supersede_op){.path = supersede_path(replica, names[collection], path),
+                              .index = index,
+                              .puts = kind != MSY_OP_ERASE && kind != MSY_OP_CLEAR && !adds,
+                              .takes = kind != MSY_OP_MARKER && !adds,
+                              .clears = kind == MSY_OP_CLEAR};
+    return supersede_read_kills(cursor, replica->dead->ops, index) &&
+           (parts == MSY_OP_ELEMENTS || msy_mp_raw(cursor, &payload)); /* Skip the salts. */
 }
 
-/* Lists the ops of a record in dead->ops. The change was checked when it was accepted, so only what
- * is needed is read. E_STORE_CORRUPT. */
-static meshsync_status dead_list(const struct msy_replica *replica, const struct msy_record *record,
-                                 struct dead_change *found)
+/* Lists the ops of a record in the cache's scratch array. The change was validated when it was
+ * accepted, so only the needed fields are read. Returns E_STORE_CORRUPT if they are malformed. */
+static meshsync_status supersede_list(const struct msy_replica *replica,
+                                      const struct msy_record *record,
+                                      struct supersede_change *found)
 {
-    struct msy_dead *dead = replica->dead;
+    struct msy_dead *cache = replica->dead;
     uint64_t names[MSY_CHANGE_COLLECTIONS_MAX] = {0};
     struct msy_cursor cursor;
     msy_cursor_init(&cursor, record->change);
-    if (!dead_read_header(&cursor, &found->ref) ||
-        !dead_read_tables(replica, &cursor, names, &found->count)) {
+    if (!supersede_read_header(&cursor, &found->ref) ||
+        !supersede_read_tables(replica, &cursor, names, &found->count)) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
-    if (!msy_array_grow(dead->alloc, &dead->ops, &dead->ops_cap, found->count, sizeof *dead->ops)) {
+    if (!msy_array_grow(cache->alloc, &cache->ops, &cache->ops_cap, found->count,
+                        sizeof *cache->ops)) {
         return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < found->count; i++) {
-        if (!dead_read_op(replica, &cursor, names, i)) {
+        if (!supersede_read_op(replica, &cursor, names, i)) {
             return MESHSYNC_E_STORE_CORRUPT;
         }
     }
@@ -211,108 +221,115 @@ static meshsync_status dead_list(const struct msy_replica *replica, const struct
         if (!msy_cursor_varint(&cursor, &before)) {
             return MESHSYNC_E_STORE_CORRUPT;
         }
-        dead->ops[i].before = before < found->lsn ? before : 0;
+        cache->ops[i].before = before < found->lsn ? before : 0;
     }
     if (found->count > 1) {
-        qsort(dead->ops, found->count, sizeof *dead->ops, dead_order);
+        qsort(cache->ops, found->count, sizeof *cache->ops, supersede_order);
     }
     found->ref.hash_prefix = msy_get_be64(record->hash);
-    found->ops = dead->ops;
+    found->ops = cache->ops;
     return MESHSYNC_OK;
 }
 
-/* Where a change is kept, or could be: one slot is always empty. */
-static struct dead_change *dead_slot(struct msy_dead *dead, uint64_t lsn)
+/* Returns the slot that holds a change, or the free slot for it. At least one slot is always
+ * free. */
+static struct supersede_change *supersede_slot(struct msy_dead *cache, uint64_t lsn)
 {
-    uint64_t at = lsn & (DEAD_SLOTS - 1);
-    while (dead->kept[at].lsn != 0 && dead->kept[at].lsn != lsn) {
-        at = (at + 1) & (DEAD_SLOTS - 1);
+    uint64_t at = lsn & (SUPERSEDE_SLOTS - 1);
+    while (cache->kept[at].lsn != 0 && cache->kept[at].lsn != lsn) {
+        at = (at + 1) & (SUPERSEDE_SLOTS - 1);
     }
-    return &dead->kept[at];
+    return &cache->kept[at];
 }
 
-/* Many paths of a large change are asked for one after another: it is read once for the change that
- * is being built. If there is no room for it, it is as if it were the first at its paths. */
-static meshsync_status dead_keep(struct msy_dead *dead, struct dead_change *found)
+/* Caches a large change, so that it is read only once although many of its paths are looked up. If
+ * the cache is full, the change is treated as empty, which ends the walk at its paths. */
+static meshsync_status supersede_keep(struct msy_dead *cache, struct supersede_change *found)
 {
-    if (dead->kept_count + 1 >= DEAD_SLOTS || dead->kept_ops + found->count > DEAD_KEPT_OPS_MAX) {
-        *found = (struct dead_change){.lsn = found->lsn};
+    if (cache->kept_count + 1 >= SUPERSEDE_SLOTS ||
+        cache->kept_ops + found->count > SUPERSEDE_KEPT_OPS_MAX) {
+        *found = (struct supersede_change){.lsn = found->lsn};
         return MESHSYNC_OK;
     }
-    struct dead_op *ops = (struct dead_op *)msy_new_array(dead->alloc, found->count, sizeof *ops);
+    struct supersede_op *ops =
+        (struct supersede_op *)msy_new_array(cache->alloc, found->count, sizeof *ops);
     if (ops == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     memcpy(ops, found->ops, found->count * sizeof *ops);
     found->ops = ops;
-    *dead_slot(dead, found->lsn) = *found;
-    dead->kept_count += 1;
-    dead->kept_ops += found->count;
+    *supersede_slot(cache, found->lsn) = *found;
+    cache->kept_count += 1;
+    cache->kept_ops += found->count;
     return MESHSYNC_OK;
 }
 
-/* A change of this store whose ops name whatever they find. */
-static bool dead_named(uint32_t flags)
+/* Returns true for a local change without exact intents. Its ops reference all values that they
+ * saw. */
+static bool supersede_is_complete(uint32_t flags)
 {
     return (flags & (MSY_RECORD_LOCAL | MSY_RECORD_EXACT)) == MSY_RECORD_LOCAL;
 }
 
-/* The ops of the change at an LSN; lent until the next call. None when it is forgotten, or when
- * its record is damaged: a write does not fail for that, and peers have the change. */
-static meshsync_status dead_read(struct msy_replica *replica, uint64_t lsn,
-                                 struct dead_change *found)
+/* Gets the ops of the change at `lsn`, borrowed until the next call. A stub or a damaged record
+ * yields no ops. Damage does not fail the write, and peers still have the change. */
+static meshsync_status supersede_read(struct msy_replica *replica, uint64_t lsn,
+                                      struct supersede_change *found)
 {
-    struct msy_dead *dead = replica->dead;
-    const struct dead_change *slot = dead_slot(dead, lsn);
+    struct msy_dead *cache = replica->dead;
+    const struct supersede_change *slot = supersede_slot(cache, lsn);
     struct msy_record record;
     if (slot->lsn == lsn) {
         *found = *slot;
         return MESHSYNC_OK;
     }
-    *found = (struct dead_change){.lsn = lsn};
+    *found = (struct supersede_change){.lsn = lsn};
     meshsync_status status = msy_history_record_raw(replica->txn, lsn, &record);
     if (status != MESHSYNC_OK || msy_record_forgotten(&record)) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    const bool sound = record.all.len > DEAD_CHECKED_BYTES_MAX || msy_record_sound(&record, lsn);
-    status = sound ? dead_list(replica, &record, found) : MESHSYNC_E_STORE_CORRUPT;
+    const bool sound =
+        record.all.len > SUPERSEDE_CHECKED_BYTES_MAX || msy_record_sound(&record, lsn);
+    status = sound ? supersede_list(replica, &record, found) : MESHSYNC_E_STORE_CORRUPT;
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_store_suspect(replica->txn, lsn, status);
-        *found = (struct dead_change){.lsn = lsn};
+        *found = (struct supersede_change){.lsn = lsn};
         return MESHSYNC_OK;
     }
-    found->named = dead_named(record.flags);
-    const bool room = dead->kept_count < DEAD_SLOTS / 2 && dead->kept_ops < DEAD_LEFT_OPS_MAX;
-    const bool keeps = found->count >= (room ? DEAD_KEPT_OPS_MIN : DEAD_LARGE_OPS);
-    return status == MESHSYNC_OK && keeps ? dead_keep(dead, found) : status;
+    found->named = supersede_is_complete(record.flags);
+    const bool has_space =
+        cache->kept_count < SUPERSEDE_SLOTS / 2 && cache->kept_ops < SUPERSEDE_LEFT_OPS_MAX;
+    const bool keeps = found->count >= (has_space ? SUPERSEDE_KEPT_OPS_MIN : SUPERSEDE_LARGE_OPS);
+    return status == MESHSYNC_OK && keeps ? supersede_keep(cache, found) : status;
 }
 
-/* ---- The way back ---- */
+/* ---- Walking a path's history ---- */
 
 void msy_dead_begin(struct msy_commit *at, uint64_t ops, uint64_t bytes)
 {
-    struct msy_dead *dead = at->replica->dead;
+    struct msy_dead *cache = at->replica->dead;
     const uint64_t bytes_max = MESHSYNC_TXN_BYTES_MAX;
-    if (dead != NULL &&
-        (dead->kept_ops > DEAD_LEFT_OPS_MAX || dead->kept_count >= DEAD_SLOTS / 2)) {
-        dead_forget(dead);
+    if (cache != NULL &&
+        (cache->kept_ops > SUPERSEDE_LEFT_OPS_MAX || cache->kept_count >= SUPERSEDE_SLOTS / 2)) {
+        supersede_clear(cache);
     }
     at->names_left.kills = MSY_CHANGE_KILLS_MAX / 2;
-    at->names_left.ops = (uint32_t)ops; /* Of requests that were within their limits. */
+    at->names_left.ops = (uint32_t)ops; /* Fits, because the requests were within their limits. */
     at->names_left.bytes = bytes < bytes_max ? (uint32_t)(bytes_max - bytes) : 0;
 }
 
-/* What is looked for at one path. */
-struct dead_way {
+/* Parameters of the walk at one path. */
+struct supersede_walk {
     struct msy_commit *at;
     const struct msy_leaf *leaf;
-    uint64_t path;   /* As in struct dead_op. */
-    uint64_t newest; /* Later changes were not seen. */
-    bool whole;      /* To the first op at the path, whoever made it, and whether it counts. */
+    uint64_t path;   /* Hash of the collection name and the path. */
+    uint64_t newest; /* The writer has not seen changes after this LSN. */
+    bool whole;      /* Walk the whole history, including local and excluded changes. */
 };
 
-/* The last LSN that a context names: what is older and not in it was dead when it was read. */
-static uint64_t dead_newest(meshsync_bytes context)
+/* Returns the newest LSN in a context, or UINT64_MAX for an empty context. An older value that is
+ * not in the context was already superseded when the context was read. */
+static uint64_t supersede_newest(meshsync_bytes context)
 {
     struct msy_cursor cursor;
     meshsync_bytes head;
@@ -331,36 +348,39 @@ static uint64_t dead_newest(meshsync_bytes context)
     return newest;
 }
 
-/* Is there room for one more name? Each op that is still to come may have to name two changes of
- * which values live. */
-static bool dead_fits(const struct msy_commit *at)
+/* Returns true if one more reference fits in the change. Two change references are reserved for the
+ * live values of each op that is still to come. */
+static bool supersede_fits(const struct msy_commit *at)
 {
     const struct msy_change_builder *builder = &at->replica->builder;
     const struct msy_names_left *left = &at->names_left;
     const uint32_t coming = left->ops > builder->ops_count ? left->ops - builder->ops_count : 0;
-    return left->kills > 0 && left->bytes >= DEAD_NAME_BYTES + DEAD_REF_BYTES &&
+    return left->kills > 0 && left->bytes >= SUPERSEDE_KILL_BYTES + SUPERSEDE_REF_BYTES &&
            builder->refs_count + 2 * coming < MSY_CHANGE_REFS_MAX;
 }
 
-static void dead_kill(struct msy_commit *at, const struct msy_ref *ref, uint32_t index)
+static void supersede_kill(struct msy_commit *at, const struct msy_ref *ref, uint32_t index)
 {
     struct msy_change_builder *builder = &at->replica->builder;
     const uint32_t refs = builder->refs_count;
-    if (dead_fits(at)) {
+    if (supersede_fits(at)) {
         msy_builder_kill(builder, ref, index);
         at->names_left.kills -= 1;
-        at->names_left.bytes -= DEAD_NAME_BYTES;
-        at->names_left.bytes -= builder->refs_count > refs ? DEAD_REF_BYTES : 0;
+        at->names_left.bytes -= SUPERSEDE_KILL_BYTES;
+        at->names_left.bytes -= builder->refs_count > refs ? SUPERSEDE_REF_BYTES : 0;
     }
 }
 
-/* Names what a change put at the path and is dead now. *lsn: who wrote the path before; 0: nobody,
- * or all that is older was named. What does not count was not seen, and names nothing. */
-static meshsync_status dead_visit(const struct dead_way *way, const struct dead_change *change,
-                                  uint64_t *lsn)
+/*
+ * References the values that `change` wrote at the path and that are now superseded. Sets *lsn to
+ * the path's previous writer, or to 0 if there is none or all older values are already referenced.
+ * An excluded change is skipped: its values were not visible, and its references have no effect.
+ */
+static meshsync_status supersede_visit(const struct supersede_walk *walk,
+                                       const struct supersede_change *change, uint64_t *lsn)
 {
-    const struct dead_op first = {.path = way->path};
-    struct msy_commit *at = way->at;
+    const struct supersede_op first = {.path = walk->path};
+    struct msy_commit *at = walk->at;
     uint64_t before = 0;
     bool counts = true;
     bool done = false;
@@ -370,23 +390,25 @@ static meshsync_status dead_visit(const struct dead_way *way, const struct dead_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    counts = counts || way->whole;
-    (void)msy_array_find(change->ops, change->count, sizeof *change->ops, &first, dead_order, &i);
-    for (; i < change->count && change->ops[i].path == way->path; i++) {
-        const struct dead_op *op = &change->ops[i];
+    counts = counts || walk->whole;
+    (void)msy_array_find(change->ops, change->count, sizeof *change->ops, &first, supersede_order,
+                         &i);
+    for (; i < change->count && change->ops[i].path == walk->path; i++) {
+        const struct supersede_op *op = &change->ops[i];
         before = op->before > before ? op->before : before;
         done = done || (counts && change->named && op->takes);
-        if (counts && op->puts && change->lsn <= way->newest &&
-            msy_leaf_find(way->leaf, change->lsn, op->index) < 0) {
-            dead_kill(at, &change->ref, op->index);
+        if (counts && op->puts && change->lsn <= walk->newest &&
+            msy_leaf_find(walk->leaf, change->lsn, op->index) < 0) {
+            supersede_kill(at, &change->ref, op->index);
         }
     }
-    *lsn = done && !way->whole ? 0 : before;
+    *lsn = done && !walk->whole ? 0 : before;
     return MESHSYNC_OK;
 }
 
-/* Who wrote the leaf before this change; 0: nobody, or this change has named what there is. */
-static uint64_t dead_start(const struct msy_commit *at, const struct msy_ws_leaf *leaf)
+/* Returns the LSN that wrote the leaf before the current change. Returns 0 if there is none or the
+ * current change has already added the references. */
+static uint64_t supersede_start(const struct msy_commit *at, const struct msy_ws_leaf *leaf)
 {
     const struct msy_leaf *own = &leaf->leaf;
     if (own->last_lsn != at->lsn) {
@@ -396,9 +418,10 @@ static uint64_t dead_start(const struct msy_commit *at, const struct msy_ws_leaf
     return put ? 0 : leaf->lsn_before;
 }
 
-/* Did an op of this store that names whatever it finds write the path last? */
-static meshsync_status dead_last_named(struct msy_replica *replica, const struct msy_leaf *leaf,
-                                       uint64_t lsn, bool lives, bool *named)
+/* Sets *complete if the path was last written by a local op that references all values it saw. */
+static meshsync_status supersede_last_complete(struct msy_replica *replica,
+                                               const struct msy_leaf *leaf, uint64_t lsn, bool live,
+                                               bool *named)
 {
     const struct msy_ref_slot *slot = &replica->refs[lsn & (MSY_REF_CACHE_SLOTS - 1)];
     struct msy_record record;
@@ -408,41 +431,42 @@ static meshsync_status dead_last_named(struct msy_replica *replica, const struct
     if (leaf->has_counter) {
         return MESHSYNC_OK;
     }
-    if (lives) { /* An op that kills it needs to know that anyway. */
+    if (live) { /* Superseding the live value needs this lookup anyway. */
         status = msy_replica_ref(replica, lsn, &ref);
     }
     if (status != MESHSYNC_OK || slot->lsn == lsn) {
-        *named = dead_named(slot->flags);
+        *named = supersede_is_complete(slot->flags);
         return status;
     }
     status = msy_history_record_raw(replica->txn, lsn, &record);
-    *named = status == MESHSYNC_OK && dead_named(record.flags);
+    *named = status == MESHSYNC_OK && supersede_is_complete(record.flags);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Was the path, or one above it, removed by others since the change at an LSN? The leaves below
- * do not tell. */
-static meshsync_status dead_removed(struct msy_commit *at, meshsync_bytes path, uint64_t lsn,
-                                    bool *removed)
+/* Sets *removed if a peer may have deleted an ancestor of `path` after the change at `lsn`. The
+ * leaf at `path` does not record such a range delete. */
+static meshsync_status supersede_removed(struct msy_commit *at, meshsync_bytes path, uint64_t lsn,
+                                         bool *removed)
 {
     size_t len = msy_path_first_bytes(path);
     *removed = false;
     while (len < path.len && !*removed) {
         const meshsync_bytes above = msy_bytes(path.data, len);
-        const struct dead_op first = {.path = dead_hash(at->replica, at->name, above)};
+        const struct supersede_op first = {.path = supersede_hash(at->replica, at->name, above)};
         struct msy_ws_leaf *leaf = NULL;
-        struct dead_change change = {0};
+        struct supersede_change change = {0};
         uint32_t i = 0;
         meshsync_status status = msy_writeset_leaf(&at->replica->set, at->space->number,
                                                    at->collection->number, above, &leaf);
-        const uint64_t last = status == MESHSYNC_OK ? dead_start(at, leaf) : 0;
+        const uint64_t last = status == MESHSYNC_OK ? supersede_start(at, leaf) : 0;
         if (last > lsn) {
-            status = dead_read(at->replica, last, &change);
+            status = supersede_read(at->replica, last, &change);
         }
         if (status != MESHSYNC_OK) {
             return status;
         }
-        (void)msy_array_find(change.ops, change.count, sizeof *change.ops, &first, dead_order, &i);
+        (void)msy_array_find(change.ops, change.count, sizeof *change.ops, &first, supersede_order,
+                             &i);
         *removed = last > lsn && !(change.named && i < change.count &&
                                    change.ops[i].path == first.path && change.ops[i].clears);
         len += msy_path_first_bytes(msy_bytes(path.data + len, path.len - len));
@@ -450,17 +474,17 @@ static meshsync_status dead_removed(struct msy_commit *at, meshsync_bytes path, 
     return MESHSYNC_OK;
 }
 
-/* Has nothing come to the path since this store wrote it? Where one device writes alone nothing
- * more is asked. */
-static meshsync_status dead_none(struct msy_commit *at, const struct msy_leaf *leaf,
-                                 meshsync_bytes path, uint64_t lsn, bool *none)
+/* Sets *none if no other change has affected the path since this store last wrote it. For a path
+ * with a single writer, this is the only check needed. */
+static meshsync_status supersede_none(struct msy_commit *at, const struct msy_leaf *leaf,
+                                      meshsync_bytes path, uint64_t lsn, bool *none)
 {
     const struct msy_leaf_entry *last =
         leaf->entries_count > 0 ? &leaf->entries[leaf->entries_count - 1] : NULL;
-    const bool lives = last != NULL && last->lsn == lsn;
+    const bool live = last != NULL && last->lsn == lsn;
     bool removed = false;
     *none = false;
-    if (lives && last->kind == MSY_OP_MARKER) {
+    if (live && last->kind == MSY_OP_MARKER) {
         return MESHSYNC_OK;
     }
     bool counts = true;
@@ -468,19 +492,20 @@ static meshsync_status dead_none(struct msy_commit *at, const struct msy_leaf *l
     if (status != MESHSYNC_OK || !counts) {
         return status;
     }
-    status = dead_last_named(at->replica, leaf, lsn, lives, none);
-    if (status == MESHSYNC_OK && *none && !lives) {
-        status = dead_removed(at, path, lsn, &removed);
+    status = supersede_last_complete(at->replica, leaf, lsn, live, none);
+    if (status == MESHSYNC_OK && *none && !live) {
+        status = supersede_removed(at, path, lsn, &removed);
     }
     *none = *none && !removed;
     return status;
 }
 
-/* Decisions about a device kill all earlier ones by name (access/rules.h), whoever made them. The
- * other records of the control collection name what lives. */
-static bool dead_decides(meshsync_bytes path)
+/* Returns true for the path of an access decision. A decision references all earlier decisions
+ * about its device, regardless of their author (access/rules.h). Other control records reference
+ * only live values. */
+static bool supersede_is_decision(meshsync_bytes path)
 {
-    uint8_t access[DEAD_WORD_BYTES];
+    uint8_t access[SUPERSEDE_PART_BYTES];
     size_t len = 0;
     return msy_path_append(access, &len, sizeof access, msy_key_name("access")) && path.len > len &&
            memcmp(path.data, access, len) == 0;
@@ -491,28 +516,29 @@ meshsync_status msy_dead_name(struct msy_commit *at, const struct msy_ws_leaf *l
 {
     struct msy_replica *replica = at->replica;
     const bool control = at->name.len == 0;
-    uint64_t lsn = dead_start(at, leaf);
+    uint64_t lsn = supersede_start(at, leaf);
     bool none = false;
-    if (lsn == 0 || (control && !dead_decides(path))) {
+    if (lsn == 0 || (control && !supersede_is_decision(path))) {
         return MESHSYNC_OK;
     }
-    if (!dead_room(replica)) {
+    if (!supersede_ensure_cache(replica)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    meshsync_status status = control ? MESHSYNC_OK : dead_none(at, &leaf->leaf, path, lsn, &none);
+    meshsync_status status =
+        control ? MESHSYNC_OK : supersede_none(at, &leaf->leaf, path, lsn, &none);
     if (status != MESHSYNC_OK || none) {
         return status;
     }
-    const struct dead_way way = {.at = at,
-                                 .leaf = &leaf->leaf,
-                                 .path = dead_hash(replica, at->name, path),
-                                 .newest = dead_newest(context),
-                                 .whole = control};
+    const struct supersede_walk walk = {.at = at,
+                                        .leaf = &leaf->leaf,
+                                        .path = supersede_hash(replica, at->name, path),
+                                        .newest = supersede_newest(context),
+                                        .whole = control};
     for (uint32_t i = 0; lsn != 0 && (control || i < MSY_DEAD_OPS_MAX) && status == MESHSYNC_OK;
          i++) {
-        struct dead_change change;
-        status = dead_read(replica, lsn, &change);
-        status = status == MESHSYNC_OK ? dead_visit(&way, &change, &lsn) : status;
+        struct supersede_change change;
+        status = supersede_read(replica, lsn, &change);
+        status = status == MESHSYNC_OK ? supersede_visit(&walk, &change, &lsn) : status;
     }
     return status;
 }

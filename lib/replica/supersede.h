@@ -1,26 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Dead values that an op names besides those that it finds alive. A device that is excluded later
- * may have killed a value before somebody else deleted or replaced what the device had put there.
- * Its kill then no longer counts, so the later op must have named the value, too. Naming a dead
- * value changes nothing at the time. Spaces of version 1 do it too, since they may be upgraded.
+ * Makes a write reference the already superseded values at its path, in addition to the live
+ * values. This prevents old values from reappearing when a device is revoked.
  *
- * An op of this store names all that it finds at its path, so only what came there since its last
- * one is looked for: the way back in the log ends there.
+ * Suppose that device A overwrites a value, and device B then deletes or replaces A's value. If A's
+ * change is excluded later, it no longer supersedes the first value, so B's op must reference the
+ * first value too. The extra reference has no effect when it is written. Version 1 spaces do the
+ * same, because they may be upgraded.
+ *
+ * A local op references all values that it finds at its path. The backward walk through the log
+ * therefore ends at the previous local op.
  */
 #ifndef MSY_REPLICA_SUPERSEDE_H
 #define MSY_REPLICA_SUPERSEDE_H
 
 #include "replica/machine.h"
 
-struct msy_dead; /* Opaque: what was read of the log. */
+struct msy_dead; /* Opaque cache of changes read from the log. */
 
 void msy_dead_free(struct msy_dead *dead);
-/* Says how many ops the change being built may get, and of how many bytes: names take only what
- * these leave of its limits. */
+/* Sets the budget for extra references. `ops` and `bytes` are the expected size of the change being
+ * built; the references may use only the remainder of the change's limits. */
 void msy_dead_begin(struct msy_commit *at, uint64_t ops, uint64_t bytes);
-/* Adds the dead values at a path to the kills of the op being built. Comes before anything at the
- * leaf is killed. context: only what it had seen dead; empty: all. */
+/* Adds the superseded values at `path` to the kill references of the op being built. Call before
+ * superseding any entry of the leaf. If `context` is not empty, adds only the values that were
+ * already superseded when the context was read. */
 meshsync_status msy_dead_name(struct msy_commit *at, const struct msy_ws_leaf *leaf,
                               meshsync_bytes path, meshsync_bytes context);
 

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Switches the digests of a space to the format that uses counter totals, and recomputes the
+ * affected digests. */
 #include "replica/totals.h"
 
 #include "replica/common.h"
@@ -11,7 +13,8 @@ bool msy_totals_in(void *replica, uint32_t space)
     return state != NULL && state->row.totals;
 }
 
-/* Raises *collection to the next one from there on that has a counter. E_END. */
+/* Advances *collection to the first collection at or after it that has a counter. Returns E_END if
+ * there is none. */
 static meshsync_status totals_next(struct msy_replica *replica, uint32_t space,
                                    uint32_t *collection)
 {
@@ -62,12 +65,12 @@ meshsync_status msy_totals_settle(struct msy_replica *replica, struct msy_space_
     }
     meshsync_status status = msy_access_totals(replica->txn, space->number, NULL, NULL, &due);
     space->totals_asked = status == MESHSYNC_OK;
-    if (status != MESHSYNC_OK || !due) { /* A damaged record stops no writes: it is mended first. */
+    if (status != MESHSYNC_OK || !due) { /* Damage must not stop writes; retry after repair. */
         return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
     }
-    msy_repair_drop(replica); /* It would compare with sums of the other form. */
+    msy_repair_drop(replica); /* A running repair would compare digests of the old format. */
     space->row.totals = true;
-    replica->upgraded = true; /* Peers that know no totals are shut out first. */
+    replica->upgraded = true; /* Peers that do not support totals must be refused first. */
     msy_replica_space_changed(replica, space);
     status = totals_sum(replica, space->number);
     if (status == MESHSYNC_OK) {

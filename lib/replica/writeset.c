@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the write set: a hash table of the leaves that a batch touches, and the batched
+ * updates of the digests. */
 #include "replica/writeset.h"
 
 #include <stdlib.h>
@@ -45,7 +47,8 @@ static struct msy_ws_leaf *writeset_at(const struct msy_writeset *set, uint32_t 
 
 void msy_writeset_drop_lent(struct msy_writeset *set)
 {
-    /* One by one: the slots are as many as the largest batch needed, and most are small. */
+    /* Clear only the used slots: the table is sized for the largest batch, and most batches are
+     * small. */
     for (uint32_t i = 0; i < set->count; i++) {
         set->slots[writeset_at(set, i)->slot] = NULL;
     }
@@ -92,7 +95,7 @@ static meshsync_status writeset_grow_slots(struct msy_writeset *set)
     return MESHSYNC_OK;
 }
 
-/* The next leaf of the pool; its arrays are kept from batch to batch. */
+/* Takes the next leaf from the pool. The leaf's arrays are reused across batches. */
 static struct msy_ws_leaf *writeset_new_leaf(struct msy_writeset *set)
 {
     uint32_t row = set->count / MSY_WS_POOL_LEAVES;
@@ -145,7 +148,7 @@ static struct msy_ws_leaf *writeset_find(const struct msy_writeset *set, meshsyn
     return NULL;
 }
 
-/* Notes the element that the leaf's counter has in the digest, if it has one. */
+/* Records the digest element of the leaf's counter, if the leaf has one. */
 static void writeset_note_total(const struct msy_writeset *set, struct msy_ws_leaf *leaf)
 {
     leaf->in_sum = leaf->leaf.has_counter && set->totals(set->user, leaf->space);
@@ -268,8 +271,9 @@ static void writeset_sum_chunk(void *user, uint32_t chunk)
     }
 }
 
-/* The sums of the chunks are begun here and used by writeset_fold; no dot comes in between. */
-static meshsync_status writeset_fold_begin(struct msy_writeset *set)
+/* Starts summing the chunks of dots. No dot may be added until writeset_sum_finish() has collected
+ * the results. */
+static meshsync_status writeset_sum_begin(struct msy_writeset *set)
 {
     if (set->parts == NULL && set->dots_count > 0) {
         set->parts =
@@ -283,7 +287,7 @@ static meshsync_status writeset_fold_begin(struct msy_writeset *set)
     return MESHSYNC_OK;
 }
 
-static void writeset_fold(struct msy_writeset *set)
+static void writeset_sum_finish(struct msy_writeset *set)
 {
     msy_helper_finish(set->helper);
     for (uint32_t chunk = 0; chunk * MSY_WS_CHUNK_DOTS < set->dots_count; chunk++) {
@@ -306,11 +310,11 @@ meshsync_status msy_writeset_dot(struct msy_writeset *set, const struct msy_ws_d
                                  const uint8_t key[32], const uint8_t nonce[12], bool add)
 {
     if (set->dots_count == MSY_WS_DOTS_MAX) {
-        meshsync_status status = writeset_fold_begin(set);
+        meshsync_status status = writeset_sum_begin(set);
         if (status != MESHSYNC_OK) {
             return status;
         }
-        writeset_fold(set);
+        writeset_sum_finish(set);
     }
     if (!msy_array_grow(set->alloc, &set->dots, &set->dots_cap, set->dots_count + 1,
                         sizeof *set->dots)) {
@@ -350,8 +354,8 @@ meshsync_status msy_writeset_put(struct msy_writeset *set, meshsync_bytes key,
     return status;
 }
 
-/* The counter's old element leaves the digest, and its new one enters: once for all that the batch
- * added to it. */
+/* Replaces the counter's old digest element with the new element. This happens once for all
+ * increments in the batch. */
 static meshsync_status writeset_move_total(struct msy_writeset *set, struct msy_ws_leaf *leaf)
 {
     static const uint8_t nonce[12];
@@ -368,7 +372,7 @@ static meshsync_status writeset_move_total(struct msy_writeset *set, struct msy_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (was && digest->entries == 0) { /* The leaf had a counter, but its row does not count it. */
+    if (was && digest->entries == 0) { /* The leaf had a counter, but the digest is empty. */
         return MESHSYNC_E_STORE_CORRUPT;
     }
     digest->dirty = true;
@@ -427,7 +431,8 @@ meshsync_status msy_writeset_flush_leaves(struct msy_writeset *set)
 
 /* ---- Digests ---- */
 
-/* Are there so few dots that they are only noted beside the stored sums? */
+/* Returns true if there are few enough dots to store them as notes next to the stored sums, instead
+ * of updating the sums. */
 static bool writeset_notes(const struct msy_writeset *set)
 {
     uint32_t counts[MSY_SUMS_NOTES_MAX] = {0};
@@ -483,14 +488,14 @@ meshsync_status msy_writeset_flush(struct msy_writeset *set)
     meshsync_status status = writeset_move_totals(set);
     const bool notes = writeset_notes(set);
     if (status == MESHSYNC_OK && !notes) {
-        status = writeset_fold_begin(set);
+        status = writeset_sum_begin(set);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = writeset_write_leaves(set);
     if (!notes) {
-        writeset_fold(set);
+        writeset_sum_finish(set);
     }
     for (uint32_t i = 0; i < set->digests_count && status == MESHSYNC_OK; i++) {
         struct msy_ws_digest *digest = &set->digests[i];
@@ -500,6 +505,6 @@ meshsync_status msy_writeset_flush(struct msy_writeset *set)
         }
     }
     set->dots_count = 0;
-    set->digests_count = 0; /* Their rows have it all: whoever comes next reads them anew. */
+    set->digests_count = 0; /* The digests are stored; the next user rereads them. */
     return status;
 }
