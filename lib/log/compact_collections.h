@@ -1,37 +1,43 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Where collections keep different histories, each of these has a floor of its own, and all others
- * have one together. An op kills only in its collection, so they move independently. The floor of
- * the space (log/compact_watermark.h) is the highest of them: before it anything may be missing.
+ * Per-collection compaction watermarks. A collection with its own retention policy has its own
+ * watermark, and all other collections share one.
+ *
+ * An op supersedes only ops in its own collection, so the watermarks advance independently. The
+ * space watermark (log/compact_watermark.h) is the highest of them: any change before it may have
+ * been compacted.
  */
 #ifndef MSY_LOG_COMPACT_COLLECTIONS_H
 #define MSY_LOG_COMPACT_COLLECTIONS_H
 
 #include "log/compact_watermark.h"
 
-/* In place of the local number of a collection. */
-#define MSY_FLOORS_OTHERS UINT32_C(0)    /* All that have no floor of their own. */
-#define MSY_FLOORS_ALL UINT32_MAX        /* The highest floor. */
-#define MSY_FLOORS_ANY (UINT32_MAX - 1U) /* The lowest one. */
+/* Special values that can be passed instead of a local collection number. */
+#define MSY_FLOORS_OTHERS UINT32_C(0)    /* The shared watermark. */
+#define MSY_FLOORS_ALL UINT32_MAX        /* The highest watermark. */
+#define MSY_FLOORS_ANY (UINT32_MAX - 1U) /* The lowest watermark. */
 
-/* The floor that holds for a collection. Its `dead` means nothing. */
+/* Reads the watermark that applies to a collection. Its `dead` member is not meaningful. */
 meshsync_status msy_floors_read(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                                struct msy_floor *floor);
-/* Has a collection a floor of its own? For MSY_FLOORS_OTHERS: has any? */
+                                struct msy_floor *watermark);
+/* Checks whether a collection has its own watermark. With MSY_FLOORS_OTHERS, checks whether any
+ * collection has one. */
 meshsync_status msy_floors_has(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
                                bool *has);
-/* The first floor of its own from *collection on. E_END. */
+/* Finds the first collection numbered *collection or higher that has its own watermark. Returns
+ * E_END if there is none. */
 meshsync_status msy_floors_next(struct msy_store_txn *txn, uint32_t space, uint32_t *collection,
-                                struct msy_floor *floor);
-/* A number that grows whenever a floor of the space moves. */
+                                struct msy_floor *watermark);
+/* Gets a number that increases whenever any watermark of the space advances. */
 meshsync_status msy_floors_moves(struct msy_store_txn *txn, uint32_t space, uint64_t *moves);
 
-/* Gives a collection a floor of its own, at the place of that which held for it. */
+/* Gives a collection its own watermark, starting at the position of the shared watermark. */
 meshsync_status msy_floors_divide(struct msy_store_txn *txn, uint32_t space, uint32_t collection);
-/* Moves the floor of a collection that has one, or of the others, and that of the space with it. */
+/* Advances a collection's own watermark, or the shared one, and raises the space watermark to
+ * match. */
 meshsync_status msy_floors_move(struct msy_store_txn *txn, uint32_t space, uint32_t collection,
-                                const struct msy_floor *floor);
-/* No collection can be read at versions before `past` any more. */
+                                const struct msy_floor *watermark);
+/* Records that no collection can be read at a data version before the LSN `past` any more. */
 meshsync_status msy_floors_raise(struct msy_store_txn *txn, uint32_t space, uint64_t past,
                                  uint64_t hlc);
 

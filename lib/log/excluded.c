@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Stores which changes are excluded, and reads and writes the store's format version and required
+ * features. */
 #include "log/excluded.h"
 
 #include "base/error.h"
@@ -6,8 +8,8 @@
 
 enum { NUMBER_BYTES = 4, MARKED_KEY_BYTES = 5, MARKED_BYTES = 16 };
 
-/* A row of the meta table that holds a be32. */
-static meshsync_status holes_number(struct msy_store_txn *txn, const char *name, uint32_t *number)
+/* Reads a be32 row of the META table. */
+static meshsync_status meta_number(struct msy_store_txn *txn, const char *name, uint32_t *number)
 {
     meshsync_bytes value;
     meshsync_status status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(name), &value);
@@ -21,8 +23,7 @@ static meshsync_status holes_number(struct msy_store_txn *txn, const char *name,
     return status;
 }
 
-static meshsync_status holes_put_number(struct msy_store_txn *txn, const char *name,
-                                        uint32_t number)
+static meshsync_status meta_put_number(struct msy_store_txn *txn, const char *name, uint32_t number)
 {
     uint8_t value[NUMBER_BYTES];
     msy_put_be32(value, number);
@@ -32,7 +33,7 @@ static meshsync_status holes_put_number(struct msy_store_txn *txn, const char *n
 
 meshsync_status msy_log_format(struct msy_store_txn *txn, uint32_t *format)
 {
-    return holes_number(txn, MSY_META_FORMAT, format);
+    return meta_number(txn, MSY_META_FORMAT, format);
 }
 
 meshsync_status msy_log_need(struct msy_store_txn *txn, enum msy_need need)
@@ -43,14 +44,14 @@ meshsync_status msy_log_need(struct msy_store_txn *txn, enum msy_need need)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = holes_number(txn, MSY_META_NEEDS, &needs);
+    status = meta_number(txn, MSY_META_NEEDS, &needs);
     if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
     const bool known = status == MESHSYNC_OK && (needs | need) == needs;
-    status = known ? MESHSYNC_OK : holes_put_number(txn, MSY_META_NEEDS, needs | need);
+    status = known ? MESHSYNC_OK : meta_put_number(txn, MSY_META_NEEDS, needs | need);
     if (status == MESHSYNC_OK && format < MSY_SCHEMA_VERSION_MAX) {
-        status = holes_put_number(txn, MSY_META_FORMAT, MSY_SCHEMA_VERSION_MAX);
+        status = meta_put_number(txn, MSY_META_FORMAT, MSY_SCHEMA_VERSION_MAX);
     }
     if (status == MESHSYNC_OK && (need & MSY_NEED_HOLES) != 0) {
         msy_store_set_holed(txn);
@@ -67,78 +68,55 @@ meshsync_status msy_log_known(struct msy_store_txn *txn, meshsync_error *error)
     uint32_t needs = 0;
     meshsync_status status = msy_log_format(txn, &format);
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "the store's format record cannot be read");
+        return msy_fail(error, status, "cannot read the store's format record");
     }
     if (format > MSY_SCHEMA_VERSION_MAX) {
         return msy_fail(error, MESHSYNC_E_STORE_VERSION,
-                        "the store has format %u, this library knows formats up to %u: use a newer "
+                        "the store has format %u, but this library supports up to %u: use a newer "
                         "version of meshsync",
                         (unsigned)format, (unsigned)MSY_SCHEMA_VERSION_MAX);
     }
-    status = holes_number(txn, MSY_META_NEEDS, &needs);
+    status = meta_number(txn, MSY_META_NEEDS, &needs);
     if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
-        return msy_fail(error, status, "the record of what the store needs cannot be read");
+        return msy_fail(error, status, "cannot read the store's required features");
     }
     return (needs & ~(uint32_t)MSY_NEED_ALL) == 0
                ? MESHSYNC_OK
                : msy_fail(error, MESHSYNC_E_STORE_VERSION,
-                          "the store holds what this library does not know yet (needs %u): use a "
-                          "newer version of meshsync",
+                          "the store uses features that this library lacks (needs %u): use a newer "
+                          "version of meshsync",
                           (unsigned)needs);
 }
 
 meshsync_status msy_history_counts(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                   bool *counts)
+                                   bool *authorized)
 {
     uint8_t key[MSY_HOLE_KEY_BYTES];
     meshsync_bytes value;
-    *counts = true;
+    *authorized = true;
     if (!msy_store_holed(txn)) {
         return MESHSYNC_OK;
     }
     meshsync_status status =
         msy_store_get(txn, MSY_TABLE_NAMES, msy_key_hole(key, space, lsn), &value);
-    *counts = status != MESHSYNC_OK;
+    *authorized = status != MESHSYNC_OK;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_history_hole(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn)
-{
-    uint8_t key[MSY_HOLE_KEY_BYTES];
-    uint64_t found = 0;
-    if (!msy_store_holed(txn)) {
-        return MESHSYNC_E_END;
-    }
-    const meshsync_bytes from = msy_key_hole(key, space, *lsn);
-    struct msy_store_each row = {.txn = txn,
-                                 .table = MSY_TABLE_NAMES,
-                                 .prefix = msy_bytes(key, MSY_HOLE_KEY_BYTES - sizeof *lsn),
-                                 .from = from};
-    while (msy_store_each(&row)) {
-        const bool good = row.key.len == sizeof key;
-        found = good ? msy_get_be64(row.key.data + sizeof key - sizeof *lsn) : 0;
-        row.status = good ? MESHSYNC_E_END : MESHSYNC_E_STORE_CORRUPT;
-    }
-    if (row.status == MESHSYNC_OK && found == 0) {
-        return MESHSYNC_E_END;
-    }
-    *lsn = row.status == MESHSYNC_OK ? found : *lsn;
-    return row.status;
-}
-
-meshsync_status msy_holes_mark(struct msy_store_txn *txn, uint32_t space, uint64_t lsn, bool counts)
+meshsync_status msy_holes_mark(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                               bool authorized)
 {
     static const uint8_t mark[1] = {1};
     uint8_t bytes[MSY_HOLE_KEY_BYTES];
     const meshsync_bytes key = msy_key_hole(bytes, space, lsn);
-    if (!counts) {
+    if (!authorized) {
         return msy_store_put(txn, MSY_TABLE_NAMES, key, msy_bytes(mark, sizeof mark), MSY_PUT_ANY);
     }
     meshsync_status status = msy_store_del(txn, MSY_TABLE_NAMES, key);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-static meshsync_bytes holes_marked_key(uint8_t key[MARKED_KEY_BYTES], uint32_t space)
+static meshsync_bytes excluded_marked_key(uint8_t key[MARKED_KEY_BYTES], uint32_t space)
 {
     msy_put_be32(key, space);
     key[4] = MSY_NAME_ROW_MARKED;
@@ -155,7 +133,7 @@ meshsync_status msy_history_marked(struct msy_store_txn *txn, uint32_t space,
         return MESHSYNC_OK;
     }
     meshsync_status status =
-        msy_store_get(txn, MSY_TABLE_NAMES, holes_marked_key(key, space), &value);
+        msy_store_get(txn, MSY_TABLE_NAMES, excluded_marked_key(key, space), &value);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
@@ -179,6 +157,6 @@ meshsync_status msy_holes_shown(struct msy_store_txn *txn, uint32_t space, uint6
     }
     msy_put_be64(value, last > marked.at ? last : marked.at + 1);
     msy_put_be64(value + 8, marked.at != 0 && marked.from < from ? marked.from : from);
-    return msy_store_put(txn, MSY_TABLE_NAMES, holes_marked_key(key, space),
+    return msy_store_put(txn, MSY_TABLE_NAMES, excluded_marked_key(key, space),
                          msy_bytes(value, sizeof value), MSY_PUT_ANY);
 }

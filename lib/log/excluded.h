@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Changes that the log keeps and that do not count: their authors had no right to make them. And
- * what a library must know to read a store: most stores have format MSY_SCHEMA_VERSION, which
- * earlier versions read, too. One gets format MSY_SCHEMA_VERSION_MAX when it first needs it.
+ * Tracks excluded changes, which stay in the log but have no effect because their authors were not
+ * authorized to make them.
+ *
+ * Also records the features that a library needs to read the store. A store has format
+ * MSY_SCHEMA_VERSION, which earlier releases can read, until it first uses such a feature. It then
+ * gets format MSY_SCHEMA_VERSION_MAX.
  */
 #ifndef MSY_LOG_EXCLUDED_H
 #define MSY_LOG_EXCLUDED_H
@@ -11,47 +14,50 @@
 
 #include "store/store.h"
 
-/* Bits of the row MSY_META_NEEDS. A library refuses a store with a bit that it does not know. */
+/* Bits of the MSY_META_NEEDS row. A library refuses to open a store with an unknown bit. */
 enum msy_need {
-    MSY_NEED_SPACE = 0, /* Nothing but the format: the store has a space of version 2. */
-    MSY_NEED_FORGOTTEN = MSY_META_NEEDS_FORGOTTEN, /* Of some changes only the name is left. */
-    MSY_NEED_HOLES = MSY_META_NEEDS_HOLES,         /* Some changes do not count. */
+    MSY_NEED_SPACE = 0, /* Raises only the format: the store has a version 2 space. */
+    MSY_NEED_FORGOTTEN = MSY_META_NEEDS_FORGOTTEN, /* Some changes were compacted to stubs. */
+    MSY_NEED_HOLES = MSY_META_NEEDS_HOLES,         /* Some changes are excluded. */
     MSY_NEED_TRIMMED = 16,                         /* Some changes are trimmed. */
-    MSY_NEED_FLOORS = 32,                          /* Collections have floors of their own. */
-    MSY_NEED_TOTALS = 64, /* Digests of a space have the totals of its counters. */
+    MSY_NEED_FLOORS = 32,                          /* Collections have their own watermarks. */
+    MSY_NEED_TOTALS = 64,                          /* Some space's digests cover counter totals. */
     MSY_NEED_ALL =
         MSY_NEED_FORGOTTEN | MSY_NEED_HOLES | MSY_NEED_TRIMMED | MSY_NEED_FLOORS | MSY_NEED_TOTALS
 };
 
-/* Notes in a write transaction what a library must know from this commit on. Costs two reads when
- * that was noted before. */
+/* Records, in a write transaction, that reading the store requires a feature from this commit on.
+ * Costs two reads if the feature is already recorded. */
 meshsync_status msy_log_need(struct msy_store_txn *txn, enum msy_need need);
-/* Checks that this library can read the store, and says why not. E_NOT_FOUND: the store has no
- * format yet. E_STORE_VERSION, E_STORE_CORRUPT. */
+/* Checks that this library can read the store, and fills in `error` if it cannot. Returns
+ * E_NOT_FOUND if the store has no format record yet, E_STORE_VERSION if it is too new, or
+ * E_STORE_CORRUPT. */
 meshsync_status msy_log_known(struct msy_store_txn *txn, meshsync_error *error);
-/* The format of a store that msy_log_known() accepted. */
+/* Gets the format version of a store that msy_log_known() accepted. */
 meshsync_status msy_log_format(struct msy_store_txn *txn, uint32_t *format);
 
-/* Whether the change at an LSN of the space counts. In a store where all do this is one comparison.
- * On failure *counts is true. */
+/* Checks whether the change at an LSN is authorized. Costs one comparison in a store without
+ * excluded changes. *authorized is true on failure. */
 meshsync_status msy_history_counts(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                                   bool *counts);
-/* Finds the first change of the space at or after *lsn that does not count. E_END. */
+                                   bool *authorized);
 meshsync_status msy_history_hole(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn);
-/* Changes that feeds may have shown count no longer, or count again. */
+/* Invalidation mark: records that changes which feeds may already have delivered were excluded or
+ * reinstated. */
 struct msy_marked {
-    uint64_t at;   /* Greater than at the last time, and than any LSN that feeds had read then. */
-    uint64_t from; /* The first of all these changes. */
+    uint64_t at;   /* Increases with each mark; at least the last LSN that feeds could have read. */
+    uint64_t from; /* LSN of the earliest change that any mark has affected. */
 };
-/* at is 0 when there was none. Costs one comparison where all changes count. */
+/* Reads the invalidation mark. marked->at is 0 if there is none. Costs almost nothing in a store
+ * without excluded or compacted changes. */
 meshsync_status msy_history_marked(struct msy_store_txn *txn, uint32_t space,
                                    struct msy_marked *marked);
-/* Adds such changes, of which the first is at from; last: the log's last LSN now. */
+/* Updates the invalidation mark. `from` is the LSN of the first affected change, and `last` is the
+ * current last LSN of the log. */
 meshsync_status msy_holes_shown(struct msy_store_txn *txn, uint32_t space, uint64_t from,
                                 uint64_t last);
-/* Notes whether a change counts. Only replica/access_exclude.c calls this: the state must
- * follow. */
+/* Records whether a change is authorized. Only replica/access_exclude.c may call this, because the
+ * state must be updated to match. */
 meshsync_status msy_holes_mark(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
-                               bool counts);
+                               bool authorized);
 
 #endif

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Forked actors: an actor forked if it signed two changes with one number. Declared in
- * log/history.h.
+ * Lookups for forked actors, declared in log/history.h. An actor has forked if it signed two
+ * changes with the same sequence number.
  *
- * Replicas receive the two changes in different orders, but must give them the same names
- * (docs/internals/format.md, section 9). So there are two kinds of names. A *path* is local and
- * never changes. The first change that arrives after another one continues that one's path; every
- * later one begins a new path. Changes, tips and heads are indexed by path, so a fork renames
- * nothing on disk, however long the fork lines are. A *chain* has the same name at all replicas. It
- * ends at a fork, and each of the forked changes begins a new chain. A row for each of these
- * changes says to which chain a path belongs from that number on.
+ * Replicas receive the two changes in different orders but must identify them in the same way
+ * (docs/internals/format.md, section 9). There are therefore two kinds of id:
+ *
+ * - An index path is local and never changes. The first successor of a change to arrive continues
+ *   that change's path, and each later successor starts a new path. Changes, tips and heads are
+ *   indexed by path, so a fork rewrites no keys on disk, however long the fork lines are.
+ * - A chain has the same id on all replicas. It ends at a fork, and each forked change starts a new
+ *   chain. A row for each forked change maps its path to its chain from that sequence number on.
  */
 #include "log/history.h"
 
@@ -59,7 +60,7 @@ meshsync_status msy_history_actor(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Finds the path of a change that is not on the path named after its actor. */
+/* Finds the index path of a change that is not indexed under its actor's id. */
 static meshsync_status forks_stray(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_actor *actor, uint64_t seq,
                                    const uint8_t *prefix, struct msy_actor *path)
@@ -71,7 +72,8 @@ static meshsync_status forks_stray(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_OK ? forks_get_path(value, path) : status;
 }
 
-/* Checks whether a change with this number exists outside the path named after its actor. */
+/* Checks whether a change with this sequence number is indexed under a path other than its actor's
+ * id. */
 static meshsync_status forks_has_stray(struct msy_store_txn *txn, uint32_t space,
                                        const struct msy_actor *actor, uint64_t seq, bool *has)
 {

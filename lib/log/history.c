@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Read-only lookups in the log and its indexes: spaces, records, version vectors and epochs. */
 #include "log/history.h"
 
 #include "log/compact_stubs.h"
@@ -60,7 +61,7 @@ meshsync_status msy_history_tips(struct msy_store_txn *txn, enum msy_table table
     return row.status;
 }
 
-/* Renames the tips of vector from paths to chains. */
+/* Reads the tips or heads of a space and converts their ids from index paths to chains. */
 static meshsync_status history_chains(struct msy_store_txn *txn, enum msy_table table,
                                       uint32_t space, struct msy_vector *vector)
 {
@@ -118,16 +119,18 @@ meshsync_status msy_history_last_lsn(struct msy_store_txn *txn, uint64_t *lsn)
     if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
         return status;
     }
-    uint64_t called = 0;
-    status = msy_called_last(txn, &called);
-    *lsn = called > *lsn ? called : *lsn;
-    /* Names that are damaged are told by whoever needs them: the rest can be read. */
+    uint64_t stub_lsn = 0;
+    status = msy_called_last(txn, &stub_lsn);
+    *lsn = stub_lsn > *lsn ? stub_lsn : *lsn;
+    /* Ignore a corrupt stub row so that the rest of the log stays readable. Readers that need those
+     * stubs report the error. */
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
-/* A damaged row of names does not say which LSNs it had. Those that were never given it had not. */
-static meshsync_status history_given(struct msy_store_txn *txn, uint64_t lsn,
-                                     meshsync_status status)
+/* A corrupt stub row does not reveal which LSNs it held, but it cannot have held an LSN that was
+ * never assigned. Converts the error to E_NOT_FOUND for such an LSN. */
+static meshsync_status history_unassigned(struct msy_store_txn *txn, uint64_t lsn,
+                                          meshsync_status status)
 {
     meshsync_bytes value;
     return status == MESHSYNC_E_STORE_CORRUPT &&
@@ -146,7 +149,7 @@ meshsync_status msy_history_record_raw(struct msy_store_txn *txn, uint64_t lsn,
     meshsync_status status = msy_store_get(txn, MSY_TABLE_LOG, msy_key_log(key, lsn), &value);
     if (status == MESHSYNC_E_NOT_FOUND && msy_store_forgot(txn)) {
         return msy_store_suspect(txn, lsn,
-                                 history_given(txn, lsn, msy_called_get(txn, lsn, record)));
+                                 history_unassigned(txn, lsn, msy_called_get(txn, lsn, record)));
     }
     return status == MESHSYNC_OK ? msy_store_suspect(txn, lsn, msy_record_read(value, record))
                                  : status;
@@ -162,9 +165,9 @@ meshsync_status msy_history_record(struct msy_store_txn *txn, uint64_t lsn,
     return status;
 }
 
-/* The next whole record. E_END. */
-static meshsync_status history_whole_from(struct msy_store_txn *txn, uint64_t *lsn,
-                                          struct msy_record *record)
+/* Reads the first full record (not a stub) at or after *lsn. Returns E_END if there is none. */
+static meshsync_status history_full_from(struct msy_store_txn *txn, uint64_t *lsn,
+                                         struct msy_record *record)
 {
     uint8_t key[8];
     meshsync_bytes found;
@@ -194,23 +197,24 @@ static meshsync_status history_whole_from(struct msy_store_txn *txn, uint64_t *l
 meshsync_status msy_history_record_from(struct msy_store_txn *txn, uint64_t *lsn,
                                         struct msy_record *record)
 {
-    uint64_t called = *lsn;
-    /* Try the next number first, because it almost always exists. */
+    uint64_t stub_lsn = *lsn;
+    /* Try *lsn itself first, because it almost always exists. */
     meshsync_status status = msy_history_record(txn, *lsn, record);
     if (status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
-    status = history_whole_from(txn, lsn, record);
+    status = history_full_from(txn, lsn, record);
     if (!msy_store_forgot(txn) || (status != MESHSYNC_OK && status != MESHSYNC_E_END)) {
         return status;
     }
-    /* Is there a name before it? */
-    meshsync_status next = msy_called_next(txn, &called, status == MESHSYNC_OK ? *lsn : UINT64_MAX);
+    /* A stub may come before the full record that was found. */
+    meshsync_status next =
+        msy_called_next(txn, &stub_lsn, status == MESHSYNC_OK ? *lsn : UINT64_MAX);
     if (next == MESHSYNC_OK) {
-        *lsn = called;
-        return msy_history_record(txn, called, record);
+        *lsn = stub_lsn;
+        return msy_history_record(txn, stub_lsn, record);
     }
-    next = history_given(txn, called, next);
+    next = history_unassigned(txn, stub_lsn, next);
     return next == MESHSYNC_E_END || next == MESHSYNC_E_NOT_FOUND ? status : next;
 }
 
@@ -321,13 +325,13 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
                                      uint64_t seq, bool *includes)
 {
     const struct msy_tip *exact = msy_vector_get(vector, actor);
-    struct msy_epoch floor;
+    struct msy_epoch target;
     struct msy_epoch epoch;
     *includes = exact != NULL && exact->seq >= seq;
     if (exact != NULL) {
         return MESHSYNC_OK; /* Tips are maximal: no other tip implies more of this actor. */
     }
-    meshsync_status status = history_first(txn, space, actor, &floor);
+    meshsync_status status = history_first(txn, space, actor, &target);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
@@ -336,13 +340,13 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
         for (;;) {
             status = history_first(txn, space, &at.actor, &epoch);
             if (status == MESHSYNC_E_NOT_FOUND) {
-                break; /* Unknown here, so it implies nothing else that this node knows. */
+                break; /* A tip of an unknown actor implies no change that this node has. */
             }
             if (status != MESHSYNC_OK) {
                 return status;
             }
-            if (memcmp(floor.device, epoch.device, sizeof epoch.device) != 0 ||
-                epoch.ordinal <= floor.ordinal || !epoch.has_predecessor) {
+            if (memcmp(target.device, epoch.device, sizeof epoch.device) != 0 ||
+                epoch.ordinal <= target.ordinal || !epoch.has_predecessor) {
                 break;
             }
             at = epoch.predecessor;
@@ -355,15 +359,16 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
     return MESHSYNC_OK;
 }
 
-/* Follows a tip back through the chains of its device, until the chain of `at`. */
+/* Follows a tip back through its device's chains to the chain of `at`, and sets *covers if the tip
+ * implies `at`. */
 static meshsync_status history_leads(struct msy_store_txn *txn, uint32_t space, struct msy_tip tip,
-                                     const struct msy_epoch *floor, const struct msy_tip *at,
+                                     const struct msy_epoch *target, const struct msy_tip *at,
                                      bool *covers)
 {
     struct msy_epoch epoch;
     meshsync_status status = msy_history_epoch(txn, space, &tip.actor, &epoch);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        /* A peer that knows more forks may use another name for a change of this node. */
+        /* A peer that knows of more forks may use a different chain id for the change. */
         uint64_t lsn = 0;
         status = msy_history_find(txn, space, &at->actor, tip.seq, tip.hash, &lsn);
         if (status == MESHSYNC_OK) {
@@ -376,9 +381,9 @@ static meshsync_status history_leads(struct msy_store_txn *txn, uint32_t space, 
     }
     while (status == MESHSYNC_OK && !msy_actor_equal(&tip.actor, &at->actor)) {
         /* Fork lines have the ordinal of their actor. */
-        bool later =
-            epoch.ordinal > floor->ordinal || (epoch.ordinal == floor->ordinal && epoch.fork_line);
-        if (memcmp(floor->device, epoch.device, sizeof epoch.device) != 0 || !later ||
+        bool later = epoch.ordinal > target->ordinal ||
+                     (epoch.ordinal == target->ordinal && epoch.fork_line);
+        if (memcmp(target->device, epoch.device, sizeof epoch.device) != 0 || !later ||
             !epoch.has_predecessor) {
             return MESHSYNC_OK;
         }
@@ -396,7 +401,7 @@ meshsync_status msy_history_covers(struct msy_store_txn *txn, uint32_t space,
                                    uint64_t seq, bool *covers)
 {
     struct msy_tip at = {.actor = *actor, .seq = seq};
-    struct msy_epoch floor;
+    struct msy_epoch target;
     meshsync_status status = msy_history_place(txn, space, &at);
     const struct msy_tip *exact = msy_vector_get(vector, &at.actor);
     *covers = exact != NULL && exact->seq >= seq;
@@ -405,12 +410,12 @@ meshsync_status msy_history_covers(struct msy_store_txn *txn, uint32_t space,
     if (status != MESHSYNC_OK || *covers || (exact != NULL && !msy_store_forked(txn))) {
         return status;
     }
-    status = msy_history_epoch(txn, space, &at.actor, &floor);
+    status = msy_history_epoch(txn, space, &at.actor, &target);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     for (uint32_t i = 0; i < vector->count && !*covers && status == MESHSYNC_OK; i++) {
-        status = history_leads(txn, space, vector->tips[i], &floor, &at, covers);
+        status = history_leads(txn, space, vector->tips[i], &target, &at, covers);
     }
     return status;
 }

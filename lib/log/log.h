@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The door of this room: what was accepted, and in which order. */
+/* Module header of the log, which stores the accepted changes in the order of their acceptance. */
 #ifndef MSY_LOG_LOG_H
 #define MSY_LOG_LOG_H
 

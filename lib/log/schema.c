@@ -1,21 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and decodes space descriptors and log records, and computes the checksums of log
+ * records. */
 #include "log/schema.h"
 
 enum {
     DESCRIPTOR_VERSION = 1,
     DESCRIPTOR_JOINING = 1,
     DESCRIPTOR_LEFT = 2,
-    DESCRIPTOR_SECOND = 4, /* The space has version 2. */
+    DESCRIPTOR_SPACE_V2 = 4, /* The space has version 2. */
     DESCRIPTOR_TOTALS = 8,
     RECORD_VERSION_MIN = 1
 };
 
 void msy_space_row_write(const struct msy_space_row_descriptor *row, struct msy_buf *out)
 {
-    /* The buffer was made with room for the largest row, so no step can fail. */
+    /* The caller allocates enough capacity for the largest row, so no append can fail. */
     uint8_t flags =
         (uint8_t)((row->joining ? DESCRIPTOR_JOINING : 0) | (row->left ? DESCRIPTOR_LEFT : 0) |
-                  (row->version == 2 ? DESCRIPTOR_SECOND : 0) |
+                  (row->version == 2 ? DESCRIPTOR_SPACE_V2 : 0) |
                   (row->totals ? DESCRIPTOR_TOTALS : 0));
     size_t name_len = strlen(row->name);
     (void)msy_buf_append_u8(out, DESCRIPTOR_VERSION);
@@ -54,7 +56,7 @@ meshsync_status msy_space_row_read(meshsync_bytes value, struct msy_space_row_de
     row->joining = (flags & DESCRIPTOR_JOINING) != 0;
     row->left = (flags & DESCRIPTOR_LEFT) != 0;
     row->totals = (flags & DESCRIPTOR_TOTALS) != 0;
-    row->version = (flags & DESCRIPTOR_SECOND) != 0 ? 2 : 1;
+    row->version = (flags & DESCRIPTOR_SPACE_V2) != 0 ? 2 : 1;
     return cursor.failed ? MESHSYNC_E_STORE_CORRUPT : MESHSYNC_OK;
 }
 
@@ -65,10 +67,10 @@ meshsync_status msy_record_read(meshsync_bytes value, struct msy_record *record)
         value.data[0] > MSY_RECORD_VERSION) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
-    size_t seal_len = value.data[0] == MSY_RECORD_VERSION ? MSY_RECORD_SEAL_BYTES : 0;
+    size_t checksum_len = value.data[0] == MSY_RECORD_VERSION ? MSY_RECORD_SEAL_BYTES : 0;
     size_t left = value.len - MSY_RECORD_HEAD_BYTES;
     uint32_t change_len = msy_get_be32(value.data + 38);
-    if (left < seal_len || change_len > left - seal_len) {
+    if (left < checksum_len || change_len > left - checksum_len) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
     record->all = value;
@@ -76,8 +78,8 @@ meshsync_status msy_record_read(meshsync_bytes value, struct msy_record *record)
     record->space = msy_get_be32(value.data + 2);
     record->hash = value.data + 6;
     record->change = msy_bytes(value.data + MSY_RECORD_HEAD_BYTES, change_len);
-    record->trailer =
-        msy_bytes(value.data + MSY_RECORD_HEAD_BYTES + change_len, left - seal_len - change_len);
+    record->trailer = msy_bytes(value.data + MSY_RECORD_HEAD_BYTES + change_len,
+                                left - checksum_len - change_len);
     return MESHSYNC_OK;
 }
 

@@ -71,7 +71,7 @@ static void stream_sift_up(struct msy_stream *stream, uint32_t at)
     }
 }
 
-/* Finds the unfinished segment of a chain that began at seq or before, or NULL. */
+/* Returns the unfinished segment of the tip's chain that starts at or before the tip, or NULL. */
 static struct msy_stream_segment *stream_segment(struct msy_stream *stream,
                                                  const struct msy_tip *tip)
 {
@@ -99,11 +99,14 @@ static meshsync_status stream_push(struct msy_stream *stream,
 }
 
 /*
- * The peer named a tip of this chain that this node lacks. Usually the peer is just ahead. But if
- * it asks for a change that the tip would imply, or this node has a change of the tip's number,
- * then the peer has another fork line. Only the peer knows where that line begins. A peer that can
- * ask again gets one change before its request, and twice as many each time that it asks for an
- * earlier one. Other peers get the whole chain.
+ * Estimates how much of a chain the peer has, when its vector lists a tip that this node lacks.
+ * Usually the peer is simply ahead. But if it requests a change that its own tip would imply, or
+ * this node has another change with the tip's sequence number, the peer is on a different fork
+ * line.
+ *
+ * Only the peer knows where that line begins. A peer that can repeat its request gets one change
+ * before the requested one, and twice as many each time it asks for an earlier change. Other peers
+ * get the whole chain.
  */
 static uint64_t stream_guess(const struct msy_stream *stream, const struct msy_tip *exact,
                              const struct msy_tip *tip)
@@ -119,8 +122,8 @@ static uint64_t stream_guess(const struct msy_stream *stream, const struct msy_t
     return from > back ? from - back : 0;
 }
 
-/* Finds the seq up to which the peer's vector implies a chain that begins at first, as far as this
- * node knows. */
+/* Finds the highest seq of a chain that the peer's vector implies, as far as this node can tell.
+ * `first` is the chain's first seq. */
 static meshsync_status stream_known(const struct msy_stream *stream, struct msy_store_txn *txn,
                                     const struct msy_vector *theirs, const struct msy_tip *tip,
                                     uint64_t first, uint64_t *known)
@@ -132,10 +135,10 @@ static meshsync_status stream_known(const struct msy_stream *stream, struct msy_
     bool covers = false;
     const struct msy_tip *exact = msy_vector_get(theirs, &tip->actor);
     if (exact != NULL) { /* Tips are maximal: no other tip implies more of this chain. */
-        static const uint8_t untold[8];
-        bool nameless = memcmp(exact->hash, untold, sizeof untold) == 0;
+        static const uint8_t zero_hash[8];
+        bool no_hash = memcmp(exact->hash, zero_hash, sizeof zero_hash) == 0;
         meshsync_status found = msy_history_find(txn, stream->space, &exact->actor, exact->seq,
-                                                 nameless ? NULL : exact->hash, &lsn);
+                                                 no_hash ? NULL : exact->hash, &lsn);
         *known = exact->seq < tip->seq ? exact->seq : tip->seq;
         if (found == MESHSYNC_E_NOT_FOUND) {
             *known = stream_guess(stream, exact, tip);
@@ -162,7 +165,8 @@ static meshsync_status stream_known(const struct msy_stream *stream, struct msy_
     return status;
 }
 
-/* Adds the needed changes of one chain. *whole: all changes from the first are needed. */
+/* Adds the needed changes of one chain. Sets *whole if the chain is needed from its first
+ * change. */
 static meshsync_status stream_add_chain(struct msy_stream *stream, struct msy_store_txn *txn,
                                         const struct msy_vector *theirs, const struct msy_tip *tip,
                                         bool *whole)
@@ -170,11 +174,11 @@ static meshsync_status stream_add_chain(struct msy_stream *stream, struct msy_st
     struct msy_fork_line fork_line = {.seq = 1};
     uint64_t known = 0;
     *whole = false;
-    struct msy_stream_segment *going_on = stream_segment(stream, tip);
-    if (going_on != NULL) {
-        if (tip->seq > going_on->last_seq) {
-            stream->changes_left += tip->seq - going_on->last_seq;
-            going_on->last_seq = tip->seq;
+    struct msy_stream_segment *current = stream_segment(stream, tip);
+    if (current != NULL) {
+        if (tip->seq > current->last_seq) {
+            stream->changes_left += tip->seq - current->last_seq;
+            current->last_seq = tip->seq;
         }
         return MESHSYNC_OK;
     }
@@ -205,7 +209,7 @@ static meshsync_status stream_add_tip(struct msy_stream *stream, struct msy_stor
     for (;;) {
         struct msy_epoch epoch;
         status = stream_add_chain(stream, txn, theirs, &tip, &whole);
-        stream->insists = false; /* The peer did not ask for the earlier chains by name. */
+        stream->insists = false; /* The peer did not explicitly request the earlier chains. */
         if (status != MESHSYNC_OK || !whole) {
             return status;
         }

@@ -1,27 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Stores the TTL queue as rows of the NAMES table, keyed by expiry time and LSN. */
 #include "log/ttl_queue.h"
 
 #include "log/schema.h"
 
-enum { DUE_PREFIX_BYTES = 5, DUE_KEY_BYTES = DUE_PREFIX_BYTES + 16 };
+enum { TTL_PREFIX_BYTES = 5, TTL_KEY_BYTES = TTL_PREFIX_BYTES + 16 };
 
-static const uint8_t due_mark[1] = {1};
+static const uint8_t ttl_mark[1] = {1};
 
-static meshsync_bytes due_key(uint8_t key[DUE_KEY_BYTES], struct msy_due due)
+static meshsync_bytes ttl_key(uint8_t key[TTL_KEY_BYTES], struct msy_due entry)
 {
     msy_put_be32(key, 0);
     key[4] = MSY_NAME_ROW_DUE;
-    msy_put_be64(key + DUE_PREFIX_BYTES, due.at_ms);
-    msy_put_be64(key + DUE_PREFIX_BYTES + 8, due.lsn);
-    return msy_bytes(key, DUE_KEY_BYTES);
+    msy_put_be64(key + TTL_PREFIX_BYTES, entry.at_ms);
+    msy_put_be64(key + TTL_PREFIX_BYTES + 8, entry.lsn);
+    return msy_bytes(key, TTL_KEY_BYTES);
 }
 
-meshsync_status msy_due_add(struct msy_store_txn *txn, struct msy_due due)
+meshsync_status msy_due_add(struct msy_store_txn *txn, struct msy_due entry)
 {
-    uint8_t key[DUE_KEY_BYTES];
-    const meshsync_bytes mark = msy_bytes(due_mark, sizeof due_mark);
+    uint8_t key[TTL_KEY_BYTES];
+    const meshsync_bytes mark = msy_bytes(ttl_mark, sizeof ttl_mark);
     meshsync_bytes value;
-    /* The store may say so from a transaction that was aborted, so the row itself is looked for. */
+    /* Check the row itself, because an aborted transaction may have set msy_store_timed(). */
     meshsync_status status =
         msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_TIMED), &value);
     if (status == MESHSYNC_E_NOT_FOUND) {
@@ -30,13 +31,13 @@ meshsync_status msy_due_add(struct msy_store_txn *txn, struct msy_due due)
             msy_store_put(txn, MSY_TABLE_META, msy_key_name(MSY_META_TIMED), mark, MSY_PUT_ANY);
     }
     return status == MESHSYNC_OK
-               ? msy_store_put(txn, MSY_TABLE_NAMES, due_key(key, due), mark, MSY_PUT_ANY)
+               ? msy_store_put(txn, MSY_TABLE_NAMES, ttl_key(key, entry), mark, MSY_PUT_ANY)
                : status;
 }
 
-meshsync_status msy_due_first(struct msy_store_txn *txn, struct msy_due *due)
+meshsync_status msy_due_first(struct msy_store_txn *txn, struct msy_due *entry)
 {
-    uint8_t first[DUE_KEY_BYTES];
+    uint8_t first[TTL_KEY_BYTES];
     struct msy_store_iter *iter = NULL;
     meshsync_bytes key = {NULL, 0};
     meshsync_bytes value;
@@ -44,11 +45,11 @@ meshsync_status msy_due_first(struct msy_store_txn *txn, struct msy_due *due)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_store_seek(iter, due_key(first, (struct msy_due){0, 0}), &key, &value);
-    /* A damaged row is taken, too, so that it can be dropped and holds up no others. */
-    if (key.len == DUE_KEY_BYTES && memcmp(key.data, first, DUE_PREFIX_BYTES) == 0) {
-        due->at_ms = msy_get_be64(key.data + DUE_PREFIX_BYTES);
-        due->lsn = msy_get_be64(key.data + DUE_PREFIX_BYTES + 8);
+    status = msy_store_seek(iter, ttl_key(first, (struct msy_due){0, 0}), &key, &value);
+    /* Return a corrupt row too, so that the caller can delete it and reach the later rows. */
+    if (key.len == TTL_KEY_BYTES && memcmp(key.data, first, TTL_PREFIX_BYTES) == 0) {
+        entry->at_ms = msy_get_be64(key.data + TTL_PREFIX_BYTES);
+        entry->lsn = msy_get_be64(key.data + TTL_PREFIX_BYTES + 8);
         status = MESHSYNC_OK;
     } else if (status == MESHSYNC_OK || status == MESHSYNC_E_STORE_CORRUPT) {
         status = MESHSYNC_E_END;
@@ -57,8 +58,8 @@ meshsync_status msy_due_first(struct msy_store_txn *txn, struct msy_due *due)
     return status;
 }
 
-meshsync_status msy_due_drop(struct msy_store_txn *txn, struct msy_due due)
+meshsync_status msy_due_drop(struct msy_store_txn *txn, struct msy_due entry)
 {
-    uint8_t key[DUE_KEY_BYTES];
-    return msy_store_del(txn, MSY_TABLE_NAMES, due_key(key, due));
+    uint8_t key[TTL_KEY_BYTES];
+    return msy_store_del(txn, MSY_TABLE_NAMES, ttl_key(key, entry));
 }
