@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Determines membership from the genesis, invitation and member records of a space. For version 2
+ * spaces it combines the result with a permission snapshot (access/permissions.h). */
 #include "access/access.h"
 
 #include "access/decision.h"
@@ -13,22 +15,22 @@
 
 /* ---- Records ---- */
 
-/* Where records are read. */
+/* Selects the control records to read. */
 struct access_at {
     struct msy_store_txn *txn;
     uint32_t space;
-    const char *word; /* The first part of their paths. */
-    bool all;         /* Also more than MSY_ACCESS_PAST_MAX that were written over or deleted. */
+    const char *word; /* First path component, which gives the record type. */
+    bool all;         /* Read all overwritten records, not only MSY_ACCESS_PAST_MAX. */
 };
 
 /* One of the values at a control path. */
 struct access_value {
     meshsync_bytes array; /* Content of the MSGPACK value. */
     uint64_t lsn;
-    bool past; /* It was written over or deleted, or may have been. */
+    bool past; /* Read from the log, so it may have been overwritten or deleted. */
 };
 
-/* Calls visit for each value at a control path. visit can end this with *stop. */
+/* Callback for each value at a control path. Setting *stop ends the iteration. */
 typedef meshsync_status (*access_fn)(void *user, const struct access_value *value, bool *stop);
 
 static meshsync_status access_leaf(struct msy_store_txn *txn, struct msy_leaf *leaf,
@@ -49,7 +51,8 @@ static meshsync_status access_leaf(struct msy_store_txn *txn, struct msy_leaf *l
     return MESHSYNC_OK;
 }
 
-/* What a change wrote at a path, and *lsn of the change before. */
+/* Visits the values that the change at *lsn wrote at a path, then sets *lsn to the previous change
+ * that wrote the path. */
 static meshsync_status access_change(struct msy_back *back, meshsync_bytes path, uint64_t *lsn,
                                      access_fn visit, void *user, bool *stop)
 {
@@ -74,7 +77,8 @@ static meshsync_status access_change(struct msy_back *back, meshsync_bytes path,
     return status;
 }
 
-/* Any member can write over a record. What it said still holds. */
+/* Visits the earlier values at a path. Any member can overwrite a record, so overwritten records
+ * remain valid. */
 static meshsync_status access_past(const struct access_at *at, meshsync_bytes path, uint64_t lsn,
                                    access_fn visit, void *user)
 {
@@ -92,8 +96,8 @@ static meshsync_status access_past(const struct access_at *at, meshsync_bytes pa
     return status;
 }
 
-/* The path is a word and, unless it is NULL, a public key. Nothing there is no error. ever: reads
- * also what was written over or deleted. */
+/* Visits the values at the path made of at->word and, if it is not NULL, `key`. A missing path is
+ * not an error. With `ever`, also visits overwritten and deleted values. */
 static meshsync_status access_read(const struct access_at *at, const uint8_t key[32], bool ever,
                                    access_fn visit, void *user)
 {
@@ -102,7 +106,8 @@ static meshsync_status access_read(const struct access_at *at, const uint8_t key
     struct msy_leaf leaf;
     struct msy_alloc alloc;
     bool stop = false;
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name(at->word)); /* Both have room. */
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(at->word)); /* The path always
+                                                                               fits. */
     if (key != NULL) {
         (void)msy_path_append(path, &len, sizeof path, msy_bytes(key, 32));
     }
@@ -133,7 +138,8 @@ static meshsync_status access_ever(struct msy_store_txn *txn, uint32_t space, co
     return access_read(&at, key, true, visit, user);
 }
 
-/* All that was ever written, however often: in version 2 no answer may go back. */
+/* Visits every value ever written, without a limit, because acceptance in a version 2 space must be
+ * monotonic. */
 static meshsync_status access_all(struct msy_store_txn *txn, uint32_t space, const char *word,
                                   const uint8_t key[32], access_fn visit, void *user)
 {
@@ -153,16 +159,16 @@ bool msy_access_read_member(meshsync_bytes array, uint8_t invite[32], uint8_t pr
            msy_mp_bin_copy(&cursor, proof, 64);
 }
 
-/* ---- Judging a claim ---- */
+/* ---- Evaluating a join claim ---- */
 
 struct access_invitation {
     uint64_t at_ms;
-    uint64_t lsn; /* 0: it is not here. */
-    bool good;    /* It had not expired at at_ms. */
-    bool second;  /* Arrays that begin with 2 are invitations, too. */
+    uint64_t lsn; /* LSN of the invitation, or 0 if this node does not have it. */
+    bool good;    /* The invitation had not expired at at_ms. */
+    bool is_v2;   /* Also accept invitation records of version 2. */
 };
 
-/* [1, role, expires, uses] */
+/* Reads an invitation. The version 1 record is [1, role, expires, uses]. */
 static meshsync_status access_see_invite(void *user, const struct access_value *value, bool *stop)
 {
     struct access_invitation *invite = (struct access_invitation *)user;
@@ -172,7 +178,7 @@ static meshsync_status access_see_invite(void *user, const struct access_value *
     uint64_t role = 0;
     uint64_t expires_ms = 0;
     struct msy_decision_invite later;
-    bool found = invite->second && msy_decision_read_invite(value->array, &later);
+    bool found = invite->is_v2 && msy_decision_read_invite(value->array, &later);
     expires_ms = found ? later.expires_ms : 0;
     msy_cursor_init(&cursor, value->array);
     if (found ||
@@ -185,36 +191,36 @@ static meshsync_status access_see_invite(void *user, const struct access_value *
     return MESHSYNC_OK;
 }
 
-struct access_judge {
+struct access_eval {
     struct msy_store_txn *txn;
     uint32_t space;
     const uint8_t *device;
     struct msy_verified *verified;
     struct msy_space_row_descriptor row;
-    struct msy_access *access; /* The best answer so far. */
+    struct msy_access *access; /* The most favourable result so far. */
 };
 
-/* Raises the answer to what this claim gives. */
-static meshsync_status access_claim(struct access_judge *judge, const struct msy_join_claim *claim,
+/* Evaluates a claim, and keeps the result if it is more favourable than the current one. */
+static meshsync_status access_claim(struct access_eval *eval, const struct msy_join_claim *claim,
                                     uint64_t member_lsn)
 {
-    const bool second = judge->row.version == 2;
-    struct access_invitation invite = {.at_ms = claim->at_ms, .second = second};
+    const bool is_v2 = eval->row.version == 2;
+    struct access_invitation invite = {.at_ms = claim->at_ms, .is_v2 = is_v2};
     enum msy_access_why why = MSY_ACCESS_UNINVITED;
-    meshsync_status status = (second ? access_all : access_ever)(
-        judge->txn, judge->space, "invite", claim->invite, access_see_invite, &invite);
+    meshsync_status status = (is_v2 ? access_all : access_ever)(
+        eval->txn, eval->space, "invite", claim->invite, access_see_invite, &invite);
     if (status != MESHSYNC_OK) {
         return status;
     }
     if (invite.good) {
-        bool proven = msy_ticket_check_once(judge->verified, judge->row.id, claim->invite,
+        bool proven = msy_ticket_check_once(eval->verified, eval->row.id, claim->invite,
                                             claim->device, claim->proof);
         why = proven ? MSY_ACCESS_INVITED : MSY_ACCESS_UNPROVEN;
     } else if (invite.lsn != 0) {
         why = MSY_ACCESS_LATE;
     }
-    if (why > judge->access->why) {
-        *judge->access =
+    if (why > eval->access->why) {
+        *eval->access =
             (struct msy_access){.member = why == MSY_ACCESS_INVITED,
                                 .actions = why == MSY_ACCESS_INVITED ? MSY_ACTIONS_ALL : 0,
                                 .level = MSY_FOLD_LEVEL_OTHERS,
@@ -227,7 +233,7 @@ static meshsync_status access_claim(struct access_judge *judge, const struct msy
 
 static meshsync_status access_see_member(void *user, const struct access_value *value, bool *stop)
 {
-    struct access_judge *judge = (struct access_judge *)user;
+    struct access_eval *eval = (struct access_eval *)user;
     uint8_t invite[32];
     uint8_t proof[64];
     uint8_t author[32];
@@ -236,23 +242,23 @@ static meshsync_status access_see_member(void *user, const struct access_value *
     if (!msy_access_read_member(value->array, invite, proof)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_control_stamp(judge->txn, value->lsn, &hlc);
-    if (status == MESHSYNC_OK && (value->past || judge->row.version == 2)) {
-        status = msy_access_author(judge->txn, judge->space, value->lsn, author, &at_ms);
-        if (status == MESHSYNC_OK && memcmp(author, judge->device, sizeof author) != 0) {
-            return MESHSYNC_OK; /* A device joins by a record of its own. */
+    meshsync_status status = msy_control_stamp(eval->txn, value->lsn, &hlc);
+    if (status == MESHSYNC_OK && (value->past || eval->row.version == 2)) {
+        status = msy_access_author(eval->txn, eval->space, value->lsn, author, &at_ms);
+        if (status == MESHSYNC_OK && memcmp(author, eval->device, sizeof author) != 0) {
+            return MESHSYNC_OK; /* Only a member record written by the device itself is valid. */
         }
     }
     if (status == MESHSYNC_OK) {
         const struct msy_join_claim claim = {
-            .device = judge->device, .invite = invite, .proof = proof, .at_ms = hlc >> 16};
-        status = access_claim(judge, &claim, value->lsn);
+            .device = eval->device, .invite = invite, .proof = proof, .at_ms = hlc >> 16};
+        status = access_claim(eval, &claim, value->lsn);
     }
-    *stop = judge->access->why == MSY_ACCESS_INVITED;
+    *stop = eval->access->why == MSY_ACCESS_INVITED;
     return status;
 }
 
-/* ---- Questions ---- */
+/* ---- Queries ---- */
 
 meshsync_status msy_access_row(struct msy_store_txn *txn, uint32_t space,
                                struct msy_space_row_descriptor *row)
@@ -264,24 +270,24 @@ meshsync_status msy_access_row(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_OK ? msy_space_row_read(value, row) : status;
 }
 
-/* By the member records of a device alone. */
-static meshsync_status access_records(struct access_judge *judge)
+/* Determines access from the device's member records alone, ignoring access decisions. */
+static meshsync_status access_records(struct access_eval *eval)
 {
-    *judge->access =
-        (struct msy_access){.why = MSY_ACCESS_STRANGER, .level = MSY_FOLD_LEVEL_OTHERS};
-    if (memcmp(judge->row.founder, judge->device, sizeof judge->row.founder) == 0) {
-        *judge->access = (struct msy_access){
+    *eval->access = (struct msy_access){.why = MSY_ACCESS_STRANGER, .level = MSY_FOLD_LEVEL_OTHERS};
+    if (memcmp(eval->row.founder, eval->device, sizeof eval->row.founder) == 0) {
+        *eval->access = (struct msy_access){
             .member = true, .actions = MSY_ACTIONS_ALL, .level = 1, .why = MSY_ACCESS_FOUNDER};
         return MESHSYNC_OK;
     }
-    return (judge->row.version == 2 ? access_all : access_ever)(
-        judge->txn, judge->space, "member", judge->device, access_see_member, judge);
+    return (eval->row.version == 2 ? access_all : access_ever)(
+        eval->txn, eval->space, "member", eval->device, access_see_member, eval);
 }
 
-/* What the fold does not know is said by the member records; it knows better who is in. */
-static meshsync_status access_judged(struct access_judge *records, struct msy_judge *judge)
+/* The permission snapshot decides membership. If it knows nothing about the device, the member
+ * records supply the reason for the refusal. */
+static meshsync_status access_by_perms(struct access_eval *records, struct msy_judge *perms)
 {
-    msy_judge_why(judge, records->device, records->access);
+    msy_judge_why(perms, records->device, records->access);
     if (records->access->why != MSY_ACCESS_STRANGER) {
         return MESHSYNC_OK;
     }
@@ -296,24 +302,24 @@ static meshsync_status access_judged(struct access_judge *records, struct msy_ju
 
 meshsync_status msy_access_may_by(struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], struct msy_verified *verified,
-                                  struct msy_judge *judge, struct msy_access *access)
+                                  struct msy_judge *perms, struct msy_access *access)
 {
-    struct access_judge records = {
+    struct access_eval records = {
         .txn = txn, .space = space, .device = device, .verified = verified, .access = access};
     struct msy_judge *made = NULL;
     struct msy_alloc alloc;
     *access = (struct msy_access){.why = MSY_ACCESS_STRANGER};
     msy_alloc_init(&alloc, NULL, NULL, 0);
     meshsync_status status = msy_access_row(txn, space, &records.row);
-    if (status == MESHSYNC_OK && records.row.version == 2 && judge == NULL) {
+    if (status == MESHSYNC_OK && records.row.version == 2 && perms == NULL) {
         status = msy_judge_new(&alloc, txn, space, verified, NULL, &made);
-        judge = made;
+        perms = made;
     }
     if (status == MESHSYNC_OK) {
-        status = judge != NULL ? access_judged(&records, judge) : access_records(&records);
+        status = perms != NULL ? access_by_perms(&records, perms) : access_records(&records);
     }
     msy_judge_free(made);
-    msy_wipe(&records.row, sizeof records.row); /* It may hold the secret of an invitation. */
+    msy_wipe(&records.row, sizeof records.row); /* The row may hold an invitation's secret. */
     return status;
 }
 
@@ -323,23 +329,24 @@ meshsync_status msy_access_may(struct msy_store_txn *txn, uint32_t space, const 
     return msy_access_may_by(txn, space, device, verified, NULL, access);
 }
 
-/* Was anything ever written about a device, by an administrator or whoever says that he is one? */
-static meshsync_status access_spoken_of(struct msy_store_txn *txn, uint32_t space,
-                                        const uint8_t device[32], bool *spoken)
+/* Checks whether an "access" record was ever written about a device, by an administrator or not. */
+static meshsync_status access_has_decision(struct msy_store_txn *txn, uint32_t space,
+                                           const uint8_t device[32], bool *exists)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     uint8_t key[MSY_KEY_BYTES_MAX];
     size_t len = 0;
     uint32_t number = 0;
     meshsync_bytes value;
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name("access")); /* Both have room. */
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("access")); /* The path always
+                                                                               fits. */
     (void)msy_path_append(path, &len, sizeof path, msy_bytes(device, 32));
     meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &number);
     if (status == MESHSYNC_OK) {
         status = msy_store_get(txn, MSY_TABLE_STATE,
                                msy_key_state(key, space, number, msy_bytes(path, len)), &value);
     }
-    *spoken = status == MESHSYNC_OK;
+    *exists = status == MESHSYNC_OK;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
@@ -349,20 +356,20 @@ meshsync_status msy_access_admits(struct msy_store_txn *txn, uint32_t space,
 {
     struct msy_access access;
     struct msy_access_terms terms;
-    struct access_judge records = {
+    struct access_eval records = {
         .txn = txn, .space = space, .device = device, .verified = verified, .access = &access};
     *admits = false;
     meshsync_status status = msy_access_row(txn, space, &records.row);
-    const bool second = records.row.version == 2;
+    const bool is_v2 = records.row.version == 2;
     if (status == MESHSYNC_OK) {
         status = access_records(&records);
         *admits = access.member;
     }
     msy_wipe(&records.row, sizeof records.row);
-    if (status == MESHSYNC_OK && second && !*admits) {
-        status = access_spoken_of(txn, space, device, admits);
+    if (status == MESHSYNC_OK && is_v2 && !*admits) {
+        status = access_has_decision(txn, space, device, admits);
     }
-    if (status == MESHSYNC_OK && second && !*admits) {
+    if (status == MESHSYNC_OK && is_v2 && !*admits) {
         status = msy_access_terms(txn, space, &terms);
         *admits = terms.terms.has_recovery &&
                   memcmp(terms.terms.recovery, device, sizeof terms.terms.recovery) == 0;
@@ -375,23 +382,23 @@ meshsync_status msy_access_may_join(struct msy_store_txn *txn, uint32_t space,
                                     struct msy_verified *verified, bool *may)
 {
     struct msy_access access = {.why = MSY_ACCESS_STRANGER};
-    struct access_judge judge = {.txn = txn,
-                                 .space = space,
-                                 .device = claim->device,
-                                 .verified = verified,
-                                 .access = &access};
-    meshsync_status status = msy_access_row(txn, space, &judge.row);
+    struct access_eval eval = {.txn = txn,
+                               .space = space,
+                               .device = claim->device,
+                               .verified = verified,
+                               .access = &access};
+    meshsync_status status = msy_access_row(txn, space, &eval.row);
     if (status == MESHSYNC_OK) {
-        status = access_claim(&judge, claim, 0);
+        status = access_claim(&eval, claim, 0);
     }
-    msy_wipe(&judge.row, sizeof judge.row);
+    msy_wipe(&eval.row, sizeof eval.row);
     *may = access.why == MSY_ACCESS_INVITED;
     return status;
 }
 
 /* ---- Lists ---- */
 
-/* The next device with a record of this word, but the founder. */
+/* Finds the next device, other than the founder, that has a record of the given type. */
 static meshsync_status access_next_record(struct msy_store_txn *txn, uint32_t space,
                                           const char *word, const uint8_t founder[32],
                                           uint8_t device[32])
@@ -427,7 +434,8 @@ static meshsync_status access_next_record(struct msy_store_txn *txn, uint32_t sp
     return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
 }
 
-/* In version 2 devices have no member record that an administrator let in, and the recovery key. */
+/* In a version 2 space, the recovery key and devices admitted by a decision may have no member
+ * record. Sets `device` to the next such device if that comes first. */
 static meshsync_status access_next_decided(struct msy_store_txn *txn, uint32_t space,
                                            const uint8_t founder[32], const uint8_t after[32],
                                            uint8_t device[32], bool *found)
@@ -459,7 +467,7 @@ meshsync_status msy_access_next(struct msy_store_txn *txn, uint32_t space, uint8
     uint8_t founder[32];
     uint8_t after[32];
     meshsync_status status = msy_access_row(txn, space, &row);
-    const bool second = status == MESHSYNC_OK && row.version == 2;
+    const bool is_v2 = status == MESHSYNC_OK && row.version == 2;
     memcpy(founder, row.founder, sizeof founder);
     msy_wipe(&row, sizeof row);
     if (status != MESHSYNC_OK) {
@@ -475,7 +483,7 @@ meshsync_status msy_access_next(struct msy_store_txn *txn, uint32_t space, uint8
     memcpy(after, device, sizeof after);
     status = access_next_record(txn, space, "member", founder, device);
     bool found = status == MESHSYNC_OK;
-    if (second && (found || status == MESHSYNC_E_END)) {
+    if (is_v2 && (found || status == MESHSYNC_E_END)) {
         status = access_next_decided(txn, space, founder, after, device, &found);
         status = status == MESHSYNC_OK && !found ? MESHSYNC_E_END : status;
     }
@@ -500,8 +508,8 @@ struct access_founding {
     struct msy_access_terms *found;
 };
 
-/* [1, founder, nonce, terms]. Terms that the nonce is not a hash of are none: anybody may have
- * written them. */
+/* Reads [1, founder, nonce, terms]. Anyone can write this record, so terms that do not hash to the
+ * space's nonce are ignored. */
 static meshsync_status access_see_terms(void *user, const struct access_value *value, bool *stop)
 {
     struct access_founding *founding = (struct access_founding *)user;
@@ -516,7 +524,7 @@ static meshsync_status access_see_terms(void *user, const struct access_value *v
         return MESHSYNC_OK;
     }
     for (uint32_t i = 0; i < 3; i++) {
-        (void)msy_mp_raw(&cursor, &terms); /* Without these the last fails, too. */
+        (void)msy_mp_raw(&cursor, &terms); /* If this fails, so does the read below. */
     }
     if (!msy_mp_bin(&cursor, &terms)) {
         return MESHSYNC_OK;
@@ -571,7 +579,7 @@ meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
 
 struct access_totals {
     struct access_founding founding;
-    struct access_upgrade upgrade; /* Its answer is that of the whole. */
+    struct access_upgrade upgrade; /* Its `upgraded` member receives the overall result. */
     msy_access_has_fn has;
     const void *user;
 };
@@ -587,7 +595,7 @@ static meshsync_status access_see_terms_totals(void *user, const struct access_v
     return status;
 }
 
-/* [1, version, 1] */
+/* Reads an upgrade record, [1, version, flags]. Flag 1 enables counter totals. */
 static meshsync_status access_see_upgrade_totals(void *user, const struct access_value *value,
                                                  bool *stop)
 {
@@ -596,11 +604,11 @@ static meshsync_status access_see_upgrade_totals(void *user, const struct access
     uint32_t count = 0;
     uint64_t number = 0;
     msy_cursor_init(&cursor, value->array);
-    bool says = msy_mp_array(&cursor, &count) && count >= 3;
-    for (uint32_t i = 0; i < 3 && says; i++) {
-        says = msy_mp_uint(&cursor, &number);
+    bool valid = msy_mp_array(&cursor, &count) && count >= 3;
+    for (uint32_t i = 0; i < 3 && valid; i++) {
+        valid = msy_mp_uint(&cursor, &number);
     }
-    return says && (number & 1) != 0 && (at->has == NULL || at->has(at->user, value->lsn))
+    return valid && (number & 1) != 0 && (at->has == NULL || at->has(at->user, value->lsn))
                ? access_see_upgrade(&at->upgrade, value, stop)
                : MESHSYNC_OK;
 }

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who may do what in a space, and why: a function of its control records (docs/internals/format.md,
- * section 7). In spaces of version 1 the functions here judge that, in spaces of version 2
- * access/permissions.h.
+ * Determines what a device may do in a space, and why, from the space's control records
+ * (docs/internals/format.md, section 7). The functions here evaluate version 1 spaces themselves,
+ * and use access/permissions.h for version 2 spaces.
  *
- * An answer holds for one state of the control records. The replica machine keeps answers until it
- * applies another control record (replica/common.h), and the mesh machine those for its tallies
- * until it is told of one (presence/presence.c). Threads that read ask in their own transaction.
+ * A result is valid for one state of the control records. The replica state machine caches results
+ * until it applies another control record (replica/common.h). The mesh state machine caches the
+ * results for its member counts until it is notified of such a record (presence/presence.c). Reader
+ * threads query in their own transaction.
  */
 #ifndef MSY_ACCESS_ACCESS_H
 #define MSY_ACCESS_ACCESS_H
@@ -15,7 +16,7 @@
 #include "log/log.h"
 #include "secure/verified.h"
 
-/* What a device may do. The numbers are those of control records. */
+/* Permission bits. The same values are stored in control records. */
 enum msy_action {
     MSY_ACTION_READ = 1,
     MSY_ACTION_WRITE = 2,
@@ -25,81 +26,86 @@ enum msy_action {
     MSY_ACTIONS_ALL = 31
 };
 
-/* Why. Of several member records the one with the greatest of these counts. */
+/* The reason for a device's access. If it has several member records, the highest value applies. */
 enum msy_access_why {
-    MSY_ACCESS_STRANGER = 0,  /* There is no member record of the device. */
-    MSY_ACCESS_UNINVITED = 1, /* There is one, but its invitation is not here. */
+    MSY_ACCESS_STRANGER = 0,  /* The device has no member record. */
+    MSY_ACCESS_UNINVITED = 1, /* This node lacks the invitation that its member record uses. */
     MSY_ACCESS_LATE = 2,      /* The invitation had expired when the device joined. */
-    MSY_ACCESS_UNPROVEN = 3,  /* Another key than that of the invitation signed the proof. */
+    MSY_ACCESS_UNPROVEN = 3,  /* The proof was not signed by the invitation's key. */
     MSY_ACCESS_INVITED = 4,   /* The device joined under a valid invitation. */
     MSY_ACCESS_FOUNDER = 5,
     /* Only in spaces of version 2: */
-    MSY_ACCESS_RECOVERY = 6, /* It is the recovery key. */
-    MSY_ACCESS_DECIDED = 7,  /* An administrator decided so. */
-    MSY_ACCESS_REMOVED = 8,  /* An administrator put it out. */
-    MSY_ACCESS_LET_IN = 9,   /* A member let it in. */
-    MSY_ACCESS_CLOSED = 10   /* Its invitation was valid, but has not admitted it. */
+    MSY_ACCESS_RECOVERY = 6, /* The device is the recovery key. */
+    MSY_ACCESS_DECIDED = 7,  /* An administrator granted access. */
+    MSY_ACCESS_REMOVED = 8,  /* An administrator revoked the device. */
+    MSY_ACCESS_LET_IN = 9,   /* A member admitted the device. */
+    MSY_ACCESS_CLOSED = 10   /* The invitation was valid but did not admit the device. */
 };
 
 struct msy_access {
     bool member;
-    uint32_t actions; /* Sum of enum msy_action; 0 if it is no member. */
-    uint32_t level;   /* Of an administrator: 0 to 15; 255: it is none. */
+    uint32_t actions; /* Bitmask of enum msy_action; 0 for a non-member. */
+    uint32_t level;   /* Administrator level, 0 to 15, or 255 for other devices. */
     enum msy_access_why why;
-    uint64_t decision_lsn; /* LSN of the decision that says so; 0: none does. */
-    uint64_t member_lsn;   /* LSN of the member record; 0: there is none, or none is needed. */
-    uint64_t invite_lsn;   /* LSN of the invitation's record; 0: it is not here. */
+    uint64_t decision_lsn; /* LSN of the decision that applies, or 0 if there is none. */
+    uint64_t member_lsn;   /* LSN of the member record, or 0 if none exists or none is needed. */
+    uint64_t invite_lsn;   /* LSN of the invitation record, or 0 if this node lacks it. */
 };
 
-/* Says what a device may do. The same records give the same answer at every node. verified: a cache
- * of valid proofs, here and below; may be NULL. */
+/* Determines what a device may do. Nodes with the same records get the same result. In all
+ * functions here, `verified` is a cache of valid proofs and may be NULL. */
 meshsync_status msy_access_may(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
                                struct msy_verified *verified, struct msy_access *access);
-/* The same by a judge that is at hand (access/permissions.h); NULL: one is made if the space needs
- * it. */
+/* Like msy_access_may(), using an existing permission snapshot (access/permissions.h). If `perms`
+ * is NULL and the space needs a snapshot, a temporary one is built. */
 struct msy_judge;
 meshsync_status msy_access_may_by(struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], struct msy_verified *verified,
-                                  struct msy_judge *judge, struct msy_access *access);
-/* Is what a device signs taken into the log? In version 1 of members. In version 2 also of others
- * that were let in or decided about at any time: whether their changes count is another question,
- * and this answer never goes back to no. */
+                                  struct msy_judge *perms, struct msy_access *access);
+/*
+ * Checks whether changes signed by a device are accepted into the log. Version 1 accepts the
+ * changes of members. Version 2 also accepts those of any device that was ever admitted or was the
+ * subject of a decision, even if they are not authorized. In version 2 a true result never becomes
+ * false.
+ */
 meshsync_status msy_access_admits(struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], struct msy_verified *verified,
                                   bool *admits);
-/* Judges a claim that is no record yet: its proof must be right, and its invitation on record and
- * not expired at claim->at_ms. In version 2 this is enough to be admitted, but not to be let in. */
+/* Checks a join claim that has no member record yet. The proof must be valid, and the invitation
+ * must be on record and unexpired at claim->at_ms. In version 2 this suffices for the device's
+ * changes to be accepted, but not for membership. */
 meshsync_status msy_access_may_join(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_join_claim *claim,
                                     struct msy_verified *verified, bool *may);
-/* The space as its table has it; it may hold a secret. */
+/* Reads the descriptor of a space. It may contain a secret, so wipe it after use. */
 meshsync_status msy_access_row(struct msy_store_txn *txn, uint32_t space,
                                struct msy_space_row_descriptor *row);
-/* Replaces a device by the next one: the founder after zeros, then all others with a member record,
- * valid or not, in ascending order. In version 2 also those with a decision, and the recovery key.
- * E_END. */
+/* Replaces `device` with the next device of the space. Start with all zeros. The founder comes
+ * first, then all devices with a member record (valid or not) in ascending order. Version 2 also
+ * lists the subjects of decisions and the recovery key. Returns E_END after the last one. */
 meshsync_status msy_access_next(struct msy_store_txn *txn, uint32_t space, uint8_t device[32]);
-/* Gets the LSN of the record by which the space was founded; 0: it is not here. */
+/* Gets the LSN of the space's genesis record, or 0 if this node does not have it. */
 meshsync_status msy_access_genesis(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn);
-/* What the record says by which the space was founded, whatever became of it. */
+/* The contents of the genesis record, even if it was later overwritten or deleted. */
 struct msy_access_terms {
-    uint32_t version; /* 1, or 2: with terms; 0: the record is not here. */
+    uint32_t version; /* 1 without terms, 2 with terms, or 0 if this node lacks the record. */
     struct msy_terms terms;
 };
 meshsync_status msy_access_terms(struct msy_store_txn *txn, uint32_t space,
                                  struct msy_access_terms *found);
-/* Did the founder raise a space without terms to version 2, whatever became of that record? */
+/* Checks whether the founder upgraded a space without terms to version 2. The upgrade holds even if
+ * its record was later overwritten or deleted. */
 meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
                                     const uint8_t founder[32], bool *upgraded);
-/* Do digests have the totals of counters? The terms say so, or the founder's upgrade. Only those
- * changes are looked at of which has() says yes; NULL: all. */
+/* Checks whether digests cover counter totals, as set by the terms or by the founder's upgrade.
+ * Considers only changes for which has() returns true, or all changes if `has` is NULL. */
 typedef bool (*msy_access_has_fn)(const void *user, uint64_t lsn);
 meshsync_status msy_access_totals(struct msy_store_txn *txn, uint32_t space, msy_access_has_fn has,
                                   const void *user, bool *totals);
-/* Gets the device that wrote the change at an LSN, and when by its own clock. */
+/* Gets the device that wrote the change at an LSN, and the time by that device's clock. */
 meshsync_status msy_access_author(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                   uint8_t device[32], uint64_t *at_ms);
-/* Reads the invitation and the proof from a member record. False: it is none. */
+/* Reads the invitation key and the proof from a member record. Returns false if it is malformed. */
 bool msy_access_read_member(meshsync_bytes array, uint8_t invite[32], uint8_t proof[64]);
 
 #endif

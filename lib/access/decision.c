@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and encodes access decision records and version 2 invitation records. */
 #include "access/decision.h"
 
 #include <stdlib.h>
@@ -54,7 +55,7 @@ static bool decision_take_label(struct msy_cursor *cursor, meshsync_bytes *label
     return decision_take_name(cursor, label) && label->len > 0;
 }
 
-/* ---- Lists: read once to check them, and again by whoever wants the items ---- */
+/* ---- Lists: validated once here, and parsed again by callers that need the items ---- */
 
 static bool decision_begin(struct msy_cursor *cursor, uint32_t count_max,
                            struct msy_decision_list *list)
@@ -71,7 +72,7 @@ static void decision_end(const struct msy_cursor *cursor, struct msy_decision_li
     list->items.len = (size_t)(cursor->at - list->items.data);
 }
 
-/* By actor, seq and what a tip has of its hash. */
+/* Orders tips by actor, seq and hash prefix. */
 static int decision_order(const void *a, const void *b)
 {
     const struct msy_tip *left = (const struct msy_tip *)a;
@@ -119,7 +120,7 @@ static bool decision_list_labels(struct msy_cursor *cursor, struct msy_decision_
     return good;
 }
 
-/* A cursor over the items; moved on by decision_step(). */
+/* Opens a cursor on the remaining items. decision_step() then removes the item that was read. */
 static bool decision_items(const struct msy_decision_list *list, struct msy_cursor *cursor)
 {
     msy_cursor_init(cursor, list->items);
@@ -160,9 +161,9 @@ bool msy_decision_next_label(struct msy_decision_list *labels, meshsync_bytes *l
 static bool decision_take_version(struct msy_cursor *cursor, uint64_t version, uint32_t elements)
 {
     uint32_t count = 0;
-    uint64_t said = 0;
-    return msy_mp_array(cursor, &count) && count >= elements && msy_mp_uint(cursor, &said) &&
-           said == version;
+    uint64_t found = 0;
+    return msy_mp_array(cursor, &count) && count >= elements && msy_mp_uint(cursor, &found) &&
+           found == version;
 }
 
 static bool decision_take_bool(struct msy_cursor *cursor, bool *value)

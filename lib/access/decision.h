@@ -1,69 +1,70 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The control records by which administrators decide about devices: "access", and "invite" of
- * version 2 (docs/internals/format.md, section 7). They mean nothing in spaces of version 1.
- * Whatever is not of this form is as if it were not there. */
+/* Encoding of the control records that grant and revoke access: "access" records and version 2
+ * "invite" records (docs/internals/format.md, section 7). Version 1 spaces ignore them. A malformed
+ * record is treated as absent. */
 #ifndef MSY_ACCESS_DECISION_H
 #define MSY_ACCESS_DECISION_H
 
 #include "base/buf.h"
 #include "clock/dot.h"
 
-/* A list inside a record, whose form was checked; lent like the record. */
+/* A validated list inside a record. It borrows the record's bytes. */
 struct msy_decision_list {
-    meshsync_bytes items; /* One after the other, without the head of their array. */
+    meshsync_bytes items; /* The encoded items, without the array header. */
     uint32_t count;
 };
 
-/* Rights in a part of a collection, which take the place of those of the record. */
+/* Permissions for part of a collection. They override the record's general permissions. */
 struct msy_decision_part {
     meshsync_bytes collection;
-    meshsync_bytes path; /* Beginning of encoded paths. */
+    meshsync_bytes path; /* Prefix of the encoded paths. */
     uint32_t actions;
 };
 
 struct msy_decision {
-    bool out;         /* The device may do nothing. */
-    bool own;         /* It is a device of the author's own. */
-    bool has_invite;  /* It used the invitation with the key `invite`. */
-    uint32_t actions; /* Sum of enum msy_action; bits of later versions are left out. */
-    uint32_t level;   /* 0 to 15, or 255: it administers nothing. */
+    bool out;         /* The decision revokes the device. */
+    bool own;         /* The device belongs to the same owner as the author. */
+    bool has_invite;  /* The device joined with the invitation whose key is `invite`. */
+    uint32_t actions; /* Bitmask of enum msy_action; unknown bits are dropped. */
+    uint32_t level;   /* Administrator level, 0 to 15, or 255 for other devices. */
     uint8_t invite[32];
-    uint64_t until_ms;  /* 0: without end. */
-    uint64_t day_bytes; /* That others fetch of it in a day; 0: no bound. */
-    struct msy_decision_list
-        from; /* Tips: the last changes that the decision leaves as they are. */
-    struct msy_decision_list parts;  /* msy_decision_part. */
-    struct msy_decision_list labels; /* Names. */
-    meshsync_bytes name;             /* Of the device; UTF-8. */
+    uint64_t until_ms;  /* Expiry time, or 0 for none. */
+    uint64_t day_bytes; /* Bytes that others fetch from the device per day, or 0 for no limit. */
+    struct msy_decision_list from;   /* Cutoff: tips of the last changes not affected. */
+    struct msy_decision_list parts;  /* Items are struct msy_decision_part. */
+    struct msy_decision_list labels; /* Items are strings. */
+    meshsync_bytes name;             /* Device name, in UTF-8. */
 };
 
 /* An invitation of version 2. */
 struct msy_decision_invite {
-    uint64_t expires_ms; /* 0: never. */
-    uint64_t uses;       /* 0: any number. */
+    uint64_t expires_ms; /* Expiry time, or 0 for none. */
+    uint64_t uses;       /* Maximum number of devices, or 0 for no limit. */
     uint32_t actions;
     bool own;
     struct msy_decision_list parts;
     struct msy_decision_list labels;
 };
 
-/* array: the content of the record's MSGPACK value. */
+/* Parse a record. `array` is the content of its MSGPACK value. Both return false if it is
+ * malformed. */
 bool msy_decision_read(meshsync_bytes array, struct msy_decision *decision);
 bool msy_decision_read_invite(meshsync_bytes array, struct msy_decision_invite *invite);
 
-/* Append the array of a record, whole or not at all. What is written reads back as it was. The
- * lists are those of a record that was read, or empty; `from` can be that of
- * msy_decision_tips(). */
+/* Append the array of a record, or nothing on failure. Each list must be empty or come from a
+ * parsed record; `from` may also come from msy_decision_tips(). */
 meshsync_status msy_decision_write(const struct msy_decision *decision, struct msy_buf *array);
 meshsync_status msy_decision_write_invite(const struct msy_decision_invite *invite,
                                           struct msy_buf *array);
-/* Sorts tips, and makes of them the list `from`, each once. It points into items, which it
- * replaces. E_LIMIT: there are more than a decision may name. */
+/* Sorts `tips` and encodes them, without duplicates, as the list `from`. The list points into
+ * `items`, whose previous content is discarded. Returns E_LIMIT if a decision cannot hold that many
+ * tips. */
 meshsync_status msy_decision_tips(struct msy_tip *tips, uint32_t count, struct msy_buf *items,
                                   struct msy_decision_list *from);
 
-enum { MSY_DECISION_HASH_BYTES = 8 }; /* Of the hash of a tip. */
-/* Take the first item from a list. False: the list is empty. A tip has 8 bytes of its hash. */
+enum { MSY_DECISION_HASH_BYTES = 8 }; /* Length of the hash prefix stored in a tip. */
+/* Remove the first item from a list, or return false if the list is empty. A tip holds only the
+ * first 8 bytes of its hash. */
 bool msy_decision_next_tip(struct msy_decision_list *from, struct msy_tip *tip);
 bool msy_decision_next_part(struct msy_decision_list *parts, struct msy_decision_part *part);
 bool msy_decision_next_label(struct msy_decision_list *labels, meshsync_bytes *label);

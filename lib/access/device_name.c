@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Validates device names, reads them from the control records, and formats them for messages. */
 #include "access/device_name.h"
 
 #include <stdio.h>
@@ -9,8 +10,8 @@
 #include "leaf/leaf.h"
 #include "wire/msgpack_check.h"
 
-/* Does a character begin here that moves the cursor, or turns the direction of the text? */
-static bool name_steers(const uint8_t *at, size_t left)
+/* True if the text starts with a control character or a character that changes text direction. */
+static bool name_is_control(const uint8_t *at, size_t left)
 {
     if (at[0] == 0xc2 && left >= 2) {
         return at[1] < 0xa0; /* U+0080 to U+009F. */
@@ -26,7 +27,7 @@ bool msy_device_name_good(meshsync_bytes name)
 {
     bool good = name.len <= MESHSYNC_NAME_BYTES_MAX && msy_utf8_valid(name);
     for (size_t i = 0; i < name.len && good; i++) {
-        good = !name_steers(name.data + i, name.len - i);
+        good = !name_is_control(name.data + i, name.len - i);
     }
     return good;
 }
@@ -41,7 +42,8 @@ bool msy_device_name_read(meshsync_bytes array, meshsync_bytes *name)
            version == 1 && msy_mp_str(&cursor, name) && msy_device_name_good(*name);
 }
 
-/* Only what the device wrote itself counts; of two copies of a device, the last writer. */
+/* Picks the device's name among the siblings. Only records that the device wrote itself are valid.
+ * If two copies of the device wrote concurrently, the last writer wins. */
 static meshsync_status name_choose(struct msy_store_txn *txn, uint32_t space,
                                    const struct msy_leaf *leaf, const uint8_t device[32],
                                    char *name)
@@ -97,12 +99,12 @@ meshsync_status msy_device_name(struct msy_store_txn *txn, uint32_t space, const
 }
 
 const char *msy_device_words(struct msy_store_txn *txn, uint32_t space, const uint8_t device[32],
-                             char words[MSY_DEVICE_WORDS_BYTES])
+                             char label[MSY_DEVICE_WORDS_BYTES])
 {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     const bool named = msy_device_name(txn, space, device, name) == MESHSYNC_OK && name[0] != '\0';
-    (void)snprintf(words, MSY_DEVICE_WORDS_BYTES, "%016llx%s%s%s",
+    (void)snprintf(label, MSY_DEVICE_WORDS_BYTES, "%016llx%s%s%s",
                    (unsigned long long)msy_get_be64(device), named ? " (" : "", named ? name : "",
                    named ? ")" : "");
-    return words;
+    return label;
 }

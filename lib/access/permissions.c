@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds a permission snapshot and answers queries on it. Building converts the access records in
+ * the log into the index-based input of the permission rules (access/rules.h). */
 #include "access/permissions.h"
 
 #include <stdlib.h>
@@ -8,14 +10,14 @@
 
 /* ---- Keys ---- */
 
-static int judge_order(const void *a, const void *b)
+static int perms_order(const void *a, const void *b)
 {
-    const uint64_t left = msy_get_be64(a); /* Keys are random: these bytes mostly decide. */
+    const uint64_t left = msy_get_be64(a); /* Keys are random, so 8 bytes usually decide. */
     const uint64_t right = msy_get_be64(b);
     return left != right ? (left < right ? -1 : 1) : memcmp(a, b, 32);
 }
 
-static bool judge_add_key(struct msy_alloc *alloc, uint8_t (**keys)[32], uint32_t *count,
+static bool perms_add_key(struct msy_alloc *alloc, uint8_t (**keys)[32], uint32_t *count,
                           uint32_t *cap, const uint8_t key[32])
 {
     if (!msy_array_grow(alloc, keys, cap, *count + 1, sizeof **keys)) {
@@ -26,11 +28,11 @@ static bool judge_add_key(struct msy_alloc *alloc, uint8_t (**keys)[32], uint32_
     return true;
 }
 
-static void judge_sort_keys(uint8_t (*keys)[32], uint32_t *count)
+static void perms_sort_keys(uint8_t (*keys)[32], uint32_t *count)
 {
     uint32_t kept = 0;
     if (*count > 1) {
-        qsort(keys, *count, sizeof *keys, judge_order);
+        qsort(keys, *count, sizeof *keys, perms_order);
     }
     for (uint32_t i = 0; i < *count; i++) {
         if (kept == 0 || memcmp(keys[kept - 1], keys[i], sizeof *keys) != 0) {
@@ -40,153 +42,156 @@ static void judge_sort_keys(uint8_t (*keys)[32], uint32_t *count)
     *count = kept;
 }
 
-static bool judge_find_key(const uint8_t (*keys)[32], uint32_t count, const uint8_t key[32],
+static bool perms_find_key(const uint8_t (*keys)[32], uint32_t count, const uint8_t key[32],
                            uint32_t *at)
 {
-    return msy_array_find(keys, count, sizeof *keys, key, judge_order, at);
+    return msy_array_find(keys, count, sizeof *keys, key, perms_order, at);
 }
 
-const struct judge_device *msy_judge_find(const struct msy_judge *judge, const uint8_t device[32],
+const struct judge_device *msy_judge_find(const struct msy_judge *perms, const uint8_t device[32],
                                           uint32_t *index)
 {
-    return judge_find_key((const uint8_t(*)[32])judge->devices, judge->devices_count, device, index)
-               ? &judge->answers[*index]
+    return perms_find_key((const uint8_t(*)[32])perms->devices, perms->devices_count, device, index)
+               ? &perms->answers[*index]
                : NULL;
 }
 
-static meshsync_status judge_list_keys(struct msy_judge *judge, const uint8_t founder[32],
+static meshsync_status perms_list_keys(struct msy_judge *perms, const uint8_t founder[32],
                                        const struct msy_access_terms *terms)
 {
-    bool good = judge_add_key(judge->alloc, &judge->devices, &judge->devices_count,
-                              &judge->devices_cap, founder);
+    bool good = perms_add_key(perms->alloc, &perms->devices, &perms->devices_count,
+                              &perms->devices_cap, founder);
     if (good && terms->terms.has_recovery) {
-        good = judge_add_key(judge->alloc, &judge->devices, &judge->devices_count,
-                             &judge->devices_cap, terms->terms.recovery);
+        good = perms_add_key(perms->alloc, &perms->devices, &perms->devices_count,
+                             &perms->devices_cap, terms->terms.recovery);
     }
-    for (uint32_t i = 0; i < judge->gather.records_count && good; i++) {
-        const struct msy_gather_record *record = &judge->gather.records[i];
-        /* The records of one actor stand together. */
+    for (uint32_t i = 0; i < perms->gather.records_count && good; i++) {
+        const struct msy_gather_record *record = &perms->gather.records[i];
+        /* Records of one actor are adjacent, so skip a repeated author. */
         good = (i > 0 && memcmp(record->author, record[-1].author, sizeof record->author) == 0) ||
-               judge_add_key(judge->alloc, &judge->devices, &judge->devices_count,
-                             &judge->devices_cap, record->author);
+               perms_add_key(perms->alloc, &perms->devices, &perms->devices_count,
+                             &perms->devices_cap, record->author);
         if (good && record->type == MSY_FOLD_DECISION) {
-            good = judge_add_key(judge->alloc, &judge->devices, &judge->devices_count,
-                                 &judge->devices_cap, record->subject);
+            good = perms_add_key(perms->alloc, &perms->devices, &perms->devices_count,
+                                 &perms->devices_cap, record->subject);
         } else if (good) {
-            good = judge_add_key(judge->alloc, &judge->keys, &judge->keys_count, &judge->keys_cap,
+            good = perms_add_key(perms->alloc, &perms->keys, &perms->keys_count, &perms->keys_cap,
                                  record->subject);
         }
     }
     if (!good) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    judge_sort_keys(judge->devices, &judge->devices_count);
-    judge_sort_keys(judge->keys, &judge->keys_count);
+    perms_sort_keys(perms->devices, &perms->devices_count);
+    perms_sort_keys(perms->keys, &perms->keys_count);
     return MESHSYNC_OK;
 }
 
 /* ---- Chains ---- */
 
-static uint32_t *judge_slot(struct msy_judge *judge, const struct msy_actor *id)
+static uint32_t *perms_slot(struct msy_judge *perms, const struct msy_actor *id)
 {
-    return &judge->slots[msy_get_be64(id->id) % JUDGE_SLOTS];
+    return &perms->slots[msy_get_be64(id->id) % JUDGE_SLOTS];
 }
 
-static bool judge_chain(const struct msy_judge *judge, const struct msy_actor *id, uint32_t *index)
+static bool judge_chain(const struct msy_judge *perms, const struct msy_actor *id, uint32_t *index)
 {
-    uint32_t next = judge->slots[msy_get_be64(id->id) % JUDGE_SLOTS];
-    while (next != 0 && !msy_actor_equal(&judge->named[next - 1].id, id)) {
-        next = judge->named[next - 1].next;
+    uint32_t next = perms->slots[msy_get_be64(id->id) % JUDGE_SLOTS];
+    while (next != 0 && !msy_actor_equal(&perms->named[next - 1].id, id)) {
+        next = perms->named[next - 1].next;
     }
     *index = next - 1;
     return next != 0;
 }
 
-/* One step back on the way from a tip to what is known. */
-struct judge_step {
+/* One step of the walk from a tip back to a chain that is already indexed. */
+struct perms_step {
     struct msy_actor id;
     uint32_t device;
-    bool goes_on; /* Its device has a chain before it. */
+    bool goes_on; /* An earlier chain of the same device precedes this one. */
     struct msy_tip before;
 };
 
-static meshsync_status judge_step_back(struct msy_judge *judge, struct msy_store_txn *txn,
+static meshsync_status perms_step_back(struct msy_judge *perms, struct msy_store_txn *txn,
                                        uint32_t space, const struct msy_actor *id,
-                                       struct judge_step *step)
+                                       struct perms_step *step)
 {
     struct msy_epoch epoch;
     struct msy_epoch older;
     meshsync_status status = msy_history_epoch(txn, space, id, &epoch);
-    *step = (struct judge_step){.id = *id, .goes_on = epoch.has_predecessor};
+    *step = (struct perms_step){.id = *id, .goes_on = epoch.has_predecessor};
     step->before = epoch.predecessor;
-    if (status == MESHSYNC_OK && step->goes_on) { /* Who lies may name somebody else's. */
+    if (status == MESHSYNC_OK && step->goes_on) { /* The predecessor may be forged. */
         status = msy_history_epoch(txn, space, &epoch.predecessor.actor, &older);
         step->goes_on =
             status == MESHSYNC_OK && memcmp(older.device, epoch.device, sizeof epoch.device) == 0;
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    /* Of a device that no record speaks of: its chains never matter. */
+    /* The chains of a device that no record mentions are irrelevant. */
     if (status == MESHSYNC_OK &&
-        !judge_find_key((const uint8_t(*)[32])judge->devices, judge->devices_count, epoch.device,
+        !perms_find_key((const uint8_t(*)[32])perms->devices, perms->devices_count, epoch.device,
                         &step->device)) {
         status = MESHSYNC_E_NOT_FOUND;
     }
     return status;
 }
 
-static meshsync_status judge_name(struct msy_judge *judge, const struct judge_step *step)
+static meshsync_status perms_add_chain(struct msy_judge *perms, const struct perms_step *step)
 {
     uint32_t before = 0;
-    if (!msy_array_grow(judge->alloc, &judge->named, &judge->named_cap, judge->named_count + 1,
-                        sizeof *judge->named) ||
-        !msy_array_grow(judge->alloc, &judge->chains, &judge->chains_cap, judge->chains_count + 1,
-                        sizeof *judge->chains)) {
+    if (!msy_array_grow(perms->alloc, &perms->named, &perms->named_cap, perms->named_count + 1,
+                        sizeof *perms->named) ||
+        !msy_array_grow(perms->alloc, &perms->chains, &perms->chains_cap, perms->chains_count + 1,
+                        sizeof *perms->chains)) {
         return MESHSYNC_E_NO_MEMORY;
     }
     struct msy_fold_chain chain = {.device = step->device, .before = MSY_FOLD_NONE};
-    if (step->goes_on && judge_chain(judge, &step->before.actor, &before)) {
+    if (step->goes_on && judge_chain(perms, &step->before.actor, &before)) {
         chain.before = (int32_t)before;
         chain.before_seq = step->before.seq;
     }
-    uint32_t *slot = judge_slot(judge, &step->id);
-    judge->named[judge->named_count] = (struct judge_chain){.id = step->id, .next = *slot};
-    judge->named_count += 1;
-    *slot = judge->named_count;
-    judge->chains[judge->chains_count++] = chain;
+    uint32_t *slot = perms_slot(perms, &step->id);
+    perms->named[perms->named_count] = (struct judge_chain){.id = step->id, .next = *slot};
+    perms->named_count += 1;
+    *slot = perms->named_count;
+    perms->chains[perms->chains_count++] = chain;
     return MESHSYNC_OK;
 }
 
-/* Adds a chain and those that lead to it, the oldest first. E_NOT_FOUND: it does not matter. */
-static meshsync_status judge_follow(struct msy_judge *judge, struct msy_store_txn *txn,
+/* Adds a chain and its predecessors, oldest first. Returns E_NOT_FOUND if the chain is
+ * irrelevant. */
+static meshsync_status perms_follow(struct msy_judge *perms, struct msy_store_txn *txn,
                                     uint32_t space, struct msy_actor id)
 {
-    struct judge_step *steps = NULL;
+    struct perms_step *steps = NULL;
     uint32_t count = 0;
     uint32_t cap = 0;
     uint32_t index = 0;
-    bool more = !judge_chain(judge, &id, &index);
+    bool more = !judge_chain(perms, &id, &index);
     meshsync_status status = MESHSYNC_OK;
     while (more && status == MESHSYNC_OK) {
-        if (!msy_array_grow(judge->alloc, &steps, &cap, count + 1, sizeof *steps)) {
+        if (!msy_array_grow(perms->alloc, &steps, &cap, count + 1, sizeof *steps)) {
             status = MESHSYNC_E_NO_MEMORY;
             continue;
         }
-        status = judge_step_back(judge, txn, space, &id, &steps[count]);
+        status = perms_step_back(perms, txn, space, &id, &steps[count]);
         id = steps[count].before.actor;
-        more = steps[count].goes_on && !judge_chain(judge, &id, &index);
+        more = steps[count].goes_on && !judge_chain(perms, &id, &index);
         count += 1;
     }
     while (count > 0 && status == MESHSYNC_OK) {
         count -= 1;
-        status = judge_name(judge, &steps[count]);
+        status = perms_add_chain(perms, &steps[count]);
     }
-    msy_free(judge->alloc, steps, cap * sizeof *steps);
+    msy_free(perms->alloc, steps, cap * sizeof *steps);
     return status;
 }
 
-/* The place of a tip. E_NOT_FOUND: its change is not here, or does not matter. */
-static meshsync_status judge_place(struct msy_judge *judge, struct msy_store_txn *txn,
-                                   uint32_t space, struct msy_tip tip, struct msy_fold_place *place)
+/* Converts a tip to a chain index and seq. Returns E_NOT_FOUND if this node lacks the change or its
+ * chain is irrelevant. */
+static meshsync_status perms_position(struct msy_judge *perms, struct msy_store_txn *txn,
+                                      uint32_t space, struct msy_tip tip,
+                                      struct msy_fold_place *place)
 {
     uint64_t lsn = 0;
     meshsync_status status = msy_history_find(txn, space, &tip.actor, tip.seq, tip.hash, &lsn);
@@ -195,47 +200,47 @@ static meshsync_status judge_place(struct msy_judge *judge, struct msy_store_txn
     }
     status = msy_history_name(txn, space, &tip);
     if (status == MESHSYNC_OK) {
-        status = judge_follow(judge, txn, space, tip.actor);
+        status = perms_follow(perms, txn, space, tip.actor);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     place->seq = tip.seq;
-    return judge_chain(judge, &tip.actor, &place->chain) ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
+    return judge_chain(perms, &tip.actor, &place->chain) ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
 }
 
-/* ---- The fold's input ---- */
+/* ---- Input of the permission rules ---- */
 
-static meshsync_status judge_allocate(struct msy_judge *judge)
+static meshsync_status perms_allocate(struct msy_judge *perms)
 {
-    const struct msy_gather *gather = &judge->gather;
-    judge->answers = msy_new_array(judge->alloc, judge->devices_count, sizeof *judge->answers);
-    judge->records =
-        msy_new_array(judge->alloc, gather->records_count + 1u, sizeof *judge->records);
-    judge->about = msy_new_array(judge->alloc, gather->records_count + 1u, sizeof *judge->about);
-    judge->from = msy_new_array(judge->alloc, gather->tips_count + 1u, sizeof *judge->from);
-    judge->kills = msy_new_array(judge->alloc, gather->kills_count + 1u, sizeof *judge->kills);
-    judge->tickets = msy_new_array(judge->alloc, judge->keys_count + 1u, sizeof *judge->tickets);
-    return judge->tickets != NULL && judge->answers != NULL && judge->records != NULL &&
-                   judge->about != NULL && judge->from != NULL && judge->kills != NULL
+    const struct msy_gather *gather = &perms->gather;
+    perms->answers = msy_new_array(perms->alloc, perms->devices_count, sizeof *perms->answers);
+    perms->records =
+        msy_new_array(perms->alloc, gather->records_count + 1u, sizeof *perms->records);
+    perms->about = msy_new_array(perms->alloc, gather->records_count + 1u, sizeof *perms->about);
+    perms->from = msy_new_array(perms->alloc, gather->tips_count + 1u, sizeof *perms->from);
+    perms->kills = msy_new_array(perms->alloc, gather->kills_count + 1u, sizeof *perms->kills);
+    perms->tickets = msy_new_array(perms->alloc, perms->keys_count + 1u, sizeof *perms->tickets);
+    return perms->tickets != NULL && perms->answers != NULL && perms->records != NULL &&
+                   perms->about != NULL && perms->from != NULL && perms->kills != NULL
                ? MESHSYNC_OK
                : MESHSYNC_E_NO_MEMORY;
 }
 
-/* What a decision leaves as it was, and which other ones it replaces. */
-static meshsync_status judge_decision(struct msy_judge *judge, struct msy_store_txn *txn,
+/* Resolves a decision's cutoff (`from`) and the decisions that it supersedes. */
+static meshsync_status perms_decision(struct msy_judge *perms, struct msy_store_txn *txn,
                                       uint32_t space, uint32_t number)
 {
-    const struct msy_gather *gather = &judge->gather;
+    const struct msy_gather *gather = &perms->gather;
     const struct msy_gather_record *gathered = &gather->records[number];
-    struct msy_fold_record *record = &judge->records[number];
-    struct msy_fold_place *from = &judge->from[gathered->from_first];
-    uint32_t *kills = &judge->kills[gathered->kills_first];
+    struct msy_fold_record *record = &perms->records[number];
+    struct msy_fold_place *from = &perms->from[gathered->from_first];
+    uint32_t *kills = &perms->kills[gathered->kills_first];
     record->from = from;
     record->kills = kills;
     for (uint32_t i = 0; i < gathered->from_count; i++) {
-        meshsync_status status = judge_place(
-            judge, txn, space, gather->tips[gathered->from_first + i], &from[record->from_count]);
+        meshsync_status status = perms_position(
+            perms, txn, space, gather->tips[gathered->from_first + i], &from[record->from_count]);
         if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
             return status;
         }
@@ -250,13 +255,13 @@ static meshsync_status judge_decision(struct msy_judge *judge, struct msy_store_
     return MESHSYNC_OK;
 }
 
-static meshsync_status judge_records(struct msy_judge *judge, struct msy_store_txn *txn,
+static meshsync_status perms_records(struct msy_judge *perms, struct msy_store_txn *txn,
                                      uint32_t space)
 {
-    const struct msy_gather *gather = &judge->gather;
+    const struct msy_gather *gather = &perms->gather;
     for (uint32_t i = 0; i < gather->records_count; i++) {
         const struct msy_gather_record *gathered = &gather->records[i];
-        struct msy_fold_record *record = &judge->records[i];
+        struct msy_fold_record *record = &perms->records[i];
         *record = (struct msy_fold_record){.type = gathered->type,
                                            .actions = gathered->actions,
                                            .level = gathered->level,
@@ -265,13 +270,13 @@ static meshsync_status judge_records(struct msy_judge *judge, struct msy_store_t
                                            .counted = gathered->uses != 0,
                                            .time_ms = gathered->time_ms};
         if (gathered->type != MSY_FOLD_DECISION) {
-            (void)judge_find_key((const uint8_t(*)[32])judge->keys, judge->keys_count,
+            (void)perms_find_key((const uint8_t(*)[32])perms->keys, perms->keys_count,
                                  gathered->subject, &record->subject);
             continue;
         }
-        (void)judge_find_key((const uint8_t(*)[32])judge->devices, judge->devices_count,
+        (void)perms_find_key((const uint8_t(*)[32])perms->devices, perms->devices_count,
                              gathered->subject, &record->subject);
-        meshsync_status status = judge_decision(judge, txn, space, i);
+        meshsync_status status = perms_decision(perms, txn, space, i);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -279,122 +284,123 @@ static meshsync_status judge_records(struct msy_judge *judge, struct msy_store_t
     return MESHSYNC_OK;
 }
 
-/* Where the records stand. Of a change that no `from` leads to only the device matters: each has a
- * chain for all of these, behind the named ones. */
-static meshsync_status judge_places(struct msy_judge *judge, struct msy_store_txn *txn,
-                                    uint32_t space)
+/* Assigns each record to a chain. If no cutoff depends on a record's chain, only its device
+ * matters. All such records of a device share one extra chain, which is stored after the named
+ * chains. */
+static meshsync_status perms_positions(struct msy_judge *perms, struct msy_store_txn *txn,
+                                       uint32_t space)
 {
-    const struct msy_gather *gather = &judge->gather;
-    if (!msy_array_grow(judge->alloc, &judge->chains, &judge->chains_cap,
-                        judge->named_count + judge->devices_count, sizeof *judge->chains)) {
+    const struct msy_gather *gather = &perms->gather;
+    if (!msy_array_grow(perms->alloc, &perms->chains, &perms->chains_cap,
+                        perms->named_count + perms->devices_count, sizeof *perms->chains)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    for (uint32_t i = 0; i < judge->devices_count; i++) {
-        judge->chains[judge->chains_count++] =
+    for (uint32_t i = 0; i < perms->devices_count; i++) {
+        perms->chains[perms->chains_count++] =
             (struct msy_fold_chain){.device = i, .before = MSY_FOLD_NONE};
     }
     for (uint32_t i = 0; i < gather->records_count; i++) {
         const struct msy_gather_record *record = &gather->records[i];
-        struct msy_fold_place *at = &judge->records[i].at;
+        struct msy_fold_place *at = &perms->records[i].at;
         struct msy_tip tip = {.actor = record->dot.ref.actor, .seq = record->dot.ref.seq};
         uint32_t device = 0;
         msy_put_be64(tip.hash, record->dot.ref.hash_prefix);
         meshsync_status status =
-            judge->named_count > 0 ? msy_history_name(txn, space, &tip) : MESHSYNC_OK;
+            perms->named_count > 0 ? msy_history_name(txn, space, &tip) : MESHSYNC_OK;
         if (status != MESHSYNC_OK) {
             return status;
         }
         at->seq = tip.seq;
-        if (!judge_chain(judge, &tip.actor, &at->chain)) {
-            (void)judge_find_key((const uint8_t(*)[32])judge->devices, judge->devices_count,
+        if (!judge_chain(perms, &tip.actor, &at->chain)) {
+            (void)perms_find_key((const uint8_t(*)[32])perms->devices, perms->devices_count,
                                  record->author, &device);
-            at->chain = judge->named_count + device;
+            at->chain = perms->named_count + device;
         }
     }
     return MESHSYNC_OK;
 }
 
-/* ---- Making one ---- */
+/* ---- Construction ---- */
 
-/* The decisions about each device, side by side. */
-static void judge_sort_about(struct msy_judge *judge)
+/* Groups the decisions by the device that they are about. */
+static void perms_sort_about(struct msy_judge *perms)
 {
     uint32_t first = 0;
-    for (uint32_t i = 0; i < judge->gather.records_count; i++) {
-        const struct msy_fold_record *record = &judge->records[i];
+    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
+        const struct msy_fold_record *record = &perms->records[i];
         if (record->type == MSY_FOLD_DECISION) {
-            judge->answers[record->subject].about_count += 1;
+            perms->answers[record->subject].about_count += 1;
         }
     }
-    for (uint32_t i = 0; i < judge->devices_count; i++) {
-        judge->answers[i].about_first = first;
-        first += judge->answers[i].about_count;
-        judge->answers[i].about_count = 0;
-        judge->answers[i].steady = true;
+    for (uint32_t i = 0; i < perms->devices_count; i++) {
+        perms->answers[i].about_first = first;
+        first += perms->answers[i].about_count;
+        perms->answers[i].about_count = 0;
+        perms->answers[i].steady = true;
     }
-    for (uint32_t i = 0; i < judge->gather.records_count; i++) {
-        const struct msy_fold_record *record = &judge->records[i];
+    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
+        const struct msy_fold_record *record = &perms->records[i];
         if (record->type == MSY_FOLD_DECISION) {
-            struct judge_device *device = &judge->answers[record->subject];
-            judge->about[device->about_first + device->about_count] = i;
+            struct judge_device *device = &perms->answers[record->subject];
+            perms->about[device->about_first + device->about_count] = i;
             device->about_count += 1;
             device->steady = device->steady && record->from_count == 0;
         }
     }
 }
 
-struct judge_ticket *msy_judge_ticket(const struct msy_judge *judge, const uint8_t key[32])
+struct judge_ticket *msy_judge_ticket(const struct msy_judge *perms, const uint8_t key[32])
 {
     uint32_t at = 0;
-    return judge_find_key((const uint8_t(*)[32])judge->keys, judge->keys_count, key, &at)
-               ? &judge->tickets[at]
+    return perms_find_key((const uint8_t(*)[32])perms->keys, perms->keys_count, key, &at)
+               ? &perms->tickets[at]
                : NULL;
 }
 
-static uint64_t judge_lsn(const struct msy_judge *judge, uint32_t number)
+static uint64_t perms_lsn(const struct msy_judge *perms, uint32_t number)
 {
-    return number != 0 ? judge->gather.records[number - 1].lsn : 0;
+    return number != 0 ? perms->gather.records[number - 1].lsn : 0;
 }
 
 /* Finds each device's latest member record, and the records that create and withdraw tickets. */
-static void judge_index_tickets(struct msy_judge *judge)
+static void perms_index_tickets(struct msy_judge *perms)
 {
-    const struct msy_gather_record *records = judge->gather.records;
-    for (uint32_t i = 0; i < judge->gather.records_count; i++) {
+    const struct msy_gather_record *records = perms->gather.records;
+    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
         if (records[i].type == MSY_FOLD_MEMBER) {
-            uint32_t *joined = &judge->answers[msy_judge_author(judge, i)].joined;
-            *joined = records[i].lsn > judge_lsn(judge, *joined) ? i + 1 : *joined;
+            uint32_t *joined = &perms->answers[msy_judge_author(perms, i)].joined;
+            *joined = records[i].lsn > perms_lsn(perms, *joined) ? i + 1 : *joined;
         } else if (records[i].type == MSY_FOLD_INVITATION) {
-            uint32_t *made = &judge->tickets[judge->records[i].subject].made;
-            *made = *made == 0 || records[i].lsn < judge_lsn(judge, *made) ? i + 1 : *made;
+            uint32_t *made = &perms->tickets[perms->records[i].subject].made;
+            *made = *made == 0 || records[i].lsn < perms_lsn(perms, *made) ? i + 1 : *made;
         }
     }
-    for (uint32_t i = 0; i < judge->gather.records_count; i++) {
+    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
         if (records[i].type != MSY_FOLD_INVITATION) {
             continue;
         }
-        struct judge_ticket *ticket = &judge->tickets[judge->records[i].subject];
+        struct judge_ticket *ticket = &perms->tickets[perms->records[i].subject];
         if (i + 1 != ticket->made && records[i].time_ms != 0 &&
-            msy_judge_author(judge, i) == msy_judge_author(judge, ticket->made - 1) &&
-            (ticket->withdrawn == 0 || records[i].lsn < judge_lsn(judge, ticket->withdrawn))) {
+            msy_judge_author(perms, i) == msy_judge_author(perms, ticket->made - 1) &&
+            (ticket->withdrawn == 0 || records[i].lsn < perms_lsn(perms, ticket->withdrawn))) {
             ticket->withdrawn = i + 1;
         }
     }
 }
 
-static void judge_count_tickets(struct msy_judge *judge)
+static void perms_count_tickets(struct msy_judge *perms)
 {
-    const struct msy_gather_record *records = judge->gather.records;
-    for (uint32_t i = 0; i < judge->gather.records_count; i++) {
+    const struct msy_gather_record *records = perms->gather.records;
+    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
         if (records[i].type == MSY_FOLD_INVITATION) {
-            struct judge_ticket *ticket = &judge->tickets[judge->records[i].subject];
+            struct judge_ticket *ticket = &perms->tickets[perms->records[i].subject];
             ticket->uses = records[i].uses > ticket->uses ? records[i].uses : ticket->uses;
         }
     }
-    for (uint32_t i = 0; i < judge->devices_count; i++) {
-        const uint32_t *about = &judge->about[judge->answers[i].about_first];
-        for (uint32_t k = 0; k < judge->answers[i].about_count; k++) {
-            struct judge_ticket *ticket = msy_judge_ticket(judge, records[about[k]].invite);
+    for (uint32_t i = 0; i < perms->devices_count; i++) {
+        const uint32_t *about = &perms->about[perms->answers[i].about_first];
+        for (uint32_t k = 0; k < perms->answers[i].about_count; k++) {
+            struct judge_ticket *ticket = msy_judge_ticket(perms, records[about[k]].invite);
             if (ticket != NULL && ticket->counted != i + 1) {
                 ticket->counted = i + 1;
                 ticket->used += 1;
@@ -403,45 +409,45 @@ static void judge_count_tickets(struct msy_judge *judge)
     }
 }
 
-static meshsync_status judge_make(struct msy_judge *judge, struct msy_store_txn *txn,
-                                  uint32_t space, const uint8_t founder[32],
-                                  const struct msy_access_terms *terms)
+static meshsync_status perms_build(struct msy_judge *perms, struct msy_store_txn *txn,
+                                   uint32_t space, const uint8_t founder[32],
+                                   const struct msy_access_terms *terms)
 {
     struct msy_fold_input input = {.recovery = MSY_FOLD_NONE};
-    meshsync_status status = judge_list_keys(judge, founder, terms);
+    meshsync_status status = perms_list_keys(perms, founder, terms);
     if (status == MESHSYNC_OK) {
-        status = judge_allocate(judge);
+        status = perms_allocate(perms);
     }
     if (status == MESHSYNC_OK) {
-        status = judge_records(judge, txn, space);
+        status = perms_records(perms, txn, space);
     }
     if (status == MESHSYNC_OK) {
-        status = judge_places(judge, txn, space);
+        status = perms_positions(perms, txn, space);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    (void)msy_judge_find(judge, founder, &input.founder);
-    judge->recovery = UINT32_MAX;
-    judge->upgraded = terms->version == 1;
-    judge->lenient = judge->upgraded || terms->terms.lenient;
+    (void)msy_judge_find(perms, founder, &input.founder);
+    perms->recovery = UINT32_MAX;
+    perms->upgraded = terms->version == 1;
+    perms->lenient = perms->upgraded || terms->terms.lenient;
     if (terms->terms.has_recovery) {
-        (void)msy_judge_find(judge, terms->terms.recovery, &judge->recovery);
-        input.recovery = (int32_t)judge->recovery;
+        (void)msy_judge_find(perms, terms->terms.recovery, &perms->recovery);
+        input.recovery = (int32_t)perms->recovery;
     }
-    input.chains = judge->chains;
-    input.chains_count = judge->chains_count;
-    input.records = judge->records;
-    input.records_count = judge->gather.records_count;
-    input.devices_count = judge->devices_count;
-    input.keys_count = judge->keys_count;
-    judge_sort_about(judge);
-    judge_count_tickets(judge);
-    judge_index_tickets(judge);
-    judge->input = input;
-    status = msy_fold_new(judge->alloc, &input, &judge->fold);
-    for (uint32_t i = 0; i < judge->devices_count && status == MESHSYNC_OK; i++) {
-        judge->answers[i].now = msy_fold_may(judge->fold, i, NULL);
+    input.chains = perms->chains;
+    input.chains_count = perms->chains_count;
+    input.records = perms->records;
+    input.records_count = perms->gather.records_count;
+    input.devices_count = perms->devices_count;
+    input.keys_count = perms->keys_count;
+    perms_sort_about(perms);
+    perms_count_tickets(perms);
+    perms_index_tickets(perms);
+    perms->input = input;
+    status = msy_fold_new(perms->alloc, &input, &perms->fold);
+    for (uint32_t i = 0; i < perms->devices_count && status == MESHSYNC_OK; i++) {
+        perms->answers[i].now = msy_fold_may(perms->fold, i, NULL);
     }
     return status;
 }
@@ -452,13 +458,13 @@ meshsync_status msy_judge_new(struct msy_alloc *alloc, struct msy_store_txn *txn
 {
     struct msy_space_row_descriptor row;
     struct msy_access_terms terms;
-    struct msy_judge *judge = (struct msy_judge *)msy_new(alloc, sizeof *judge);
+    struct msy_judge *perms = (struct msy_judge *)msy_new(alloc, sizeof *perms);
     *out = NULL;
-    if (judge == NULL) {
+    if (perms == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    judge->alloc = alloc;
-    msy_gather_init(&judge->gather, alloc);
+    perms->alloc = alloc;
+    msy_gather_init(&perms->gather, alloc);
     meshsync_status status = msy_access_row(txn, space, &row);
     const struct msy_gather_from from = {.txn = txn,
                                          .space = space,
@@ -469,118 +475,118 @@ meshsync_status msy_judge_new(struct msy_alloc *alloc, struct msy_store_txn *txn
         status = msy_access_terms(txn, space, &terms);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_gather_all(&judge->gather, &from);
+        status = msy_gather_all(&perms->gather, &from);
     }
     if (status == MESHSYNC_OK) {
-        status = judge_make(judge, txn, space, row.founder, &terms);
+        status = perms_build(perms, txn, space, row.founder, &terms);
     }
     msy_wipe(&row, sizeof row);
     if (status != MESHSYNC_OK) {
-        msy_judge_free(judge);
+        msy_judge_free(perms);
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
     }
-    *out = judge;
+    *out = perms;
     return MESHSYNC_OK;
 }
 
-void msy_judge_free(struct msy_judge *judge)
+void msy_judge_free(struct msy_judge *perms)
 {
-    if (judge == NULL) {
+    if (perms == NULL) {
         return;
     }
-    struct msy_alloc *alloc = judge->alloc;
-    const uint32_t records = judge->gather.records_count + 1;
-    msy_fold_free(judge->fold);
-    msy_free(alloc, judge->tickets, (judge->keys_count + 1u) * sizeof *judge->tickets);
-    msy_free(alloc, judge->kills, (judge->gather.kills_count + 1u) * sizeof *judge->kills);
-    msy_free(alloc, judge->from, (judge->gather.tips_count + 1u) * sizeof *judge->from);
-    msy_free(alloc, judge->about, records * sizeof *judge->about);
-    msy_free(alloc, judge->records, records * sizeof *judge->records);
-    msy_free(alloc, judge->answers, judge->devices_count * sizeof *judge->answers);
-    msy_free(alloc, judge->chains, judge->chains_cap * sizeof *judge->chains);
-    msy_free(alloc, judge->named, judge->named_cap * sizeof *judge->named);
-    msy_free(alloc, judge->keys, judge->keys_cap * sizeof *judge->keys);
-    msy_free(alloc, judge->devices, judge->devices_cap * sizeof *judge->devices);
-    msy_gather_fini(&judge->gather);
-    msy_free(alloc, judge, sizeof *judge);
+    struct msy_alloc *alloc = perms->alloc;
+    const uint32_t records = perms->gather.records_count + 1;
+    msy_fold_free(perms->fold);
+    msy_free(alloc, perms->tickets, (perms->keys_count + 1u) * sizeof *perms->tickets);
+    msy_free(alloc, perms->kills, (perms->gather.kills_count + 1u) * sizeof *perms->kills);
+    msy_free(alloc, perms->from, (perms->gather.tips_count + 1u) * sizeof *perms->from);
+    msy_free(alloc, perms->about, records * sizeof *perms->about);
+    msy_free(alloc, perms->records, records * sizeof *perms->records);
+    msy_free(alloc, perms->answers, perms->devices_count * sizeof *perms->answers);
+    msy_free(alloc, perms->chains, perms->chains_cap * sizeof *perms->chains);
+    msy_free(alloc, perms->named, perms->named_cap * sizeof *perms->named);
+    msy_free(alloc, perms->keys, perms->keys_cap * sizeof *perms->keys);
+    msy_free(alloc, perms->devices, perms->devices_cap * sizeof *perms->devices);
+    msy_gather_fini(&perms->gather);
+    msy_free(alloc, perms, sizeof *perms);
 }
 
-/* ---- Answers ---- */
+/* ---- Queries ---- */
 
-struct msy_fold_answer msy_judge_now(const struct msy_judge *judge, const uint8_t device[32])
+struct msy_fold_answer msy_judge_now(const struct msy_judge *perms, const uint8_t device[32])
 {
     uint32_t index = 0;
-    const struct judge_device *found = msy_judge_find(judge, device, &index);
+    const struct judge_device *found = msy_judge_find(perms, device, &index);
     return found != NULL ? found->now : (struct msy_fold_answer){.level = MSY_FOLD_LEVEL_OTHERS};
 }
 
-bool msy_judge_upgraded(const struct msy_judge *judge)
+bool msy_judge_upgraded(const struct msy_judge *perms)
 {
-    return judge->upgraded;
+    return perms->upgraded;
 }
 
-bool msy_judge_lenient(const struct msy_judge *judge)
+bool msy_judge_lenient(const struct msy_judge *perms)
 {
-    return judge->lenient;
+    return perms->lenient;
 }
 
-bool msy_judge_steady(const struct msy_judge *judge, const uint8_t device[32])
+bool msy_judge_steady(const struct msy_judge *perms, const uint8_t device[32])
 {
     uint32_t index = 0;
-    const struct judge_device *found = msy_judge_find(judge, device, &index);
+    const struct judge_device *found = msy_judge_find(perms, device, &index);
     return found == NULL || found->steady;
 }
 
-struct msy_fold_answer msy_judge_at(struct msy_judge *judge, const uint8_t device[32],
+struct msy_fold_answer msy_judge_at(struct msy_judge *perms, const uint8_t device[32],
                                     const struct msy_actor *chain, uint64_t seq)
 {
     uint32_t index = 0;
     struct msy_fold_place place = {.seq = seq};
-    const struct judge_device *found = msy_judge_find(judge, device, &index);
-    if (found == NULL || found->steady || !judge_chain(judge, chain, &place.chain)) {
-        return msy_judge_now(judge, device); /* No decision's `from` leads there. */
+    const struct judge_device *found = msy_judge_find(perms, device, &index);
+    if (found == NULL || found->steady || !judge_chain(perms, chain, &place.chain)) {
+        return msy_judge_now(perms, device); /* No cutoff covers this change. */
     }
-    return msy_fold_may(judge->fold, index, &place);
+    return msy_fold_may(perms->fold, index, &place);
 }
 
-uint64_t msy_judge_cut(const struct msy_judge *judge, const uint8_t device[32],
+uint64_t msy_judge_cut(const struct msy_judge *perms, const uint8_t device[32],
                        const struct msy_actor *chain, uint64_t seq)
 {
     uint32_t index = 0;
     uint32_t number = 0;
     uint64_t cut = 0;
-    const struct judge_device *found = msy_judge_find(judge, device, &index);
-    if (found == NULL || found->steady || !judge_chain(judge, chain, &number)) {
+    const struct judge_device *found = msy_judge_find(perms, device, &index);
+    if (found == NULL || found->steady || !judge_chain(perms, chain, &number)) {
         return 0;
     }
     for (uint32_t i = 0; i < found->about_count; i++) {
         const struct msy_fold_record *record =
-            &judge->records[judge->about[found->about_first + i]];
+            &perms->records[perms->about[found->about_first + i]];
         for (uint32_t k = 0; k < record->from_count; k++) {
             const struct msy_fold_place *tip = &record->from[k];
             cut = tip->chain == number && tip->seq < seq && tip->seq > cut ? tip->seq : cut;
         }
     }
-    /* A later chain that leads to such a tip leaves all before it as it was, too. */
-    for (uint32_t i = 0; i < judge->named_count; i++) {
-        const struct msy_fold_chain *later = &judge->chains[i];
+    /* A cutoff in a later chain also covers this chain up to that chain's predecessor. */
+    for (uint32_t i = 0; i < perms->named_count; i++) {
+        const struct msy_fold_chain *later = &perms->chains[i];
         const bool behind = later->before == (int32_t)number && later->before_seq < seq;
         cut = behind && later->before_seq > cut ? later->before_seq : cut;
     }
     return cut;
 }
 
-/* The next decision about a device that has force, from *at on; NULL: there is none. */
-static const struct msy_gather_record *judge_forced(const struct msy_judge *judge,
-                                                    const struct judge_device *device, uint32_t *at,
-                                                    uint32_t *force)
+/* Returns the next effective decision about a device, starting at *at, or NULL if there is none. */
+static const struct msy_gather_record *perms_next_effective(const struct msy_judge *perms,
+                                                            const struct judge_device *device,
+                                                            uint32_t *at, uint32_t *force)
 {
     while (device != NULL && *at < device->about_count) {
-        uint32_t record = judge->about[device->about_first + *at];
+        uint32_t record = perms->about[device->about_first + *at];
         *at += 1;
-        *force = msy_fold_force(judge->fold, record);
+        *force = msy_fold_force(perms->fold, record);
         if (*force < MSY_FOLD_LEVELS) {
-            return &judge->gather.records[record];
+            return &perms->gather.records[record];
         }
     }
     return NULL;
@@ -610,8 +616,8 @@ bool msy_judge_same(const struct msy_judge *a, const struct msy_judge *b, const 
         return false;
     }
     do {
-        next_a = judge_forced(a, found_a, &at_a, &force_a);
-        next_b = judge_forced(b, found_b, &at_b, &force_b);
+        next_a = perms_next_effective(a, found_a, &at_a, &force_a);
+        next_b = perms_next_effective(b, found_b, &at_b, &force_b);
         if ((next_a == NULL) != (next_b == NULL) ||
             (next_a != NULL &&
              (force_a != force_b || msy_gather_order(&next_a->dot, &next_b->dot) != 0))) {
@@ -621,28 +627,28 @@ bool msy_judge_same(const struct msy_judge *a, const struct msy_judge *b, const 
     return true;
 }
 
-const uint8_t *msy_judge_device(const struct msy_judge *judge, uint32_t index)
+const uint8_t *msy_judge_device(const struct msy_judge *perms, uint32_t index)
 {
-    return index < judge->devices_count ? judge->devices[index] : NULL;
+    return index < perms->devices_count ? perms->devices[index] : NULL;
 }
 
-uint64_t msy_judge_used(const struct msy_judge *judge, const uint8_t invite[32])
+uint64_t msy_judge_used(const struct msy_judge *perms, const uint8_t invite[32])
 {
-    const struct judge_ticket *ticket = msy_judge_ticket(judge, invite);
+    const struct judge_ticket *ticket = msy_judge_ticket(perms, invite);
     return ticket != NULL ? ticket->used : 0;
 }
 
-bool msy_judge_overuse(const struct msy_judge *judge, const uint8_t device[32],
+bool msy_judge_overuse(const struct msy_judge *perms, const uint8_t device[32],
                        struct msy_judge_overuse *over)
 {
     uint32_t index = 0;
-    const struct judge_device *found = msy_judge_find(judge, device, &index);
+    const struct judge_device *found = msy_judge_find(perms, device, &index);
     if (found == NULL || found->about_count == 0 || !found->steady) {
         return false;
     }
     const struct msy_gather_record *decision =
-        &judge->gather.records[judge->about[found->about_first]];
-    const struct judge_ticket *ticket = msy_judge_ticket(judge, decision->invite);
+        &perms->gather.records[perms->about[found->about_first]];
+    const struct judge_ticket *ticket = msy_judge_ticket(perms, decision->invite);
     if (ticket == NULL || ticket->uses == 0 || ticket->used <= ticket->uses) {
         return false;
     }
@@ -651,52 +657,52 @@ bool msy_judge_overuse(const struct msy_judge *judge, const uint8_t device[32],
     return true;
 }
 
-bool msy_judge_opens(const struct msy_judge *judge, const uint8_t device[32],
+bool msy_judge_opens(const struct msy_judge *perms, const uint8_t device[32],
                      const uint8_t invite[32], uint64_t at_ms)
 {
     uint32_t index = 0;
-    const struct judge_device *found = msy_judge_find(judge, device, &index);
+    const struct judge_device *found = msy_judge_find(perms, device, &index);
     if (found != NULL && !found->now.member &&
-        msy_fold_why(judge->fold, index).decided != MSY_FOLD_NONE) {
-        return false; /* An administrator put it out. */
+        msy_fold_why(perms->fold, index).decided != MSY_FOLD_NONE) {
+        return false; /* An administrator revoked the device. */
     }
-    for (uint32_t i = 0; i < judge->gather.records_count; i++) {
-        const struct msy_gather_record *record = &judge->gather.records[i];
-        if (record->type == MSY_FOLD_INVITATION && msy_fold_opens(judge->fold, i) &&
+    for (uint32_t i = 0; i < perms->gather.records_count; i++) {
+        const struct msy_gather_record *record = &perms->gather.records[i];
+        if (record->type == MSY_FOLD_INVITATION && msy_fold_opens(perms->fold, i) &&
             (record->open_ms == 0 || at_ms <= record->open_ms) &&
             memcmp(record->subject, invite, sizeof record->subject) == 0 &&
-            (record->uses == 0 || judge->tickets[judge->records[i].subject].used < record->uses)) {
+            (record->uses == 0 || perms->tickets[perms->records[i].subject].used < record->uses)) {
             return true;
         }
     }
     return false;
 }
 
-void msy_judge_why(struct msy_judge *judge, const uint8_t device[32], struct msy_access *access)
+void msy_judge_why(struct msy_judge *perms, const uint8_t device[32], struct msy_access *access)
 {
     uint32_t index = 0;
-    const struct judge_device *found = msy_judge_find(judge, device, &index);
+    const struct judge_device *found = msy_judge_find(perms, device, &index);
     *access = (struct msy_access){.why = MSY_ACCESS_STRANGER, .level = MSY_FOLD_LEVEL_OTHERS};
     if (found == NULL) {
         return;
     }
-    const struct msy_fold_why why = msy_fold_why(judge->fold, index);
+    const struct msy_fold_why why = msy_fold_why(perms->fold, index);
     access->actions = found->now.member ? found->now.actions : 0;
     access->member = found->now.member;
     access->level = found->now.level;
-    if (index == judge->recovery) {
+    if (index == perms->recovery) {
         access->why = MSY_ACCESS_RECOVERY;
     } else if (why.decided != MSY_FOLD_NONE) {
         access->why = found->now.member ? MSY_ACCESS_DECIDED : MSY_ACCESS_REMOVED;
-        access->decision_lsn = judge->gather.records[why.decided].lsn;
+        access->decision_lsn = perms->gather.records[why.decided].lsn;
     } else if (found->now.level == 1) {
         access->why = MSY_ACCESS_FOUNDER;
     } else if (why.under != MSY_FOLD_NONE) {
         access->why = MSY_ACCESS_INVITED;
-        access->member_lsn = judge->gather.records[why.let_in].lsn;
-        access->invite_lsn = judge->gather.records[why.under].lsn;
+        access->member_lsn = perms->gather.records[why.let_in].lsn;
+        access->invite_lsn = perms->gather.records[why.under].lsn;
     } else if (why.let_in != MSY_FOLD_NONE) {
         access->why = MSY_ACCESS_LET_IN;
-        access->decision_lsn = judge->gather.records[why.let_in].lsn;
+        access->decision_lsn = perms->gather.records[why.let_in].lsn;
     }
 }

@@ -1,107 +1,109 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Caches one permission snapshot per space, and rebuilds it when the space's access records
+ * change. */
 #include "access/permissions_cache.h"
 
 #include "base/array.h"
 
 struct msy_judges_space {
     uint32_t number;
-    uint64_t lsn; /* As MSY_SPACE_ROW_ACCESS had it. */
-    struct msy_judge *judge;
+    uint64_t lsn; /* Value of MSY_SPACE_ROW_ACCESS when the snapshot was built. */
+    struct msy_judge *perms;
 };
 
-void msy_judges_init(struct msy_judges *judges, struct msy_alloc *alloc,
+void msy_judges_init(struct msy_judges *cache, struct msy_alloc *alloc,
                      struct msy_verified *verified)
 {
-    *judges = (struct msy_judges){.alloc = alloc, .verified = verified};
+    *cache = (struct msy_judges){.alloc = alloc, .verified = verified};
 }
 
-void msy_judges_fini(struct msy_judges *judges)
+void msy_judges_fini(struct msy_judges *cache)
 {
-    for (uint32_t i = 0; i < judges->count; i++) {
-        msy_judge_free(judges->spaces[i].judge);
+    for (uint32_t i = 0; i < cache->count; i++) {
+        msy_judge_free(cache->spaces[i].perms);
     }
-    if (judges->spaces != NULL) {
-        msy_free(judges->alloc, judges->spaces, judges->cap * sizeof *judges->spaces);
+    if (cache->spaces != NULL) {
+        msy_free(cache->alloc, cache->spaces, cache->cap * sizeof *cache->spaces);
     }
-    msy_judges_init(judges, judges->alloc, judges->verified);
+    msy_judges_init(cache, cache->alloc, cache->verified);
 }
 
-static struct msy_judges_space *judges_space(struct msy_judges *judges, uint32_t number)
+static struct msy_judges_space *cache_space(struct msy_judges *cache, uint32_t number)
 {
-    for (uint32_t i = 0; i < judges->count; i++) {
-        if (judges->spaces[i].number == number) {
-            return &judges->spaces[i];
+    for (uint32_t i = 0; i < cache->count; i++) {
+        if (cache->spaces[i].number == number) {
+            return &cache->spaces[i];
         }
     }
-    if (!msy_array_grow(judges->alloc, &judges->spaces, &judges->cap, judges->count + 1,
-                        sizeof *judges->spaces)) {
+    if (!msy_array_grow(cache->alloc, &cache->spaces, &cache->cap, cache->count + 1,
+                        sizeof *cache->spaces)) {
         return NULL;
     }
-    judges->spaces[judges->count] = (struct msy_judges_space){.number = number};
-    judges->count += 1;
-    return &judges->spaces[judges->count - 1];
+    cache->spaces[cache->count] = (struct msy_judges_space){.number = number};
+    cache->count += 1;
+    return &cache->spaces[cache->count - 1];
 }
 
-meshsync_status msy_judges_get(struct msy_judges *judges, struct msy_store_txn *txn,
-                               uint32_t number, struct msy_judge **judge)
+meshsync_status msy_judges_get(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t number,
+                               struct msy_judge **perms)
 {
     uint8_t key[5];
     meshsync_bytes value;
     struct msy_judge *made = NULL;
-    *judge = NULL;
+    *perms = NULL;
     meshsync_status status = msy_store_get(
         txn, MSY_TABLE_SPACES, msy_key_space(key, number, MSY_SPACE_ROW_ACCESS), &value);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     const uint64_t lsn = value.len == 8 ? msy_get_be64(value.data) : 0;
-    struct msy_judges_space *space = judges_space(judges, number);
+    struct msy_judges_space *space = cache_space(cache, number);
     if (space == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    if (space->judge == NULL || space->lsn != lsn || lsn == 0) {
-        status = msy_judge_new(judges->alloc, txn, number, judges->verified, space->judge, &made);
+    if (space->perms == NULL || space->lsn != lsn || lsn == 0) {
+        status = msy_judge_new(cache->alloc, txn, number, cache->verified, space->perms, &made);
         if (status != MESHSYNC_OK) {
             return status;
         }
-        msy_judge_free(space->judge);
-        space->judge = made;
+        msy_judge_free(space->perms);
+        space->perms = made;
         space->lsn = lsn;
     }
-    *judge = space->judge;
+    *perms = space->perms;
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_judges_copy(struct msy_judges *judges, struct msy_store_txn *txn,
-                                uint32_t space, struct msy_judge **judge)
+meshsync_status msy_judges_copy(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
+                                struct msy_judge **perms)
 {
     struct msy_judge *kept = NULL;
-    meshsync_status status = msy_judges_get(judges, txn, space, &kept);
+    meshsync_status status = msy_judges_get(cache, txn, space, &kept);
     return status == MESHSYNC_OK
-               ? msy_judge_new(judges->alloc, txn, space, judges->verified, kept, judge)
+               ? msy_judge_new(cache->alloc, txn, space, cache->verified, kept, perms)
                : status;
 }
 
-meshsync_status msy_judges_may(struct msy_judges *judges, struct msy_store_txn *txn, uint32_t space,
+meshsync_status msy_judges_may(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
                                const uint8_t device[32], struct msy_access *access)
 {
-    struct msy_judge *judge = NULL;
+    struct msy_judge *perms = NULL;
     *access = (struct msy_access){.why = MSY_ACCESS_STRANGER};
-    meshsync_status status = msy_judges_get(judges, txn, space, &judge);
+    meshsync_status status = msy_judges_get(cache, txn, space, &perms);
     return status == MESHSYNC_OK
-               ? msy_access_may_by(txn, space, device, judges->verified, judge, access)
+               ? msy_access_may_by(txn, space, device, cache->verified, perms, access)
                : status;
 }
 
-meshsync_status msy_judges_may_join(struct msy_judges *judges, struct msy_store_txn *txn,
+meshsync_status msy_judges_may_join(struct msy_judges *cache, struct msy_store_txn *txn,
                                     uint32_t space, const struct msy_join_claim *claim, bool *may)
 {
-    struct msy_judge *judge = NULL;
-    meshsync_status status = msy_judges_get(judges, txn, space, &judge);
+    struct msy_judge *perms = NULL;
+    meshsync_status status = msy_judges_get(cache, txn, space, &perms);
     if (status == MESHSYNC_OK) {
-        status = msy_access_may_join(txn, space, claim, judges->verified, may);
+        status = msy_access_may_join(txn, space, claim, cache->verified, may);
     }
     *may = status == MESHSYNC_OK && *may &&
-           (judge == NULL || msy_judge_opens(judge, claim->device, claim->invite, claim->at_ms));
+           (perms == NULL || msy_judge_opens(perms, claim->device, claim->invite, claim->at_ms));
     return status;
 }

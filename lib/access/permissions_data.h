@@ -1,68 +1,70 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The contents of a judge. Only judge.c and guests.c include this. */
+/* Internal structures of a permission snapshot. Only permissions.c and guests.c include this
+ * file. */
 #ifndef MSY_ACCESS_PERMISSIONS_DATA_H
 #define MSY_ACCESS_PERMISSIONS_DATA_H
 
 #include "access/guests.h"
 #include "access/records.h"
 
-/* A chain that some decision's `from` names, or that leads there. */
+/* A named chain: one that a decision's cutoff references, or a predecessor of such a chain. */
 struct judge_chain {
     struct msy_actor id;
-    uint32_t next; /* In its slot: index + 1; 0: the last. */
+    uint32_t next; /* Index + 1 of the next chain in the hash slot, or 0 at the end. */
 };
 
 enum { JUDGE_SLOTS = 1024 };
 
 struct judge_device {
     struct msy_fold_answer now;
-    uint32_t about_first; /* Decisions about it, in judge->about. */
+    uint32_t about_first; /* Start of the decisions about this device in the `about` array. */
     uint32_t about_count;
-    bool steady;     /* None of them leaves changes as they were. */
-    uint8_t sets;    /* Bit s: it is in the set s (enum msy_guests_set). */
-    uint32_t joined; /* Its latest member record: index + 1; 0: it has none. */
+    bool steady;     /* No decision about this device has a cutoff. */
+    uint8_t sets;    /* Bit s is set if the device is in set s (enum msy_guests_set). */
+    uint32_t joined; /* Index + 1 of its latest member record, or 0 if it has none. */
 };
 
 struct judge_ticket {
-    uint64_t uses;      /* The most that a record of the invitation says. */
-    uint32_t used;      /* Devices with a decision that names the invitation. */
-    uint32_t counted;   /* The last of them: index + 1. */
-    uint32_t made;      /* Its first record: index + 1; 0: there is none. */
-    uint32_t withdrawn; /* The next record by the same author: index + 1; 0: there is none. */
+    uint64_t uses;      /* Highest use limit in any record of the invitation. */
+    uint32_t used;      /* Number of devices with a decision that references the invitation. */
+    uint32_t counted;   /* Index + 1 of the last device counted in `used`. */
+    uint32_t made;      /* Index + 1 of the invitation's first record, or 0. */
+    uint32_t withdrawn; /* Index + 1 of the issuer's record that withdraws it, or 0. */
 };
 
 struct msy_judge {
     struct msy_alloc *alloc;
     struct msy_gather gather;
-    uint8_t (*devices)[32]; /* Ascending; owned, as all below. */
+    uint8_t (*devices)[32]; /* Sorted device ids. This and all arrays below are owned. */
     uint32_t devices_count, devices_cap;
-    struct judge_device *answers; /* Of each device. */
-    uint8_t (*keys)[32];          /* Of invitations; ascending. */
+    struct judge_device *answers; /* One per device. */
+    uint8_t (*keys)[32];          /* Sorted invitation keys. */
     uint32_t keys_count, keys_cap;
-    struct judge_ticket *tickets; /* Of each key. */
+    struct judge_ticket *tickets; /* One per invitation key. */
     uint32_t *about;
     uint32_t about_count;
     struct msy_fold_chain *chains;
     uint32_t chains_count, chains_cap;
-    struct judge_chain *named; /* As many as were named; behind them one for each device. */
+    struct judge_chain *named; /* Ids of the first named_count chains. One chain per device follows
+                                  those in `chains`. */
     uint32_t named_count, named_cap;
-    uint32_t slots[JUDGE_SLOTS]; /* Of named, by id: index + 1. */
+    uint32_t slots[JUDGE_SLOTS]; /* Hash table over `named`, by id. Holds index + 1. */
     struct msy_fold_record *records;
     struct msy_fold_place *from;
     uint32_t *kills;
-    uint32_t recovery; /* Index of a device; UINT32_MAX: none. */
+    uint32_t recovery; /* Device index of the recovery key, or UINT32_MAX if there is none. */
     bool upgraded, lenient;
     struct msy_fold_input input;
     struct msy_fold *fold;
-    /* The sets of access/guests.h are computed on demand and cached: */
-    uint8_t sets_known;                   /* Bit s: the set s is computed, */
-    uint8_t sets_of[MSY_GUESTS_SETS][32]; /* for this device. */
+    /* The sets of access/guests.h are computed on demand and cached here. */
+    uint8_t sets_known;                   /* Bit s is set once set s is computed. */
+    uint8_t sets_of[MSY_GUESTS_SETS][32]; /* The device that each set was computed for. */
 };
 
-/* The index of the device that wrote a record. */
-static inline uint32_t msy_judge_author(const struct msy_judge *judge, uint32_t record)
+/* Returns the index of the device that wrote a record. */
+static inline uint32_t msy_judge_author(const struct msy_judge *perms, uint32_t record)
 {
-    return judge->chains[judge->records[record].at.chain].device;
+    return perms->chains[perms->records[record].at.chain].device;
 }
 
 #endif

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the history of the "access", "invite" and "member" records, and builds new access
+ * decisions. */
 #include "access/query.h"
 
 #include "access/access.h"
@@ -12,37 +14,37 @@
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
 
-enum { RULING_RECORD_BYTES_MAX = 1 << 22 }; /* A decision that names as many changes as it may. */
+enum { QUERY_RECORD_BYTES_MAX = 1 << 22 }; /* Fits a decision with the largest cutoff. */
 
-void msy_ruling_init(struct msy_ruling *ruling, struct msy_alloc *alloc)
+void msy_ruling_init(struct msy_ruling *query, struct msy_alloc *alloc)
 {
-    memset(ruling, 0, sizeof *ruling);
-    ruling->alloc = alloc;
+    memset(query, 0, sizeof *query);
+    query->alloc = alloc;
 }
 
-void msy_ruling_fini(struct msy_ruling *ruling)
+void msy_ruling_fini(struct msy_ruling *query)
 {
-    msy_free(ruling->alloc, ruling->from, ruling->from_cap * sizeof *ruling->from);
-    msy_ruling_init(ruling, ruling->alloc);
+    msy_free(query->alloc, query->from, query->from_cap * sizeof *query->from);
+    msy_ruling_init(query, query->alloc);
 }
 
-static meshsync_status ruling_add(struct msy_ruling *ruling, const struct msy_tip *tip)
+static meshsync_status query_add(struct msy_ruling *query, const struct msy_tip *tip)
 {
-    if (!msy_array_grow(ruling->alloc, &ruling->from, &ruling->from_cap, ruling->from_count + 1,
-                        sizeof *ruling->from)) {
+    if (!msy_array_grow(query->alloc, &query->from, &query->from_cap, query->from_count + 1,
+                        sizeof *query->from)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    ruling->from[ruling->from_count] = *tip;
-    ruling->from_count += 1;
+    query->from[query->from_count] = *tip;
+    query->from_count += 1;
     return MESHSYNC_OK;
 }
 
 /* ---- The last changes of a device ---- */
 
-/* The change of an actor with this number. */
-static meshsync_status ruling_tip(struct msy_store_txn *txn, uint32_t space,
-                                  const struct msy_actor *actor, uint64_t seq, struct msy_tip *tip,
-                                  uint64_t *hlc)
+/* Gets the tip and timestamp of an actor's change with this sequence number. */
+static meshsync_status query_tip(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_actor *actor, uint64_t seq, struct msy_tip *tip,
+                                 uint64_t *hlc)
 {
     struct msy_record record;
     uint64_t lsn = 0;
@@ -58,10 +60,10 @@ static meshsync_status ruling_tip(struct msy_store_txn *txn, uint32_t space,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Goes back from the end of a chain to its last change that is not stamped later; seq 0: there is
- * none. Stamps ascend along a chain. */
-static meshsync_status ruling_before(struct msy_store_txn *txn, uint32_t space, uint64_t hlc_max,
-                                     struct msy_tip *tip)
+/* Moves `tip` back to the last change with a timestamp of at most hlc_max, or sets tip->seq to 0 if
+ * there is none. Uses binary search, since timestamps increase along a chain. */
+static meshsync_status query_before(struct msy_store_txn *txn, uint32_t space, uint64_t hlc_max,
+                                    struct msy_tip *tip)
 {
     for (;;) {
         struct msy_epoch epoch;
@@ -69,17 +71,17 @@ static meshsync_status ruling_before(struct msy_store_txn *txn, uint32_t space, 
         uint64_t hlc = 0;
         uint64_t good = 0;
         uint64_t far = tip->seq;
-        meshsync_status status = ruling_tip(txn, space, &tip->actor, far, tip, &hlc);
+        meshsync_status status = query_tip(txn, space, &tip->actor, far, tip, &hlc);
         if (status != MESHSYNC_OK || hlc <= hlc_max) {
             return status;
         }
         while (far - good > 1 && status == MESHSYNC_OK) {
-            status = ruling_tip(txn, space, &tip->actor, good + (far - good) / 2, &middle, &hlc);
+            status = query_tip(txn, space, &tip->actor, good + (far - good) / 2, &middle, &hlc);
             good = hlc <= hlc_max ? middle.seq : good;
             far = hlc <= hlc_max ? far : middle.seq;
         }
         if (status == MESHSYNC_OK && good > 0) {
-            return ruling_tip(txn, space, &tip->actor, good, tip, &hlc);
+            return query_tip(txn, space, &tip->actor, good, tip, &hlc);
         }
         status =
             status == MESHSYNC_OK ? msy_history_epoch(txn, space, &tip->actor, &epoch) : status;
@@ -91,18 +93,19 @@ static meshsync_status ruling_before(struct msy_store_txn *txn, uint32_t space, 
     }
 }
 
-/* Goes back from the end of a chain to the last change at which its device was in; seq 0: there is
- * none. */
-static meshsync_status ruling_in(struct msy_store_txn *txn, uint32_t space, struct msy_judge *judge,
-                                 const uint8_t device[32], struct msy_tip *tip)
+/* Moves `tip` back to the last change at which the device was a member, or sets tip->seq to 0 if
+ * there is none. */
+static meshsync_status query_last_as_member(struct msy_store_txn *txn, uint32_t space,
+                                            struct msy_judge *perms, const uint8_t device[32],
+                                            struct msy_tip *tip)
 {
-    while (tip->seq > 0 && !msy_judge_at(judge, device, &tip->actor, tip->seq).member) {
+    while (tip->seq > 0 && !msy_judge_at(perms, device, &tip->actor, tip->seq).member) {
         struct msy_epoch epoch;
         meshsync_status status = msy_history_epoch(txn, space, &tip->actor, &epoch);
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
         }
-        tip->seq = msy_judge_cut(judge, device, &tip->actor, tip->seq);
+        tip->seq = msy_judge_cut(perms, device, &tip->actor, tip->seq);
         if (tip->seq < epoch.first_seq) {
             *tip = epoch.has_predecessor ? epoch.predecessor : (struct msy_tip){.seq = 0};
         }
@@ -110,10 +113,10 @@ static meshsync_status ruling_in(struct msy_store_txn *txn, uint32_t space, stru
     return MESHSYNC_OK;
 }
 
-/* What is stamped by a clock that was ahead is no cause of the next change, so its cut ends before
- * that. */
-meshsync_status msy_ruling_from(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                uint32_t space, struct msy_judge *judge, const uint8_t device[32])
+/* Changes with timestamps ahead of this node's clock will not be dependencies of the next local
+ * change, so the cutoff ends before them. */
+meshsync_status msy_ruling_from(struct msy_ruling *query, struct msy_store_txn *txn, uint32_t space,
+                                struct msy_judge *perms, const uint8_t device[32])
 {
     struct msy_access now = {.why = MSY_ACCESS_STRANGER};
     struct msy_vector chains;
@@ -124,11 +127,11 @@ meshsync_status msy_ruling_from(struct msy_ruling *ruling, struct msy_store_txn 
         return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     hlc_max = msy_get_be64(value.data);
-    if (judge != NULL) {
-        msy_judge_why(judge, device, &now);
+    if (perms != NULL) {
+        msy_judge_why(perms, device, &now);
     }
-    ruling->from_count = 0;
-    msy_vector_init(&chains, ruling->alloc);
+    query->from_count = 0;
+    msy_vector_init(&chains, query->alloc);
     status = msy_history_tips(txn, MSY_TABLE_CLOCK, space, &chains);
     for (uint32_t i = 0; i < chains.count && status == MESHSYNC_OK; i++) {
         struct msy_tip tip = chains.tips[i];
@@ -138,47 +141,47 @@ meshsync_status msy_ruling_from(struct msy_ruling *ruling, struct msy_store_txn 
             continue;
         }
         if (now.why == MSY_ACCESS_REMOVED) {
-            status = ruling_in(txn, space, judge, device, &tip);
+            status = query_last_as_member(txn, space, perms, device, &tip);
         }
         if (status == MESHSYNC_OK && tip.seq > 0) {
-            status = ruling_before(txn, space, hlc_max, &tip);
+            status = query_before(txn, space, hlc_max, &tip);
         }
-        if (status == MESHSYNC_OK && tip.seq > 0) { /* Changes know no other names. */
+        if (status == MESHSYNC_OK && tip.seq > 0) { /* Records refer to actors, not chains. */
             status = msy_history_actor(txn, space, &tip.actor, &tip.actor);
         }
         if (status == MESHSYNC_OK && tip.seq > 0) {
-            status = ruling_add(ruling, &tip);
+            status = query_add(query, &tip);
         }
     }
     msy_vector_fini(&chains);
     return status;
 }
 
-/* ---- All that was ever written at a path ---- */
+/* ---- The history of a control path ---- */
 
-/* The path of a control record: a word and a key. */
-struct ruling_path {
+/* The path of a control record: a record type and a public key. */
+struct query_path {
     uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
     size_t len;
 };
 
-static meshsync_bytes ruling_path(struct ruling_path *path, const char *word, const uint8_t key[32])
+static meshsync_bytes query_path(struct query_path *path, const char *type, const uint8_t key[32])
 {
-    path->len = 0; /* Both have room. */
-    (void)msy_path_append(path->bytes, &path->len, sizeof path->bytes, msy_key_name(word));
+    path->len = 0; /* The path always fits. */
+    (void)msy_path_append(path->bytes, &path->len, sizeof path->bytes, msy_key_name(type));
     (void)msy_path_append(path->bytes, &path->len, sizeof path->bytes, msy_bytes(key, 32));
     return msy_bytes(path->bytes, path->len);
 }
 
-/* Is told of each op that has a value, the newest first. */
-typedef meshsync_status (*ruling_fn)(void *user, const struct msy_back_change *change,
-                                     const struct msy_back_op *op, meshsync_bytes payload);
+/* Callback for each op that wrote a value, newest first. */
+typedef meshsync_status (*query_fn)(void *user, const struct msy_back_change *change,
+                                    const struct msy_back_op *op, meshsync_bytes payload);
 
-static meshsync_status ruling_ever(struct msy_back *back, meshsync_bytes path, uint64_t lsn,
-                                   ruling_fn visit, void *user)
+static meshsync_status query_history(struct msy_back *back, meshsync_bytes path, uint64_t lsn,
+                                     query_fn visit, void *user)
 {
     meshsync_status status = MESHSYNC_OK;
-    while (lsn != 0 && status == MESHSYNC_OK) { /* Each change names an earlier one. */
+    while (lsn != 0 && status == MESHSYNC_OK) { /* Each change links to the previous one. */
         struct msy_back_change *change = NULL;
         const struct msy_back_op *ops = NULL;
         uint32_t count = 0;
@@ -200,8 +203,8 @@ static meshsync_status ruling_ever(struct msy_back *back, meshsync_bytes path, u
     return status;
 }
 
-static meshsync_status ruling_each(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,
-                                   ruling_fn visit, void *user)
+static meshsync_status query_each(struct msy_store_txn *txn, uint32_t space, meshsync_bytes path,
+                                  query_fn visit, void *user)
 {
     struct msy_alloc alloc;
     struct msy_back back;
@@ -211,15 +214,15 @@ static meshsync_status ruling_each(struct msy_store_txn *txn, uint32_t space, me
     msy_back_init(&back, &alloc, txn, space);
     meshsync_status status = msy_control_leaf(txn, space, path, &leaf);
     if (status == MESHSYNC_OK) {
-        status = ruling_ever(&back, path, leaf.last_lsn, visit, user);
+        status = query_history(&back, path, leaf.last_lsn, visit, user);
     }
     msy_back_fini(&back);
     msy_leaf_fini(&leaf);
     return status;
 }
 
-static meshsync_status ruling_kill(void *user, const struct msy_back_change *change,
-                                   const struct msy_back_op *op, meshsync_bytes payload)
+static meshsync_status query_supersede(void *user, const struct msy_back_change *change,
+                                       const struct msy_back_op *op, meshsync_bytes payload)
 {
     const struct msy_ref ref = msy_back_ref(change);
     (void)payload;
@@ -230,30 +233,30 @@ static meshsync_status ruling_kill(void *user, const struct msy_back_change *cha
 meshsync_status msy_ruling_replace(struct msy_store_txn *txn, uint32_t space,
                                    const uint8_t device[32], struct msy_change_builder *builder)
 {
-    struct ruling_path path;
+    struct query_path path;
     meshsync_status status =
-        ruling_each(txn, space, ruling_path(&path, "access", device), ruling_kill, builder);
+        query_each(txn, space, query_path(&path, "access", device), query_supersede, builder);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-struct ruling_past_look {
+struct query_past_search {
     uint64_t lsn;
-    struct msy_ruling_past *found; /* Its lsn is 0 until there is one. */
+    struct msy_ruling_past *found; /* Its lsn is 0 until a decision is found. */
 };
 
-static meshsync_status ruling_see_past(void *user, const struct msy_back_change *change,
-                                       const struct msy_back_op *op, meshsync_bytes payload)
+static meshsync_status query_visit_past(void *user, const struct msy_back_change *change,
+                                        const struct msy_back_op *op, meshsync_bytes payload)
 {
-    const struct ruling_past_look *look = (const struct ruling_past_look *)user;
+    const struct query_past_search *search = (const struct query_past_search *)user;
     struct msy_decision decision;
     meshsync_bytes array;
     (void)op;
-    if (look->found->lsn == 0 && (look->lsn == 0 || change->lsn < look->lsn) &&
+    if (search->found->lsn == 0 && (search->lsn == 0 || change->lsn < search->lsn) &&
         msy_control_array(payload, &array) && msy_decision_read(array, &decision)) {
-        *look->found = (struct msy_ruling_past){.lsn = change->lsn,
-                                                .out = decision.out,
-                                                .actions = decision.actions,
-                                                .level = decision.level};
+        *search->found = (struct msy_ruling_past){.lsn = change->lsn,
+                                                  .out = decision.out,
+                                                  .actions = decision.actions,
+                                                  .level = decision.level};
     }
     return MESHSYNC_OK;
 }
@@ -262,11 +265,11 @@ meshsync_status msy_ruling_before(struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], uint64_t lsn,
                                   struct msy_ruling_past *past)
 {
-    struct ruling_path path;
-    struct ruling_past_look look = {.lsn = lsn, .found = past};
+    struct query_path path;
+    struct query_past_search search = {.lsn = lsn, .found = past};
     memset(past, 0, sizeof *past);
     meshsync_status status =
-        ruling_each(txn, space, ruling_path(&path, "access", device), ruling_see_past, &look);
+        query_each(txn, space, query_path(&path, "access", device), query_visit_past, &search);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -274,14 +277,15 @@ meshsync_status msy_ruling_before(struct msy_store_txn *txn, uint32_t space,
                           : MESHSYNC_E_NOT_FOUND;
 }
 
-struct ruling_look {
+struct query_invite_search {
     struct msy_store_txn *txn;
     uint32_t space;
     struct msy_ruling_invite *found;
 };
 
-/* [1, role, expires, uses] gives all that its author has. */
-static bool ruling_read_invite(meshsync_bytes payload, struct msy_decision_invite *invite)
+/* Parses an invitation. The version 1 form, [1, role, expires, uses], grants all permissions of its
+ * issuer. */
+static bool query_read_invite(meshsync_bytes payload, struct msy_decision_invite *invite)
 {
     struct msy_cursor cursor;
     meshsync_bytes array;
@@ -300,20 +304,21 @@ static bool ruling_read_invite(meshsync_bytes payload, struct msy_decision_invit
            version == 1 && msy_mp_uint(&cursor, &role) && msy_mp_uint(&cursor, &invite->expires_ms);
 }
 
-/* The oldest comes last, and says who made it. */
-static meshsync_status ruling_see_invite(void *user, const struct msy_back_change *change,
-                                         const struct msy_back_op *op, meshsync_bytes payload)
+/* The oldest record is visited last and determines the issuer. */
+static meshsync_status query_visit_invite(void *user, const struct msy_back_change *change,
+                                          const struct msy_back_op *op, meshsync_bytes payload)
 {
-    const struct ruling_look *look = (const struct ruling_look *)user;
-    struct msy_ruling_invite *found = look->found;
+    const struct query_invite_search *search = (const struct query_invite_search *)user;
+    struct msy_ruling_invite *found = search->found;
     struct msy_decision_invite invite;
     uint8_t author[32];
     uint64_t at_ms = 0;
     (void)op;
-    if (!ruling_read_invite(payload, &invite)) {
+    if (!query_read_invite(payload, &invite)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_access_author(look->txn, look->space, change->lsn, author, &at_ms);
+    meshsync_status status =
+        msy_access_author(search->txn, search->space, change->lsn, author, &at_ms);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -336,23 +341,23 @@ static meshsync_status ruling_see_invite(void *user, const struct msy_back_chang
 meshsync_status msy_ruling_invite(struct msy_store_txn *txn, uint32_t space, const uint8_t key[32],
                                   struct msy_ruling_invite *invite)
 {
-    struct ruling_path path;
-    struct ruling_look look = {.txn = txn, .space = space, .found = invite};
+    struct query_path path;
+    struct query_invite_search search = {.txn = txn, .space = space, .found = invite};
     memset(invite, 0, sizeof *invite);
     meshsync_status status =
-        ruling_each(txn, space, ruling_path(&path, "invite", key), ruling_see_invite, &look);
+        query_each(txn, space, query_path(&path, "invite", key), query_visit_invite, &search);
     return status == MESHSYNC_OK && invite->lsn == 0 ? MESHSYNC_E_NOT_FOUND : status;
 }
 
-/* ---- How a device came in ---- */
+/* ---- How a device joined ---- */
 
-/* Any member can write over these records, or delete them. So all count that were ever written. */
+/* Any member can overwrite or delete these records, so every record ever written is considered. */
 
-/* The oldest comes last, and says by which invitation. */
-static meshsync_status ruling_see_decision(void *user, const struct msy_back_change *change,
-                                           const struct msy_back_op *op, meshsync_bytes payload)
+/* The oldest decision is visited last and determines the invitation. */
+static meshsync_status query_visit_decision(void *user, const struct msy_back_change *change,
+                                            const struct msy_back_op *op, meshsync_bytes payload)
 {
-    struct msy_ruling *ruling = (struct msy_ruling *)user;
+    struct msy_ruling *query = (struct msy_ruling *)user;
     struct msy_decision decision;
     meshsync_bytes array;
     (void)change;
@@ -360,41 +365,41 @@ static meshsync_status ruling_see_decision(void *user, const struct msy_back_cha
     if (!msy_control_array(payload, &array) || !msy_decision_read(array, &decision)) {
         return MESHSYNC_OK;
     }
-    ruling->decisions_count += 1;
+    query->decisions_count += 1;
     if (decision.has_invite) {
-        ruling->has_invite = true;
-        ruling->own = decision.own;
-        memcpy(ruling->invite, decision.invite, sizeof ruling->invite);
+        query->has_invite = true;
+        query->own = decision.own;
+        memcpy(query->invite, decision.invite, sizeof query->invite);
     }
     return MESHSYNC_OK;
 }
 
-static meshsync_status ruling_decisions(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                        uint32_t space, const uint8_t device[32])
+static meshsync_status query_decisions(struct msy_ruling *query, struct msy_store_txn *txn,
+                                       uint32_t space, const uint8_t device[32])
 {
-    struct ruling_path path;
-    msy_ruling_fini(ruling);
+    struct query_path path;
+    msy_ruling_fini(query);
     meshsync_status status =
-        ruling_each(txn, space, ruling_path(&path, "access", device), ruling_see_decision, ruling);
+        query_each(txn, space, query_path(&path, "access", device), query_visit_decision, query);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* The last member record that a device wrote itself, with a good proof. */
-struct ruling_member {
+/* Search state for the latest member record that a device wrote itself, with a valid proof. */
+struct query_member {
     struct msy_store_txn *txn;
     uint32_t space;
     const uint8_t *device;
-    const uint8_t *wanted; /* NULL, or an invitation: a record under it goes before all others. */
+    const uint8_t *wanted; /* If not NULL, a record that uses this invitation is preferred. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     uint8_t invite[32];
     uint64_t at_ms;
     bool found;
 };
 
-static meshsync_status ruling_see_member(void *user, const struct msy_back_change *change,
-                                         const struct msy_back_op *op, meshsync_bytes payload)
+static meshsync_status query_visit_member(void *user, const struct msy_back_change *change,
+                                          const struct msy_back_op *op, meshsync_bytes payload)
 {
-    struct ruling_member *member = (struct ruling_member *)user;
+    struct query_member *member = (struct query_member *)user;
     uint8_t invite[32];
     uint8_t author[32];
     uint8_t proof[64];
@@ -417,62 +422,61 @@ static meshsync_status ruling_see_member(void *user, const struct msy_back_chang
     return status;
 }
 
-static meshsync_status ruling_member(struct ruling_member *member)
+static meshsync_status query_member(struct query_member *member)
 {
-    struct ruling_path path;
+    struct query_path path;
     struct msy_space_row_descriptor row;
     meshsync_status status = msy_access_row(member->txn, member->space, &row);
     if (status == MESHSYNC_OK) {
         memcpy(member->id, row.id, sizeof member->id);
-        status =
-            ruling_each(member->txn, member->space, ruling_path(&path, "member", member->device),
-                        ruling_see_member, member);
+        status = query_each(member->txn, member->space, query_path(&path, "member", member->device),
+                            query_visit_member, member);
     }
     msy_wipe(&row, sizeof row);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* A decision is believed about the invitation only if the device has proved that it had it. */
-meshsync_status msy_ruling_read(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                uint32_t space, const uint8_t device[32])
+/* The invitation stated in a decision is trusted only if the device has proved that it held it. */
+meshsync_status msy_ruling_read(struct msy_ruling *query, struct msy_store_txn *txn, uint32_t space,
+                                const uint8_t device[32])
 {
-    struct ruling_member member = {.txn = txn, .space = space, .device = device};
-    meshsync_status status = ruling_decisions(ruling, txn, space, device);
-    member.wanted = ruling->has_invite ? ruling->invite : NULL;
+    struct query_member member = {.txn = txn, .space = space, .device = device};
+    meshsync_status status = query_decisions(query, txn, space, device);
+    member.wanted = query->has_invite ? query->invite : NULL;
     if (status == MESHSYNC_OK) {
-        status = ruling_member(&member);
+        status = query_member(&member);
     }
-    ruling->own = ruling->own && memcmp(ruling->invite, member.invite, sizeof member.invite) == 0;
-    ruling->has_invite = status == MESHSYNC_OK && member.found;
-    ruling->joined_ms = member.at_ms;
-    memcpy(ruling->invite, member.invite, sizeof ruling->invite);
+    query->own = query->own && memcmp(query->invite, member.invite, sizeof member.invite) == 0;
+    query->has_invite = status == MESHSYNC_OK && member.found;
+    query->joined_ms = member.at_ms;
+    memcpy(query->invite, member.invite, sizeof query->invite);
     return status;
 }
 
 meshsync_status msy_ruling_coming(struct msy_store_txn *txn, uint32_t space,
-                                  const uint8_t device[32], struct msy_ruling_coming *coming)
+                                  const uint8_t device[32], struct msy_ruling_coming *origin)
 {
     struct msy_alloc alloc;
-    struct msy_ruling ruling;
+    struct msy_ruling query;
     struct msy_ruling_invite invite;
-    memset(coming, 0, sizeof *coming);
+    memset(origin, 0, sizeof *origin);
     msy_alloc_init(&alloc, NULL, NULL, 0);
-    msy_ruling_init(&ruling, &alloc);
-    meshsync_status status = msy_ruling_read(&ruling, txn, space, device);
-    coming->joined_ms = ruling.joined_ms;
-    if (ruling.has_invite) {
-        status = msy_ruling_invite(txn, space, ruling.invite, &invite);
+    msy_ruling_init(&query, &alloc);
+    meshsync_status status = msy_ruling_read(&query, txn, space, device);
+    origin->joined_ms = query.joined_ms;
+    if (query.has_invite) {
+        status = msy_ruling_invite(txn, space, query.invite, &invite);
     }
-    if (ruling.has_invite && status == MESHSYNC_OK) {
-        memcpy(coming->inviter, invite.author, sizeof coming->inviter);
-        coming->invited_ms = invite.made_ms;
+    if (query.has_invite && status == MESHSYNC_OK) {
+        memcpy(origin->inviter, invite.author, sizeof origin->inviter);
+        origin->invited_ms = invite.made_ms;
     }
-    msy_ruling_fini(&ruling);
+    msy_ruling_fini(&query);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-static meshsync_status ruling_see_place(void *user, const struct msy_back_change *change,
-                                        const struct msy_back_op *op, meshsync_bytes payload)
+static meshsync_status query_visit_lsn(void *user, const struct msy_back_change *change,
+                                       const struct msy_back_op *op, meshsync_bytes payload)
 {
     (void)op;
     (void)payload;
@@ -483,14 +487,14 @@ static meshsync_status ruling_see_place(void *user, const struct msy_back_change
 meshsync_status msy_ruling_first_seen(struct msy_store_txn *txn, uint32_t space,
                                       const uint8_t device[32], uint64_t *lsn)
 {
-    struct ruling_path path;
+    struct query_path path;
     *lsn = 0;
     meshsync_status status =
-        ruling_each(txn, space, ruling_path(&path, "member", device), ruling_see_place, lsn);
+        query_each(txn, space, query_path(&path, "member", device), query_visit_lsn, lsn);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const char *word,
+meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const char *type,
                                 uint8_t key[32])
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
@@ -505,7 +509,7 @@ meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     }
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name(word)); /* Both have room. */
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(type)); /* The path always fits. */
     row.prefix = msy_key_state(prefix, space, number, msy_bytes(path, len));
     (void)msy_path_append(path, &len, sizeof path, msy_bytes(key, 32));
     row.from = msy_key_state(from, space, number, msy_bytes(path, len));
@@ -525,19 +529,19 @@ meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const
 
 /* ---- Writing a decision ---- */
 
-meshsync_status msy_ruling_put(struct msy_ruling *ruling, const uint8_t device[32],
+meshsync_status msy_ruling_put(struct msy_ruling *query, const uint8_t device[32],
                                struct msy_decision decision, struct msy_request *request)
 {
-    struct ruling_path path;
+    struct query_path path;
     struct msy_buf items;
     struct msy_buf array;
-    decision.own = ruling->own;
-    decision.has_invite = ruling->has_invite;
-    memcpy(decision.invite, ruling->invite, sizeof decision.invite);
-    msy_buf_init(&items, ruling->alloc, RULING_RECORD_BYTES_MAX);
-    msy_buf_init(&array, ruling->alloc, RULING_RECORD_BYTES_MAX);
+    decision.own = query->own;
+    decision.has_invite = query->has_invite;
+    memcpy(decision.invite, query->invite, sizeof decision.invite);
+    msy_buf_init(&items, query->alloc, QUERY_RECORD_BYTES_MAX);
+    msy_buf_init(&array, query->alloc, QUERY_RECORD_BYTES_MAX);
     meshsync_status status =
-        msy_decision_tips(ruling->from, ruling->from_count, &items, &decision.from);
+        msy_decision_tips(query->from, query->from_count, &items, &decision.from);
     if (status == MESHSYNC_OK) {
         status = msy_decision_write(&decision, &array);
     }
@@ -550,7 +554,7 @@ meshsync_status msy_ruling_put(struct msy_ruling *ruling, const uint8_t device[3
     if (status == MESHSYNC_OK) {
         const struct msy_intent intent = {.type = MSY_INTENT_PUT,
                                           .condition = MESHSYNC_IF_ANY,
-                                          .path = ruling_path(&path, "access", device),
+                                          .path = query_path(&path, "access", device),
                                           .payload = msy_buf_bytes(&items)};
         status = msy_request_add(request, &intent);
     }

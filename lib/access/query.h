@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What a new decision about a device needs to know in a space of version 2: which changes of the
- * device it leaves as they were, and what earlier decisions say that is to stay.
- */
+/* Queries on the history of access records in a version 2 space. They supply the inputs of a new
+ * decision about a device: its cutoff, and the facts that it carries over from earlier
+ * decisions. */
 #ifndef MSY_ACCESS_QUERY_H
 #define MSY_ACCESS_QUERY_H
 
@@ -14,78 +13,86 @@
 #include "wire/change.h"
 
 struct msy_ruling {
-    uint32_t decisions_count; /* That were ever written, by whomever. */
-    bool own;                 /* It came as a device of its inviter's own. */
-    bool has_invite;          /* It has proved that it had this invitation, */
+    uint32_t decisions_count; /* Number of decisions ever written about the device, by any
+                                 author. */
+    bool own;                 /* The device joined as one of its inviter's own devices. */
+    bool has_invite;          /* The device has proved that it held `invite`. */
     uint8_t invite[32];
-    uint64_t joined_ms;   /* at this time by its own clock. */
+    uint64_t joined_ms;   /* When the device joined, by its own clock. */
     struct msy_tip *from; /* Owned; see msy_ruling_from(). */
     uint32_t from_count, from_cap;
     struct msy_alloc *alloc;
 };
 
-void msy_ruling_init(struct msy_ruling *ruling, struct msy_alloc *alloc);
-void msy_ruling_fini(struct msy_ruling *ruling);
-/* Reads it anew. */
-meshsync_status msy_ruling_read(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                uint32_t space, const uint8_t device[32]);
-/* Lists the last changes that the next decision leaves as they are: all that are here, but for a
- * device that was removed those at which it was still in. So what it wrote meanwhile counts again
- * when it comes back, and does not when it is removed once more. The judge says that, and no
- * record: anybody can write one. judge NULL: all that are here. */
-meshsync_status msy_ruling_from(struct msy_ruling *ruling, struct msy_store_txn *txn,
-                                uint32_t space, struct msy_judge *judge, const uint8_t device[32]);
-/* Adds a decision about the device that was read to a request. The ruling supplies its invitation
- * and `from`. Without msy_ruling_from() the decision applies to all changes of the device. */
-meshsync_status msy_ruling_put(struct msy_ruling *ruling, const uint8_t device[32],
+void msy_ruling_init(struct msy_ruling *query, struct msy_alloc *alloc);
+void msy_ruling_fini(struct msy_ruling *query);
+/* Resets the query and fills it from the records about a device. */
+meshsync_status msy_ruling_read(struct msy_ruling *query, struct msy_store_txn *txn, uint32_t space,
+                                const uint8_t device[32]);
+/*
+ * Computes the cutoff of the next decision: the device's last changes that the decision will not
+ * affect. Normally it covers all of the device's changes on this node.
+ *
+ * For a revoked device, the cutoff covers only the changes made while it was a member. Its later
+ * changes thus become authorized if it is reinstated, and stay excluded if it is revoked again.
+ * Revocation is read from the permission snapshot, because anyone can write a record. If `perms` is
+ * NULL, the cutoff covers all changes.
+ */
+meshsync_status msy_ruling_from(struct msy_ruling *query, struct msy_store_txn *txn, uint32_t space,
+                                struct msy_judge *perms, const uint8_t device[32]);
+/* Adds to a request a decision about the device that the query read. The query supplies the
+ * invitation and the cutoff. Without msy_ruling_from(), the decision applies to all changes of the
+ * device. */
+meshsync_status msy_ruling_put(struct msy_ruling *query, const uint8_t device[32],
                                struct msy_decision decision, struct msy_request *request);
 
-/* Adds to the next op of a change being built that it replaces all decisions about a device that
- * are here, also those that were replaced before: so it does not matter which of them others
- * have. */
+/* Makes the builder's next op supersede every decision about a device on this node, including
+ * decisions that are already superseded. The result then does not depend on which of them other
+ * nodes have. */
 meshsync_status msy_ruling_replace(struct msy_store_txn *txn, uint32_t space,
                                    const uint8_t device[32], struct msy_change_builder *builder);
-/* A decision about a device, whatever became of it. */
+/* A decision about a device, which may since have been superseded. */
 struct msy_ruling_past {
     uint8_t author[32];
     uint64_t lsn;
-    uint64_t at_ms; /* By the author's clock. */
+    uint64_t at_ms; /* Time by the author's clock. */
     bool out;
     uint32_t actions;
-    uint32_t level; /* 255: it makes no administrator. */
+    uint32_t level; /* Administrator level granted, or 255 for none. */
 };
-/* Gets the last one before an LSN; 0: the last of all. E_NOT_FOUND. */
+/* Gets the last decision before an LSN, or the latest decision if lsn is 0. Returns E_NOT_FOUND if
+ * there is none. */
 meshsync_status msy_ruling_before(struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], uint64_t lsn,
                                   struct msy_ruling_past *past);
-/* What is on record about an invitation. */
+/* The recorded state of an invitation. */
 struct msy_ruling_invite {
-    uint8_t author[32];  /* Who made it: only this device can end it earlier. */
-    uint64_t made_ms;    /* By its clock. */
-    uint64_t expires_ms; /* 0: never. */
-    uint64_t uses;       /* 0: any number. */
-    uint32_t actions;    /* Sum of enum msy_action. */
-    bool own;            /* It is for devices of the author's own. */
+    uint8_t author[32];  /* The issuer. Only this device can withdraw the invitation. */
+    uint64_t made_ms;    /* Time of issue, by the issuer's clock. */
+    uint64_t expires_ms; /* Expiry time, or 0 for none. */
+    uint64_t uses;       /* Maximum number of devices, or 0 for no limit. */
+    uint32_t actions;    /* Bitmask of enum msy_action. */
+    bool own;            /* The invitation is for the issuer's own devices. */
     bool withdrawn;
-    uint64_t lsn; /* Of the first record. */
+    uint64_t lsn; /* LSN of the invitation's first record. */
 };
-/* E_NOT_FOUND: it is not here. */
+/* Reads an invitation. Returns E_NOT_FOUND if this node does not have it. */
 meshsync_status msy_ruling_invite(struct msy_store_txn *txn, uint32_t space, const uint8_t key[32],
                                   struct msy_ruling_invite *invite);
-/* How a device came in, whatever was decided about it since. Zeros: not known. */
+/* How a device joined, regardless of later decisions about it. Unknown members are zero. */
 struct msy_ruling_coming {
-    uint8_t inviter[32]; /* Who made its ticket, */
-    uint64_t invited_ms; /* and when, by its clock. */
-    uint64_t joined_ms;  /* By the device's own clock. */
+    uint8_t inviter[32]; /* Issuer of the device's ticket. */
+    uint64_t invited_ms; /* Time of issue, by the issuer's clock. */
+    uint64_t joined_ms;  /* Time of joining, by the device's own clock. */
 };
 meshsync_status msy_ruling_coming(struct msy_store_txn *txn, uint32_t space,
-                                  const uint8_t device[32], struct msy_ruling_coming *coming);
-/* The LSN of the first member record of a device; 0: there is none. */
+                                  const uint8_t device[32], struct msy_ruling_coming *origin);
+/* Gets the LSN of a device's first member record, or 0 if it has none. */
 meshsync_status msy_ruling_first_seen(struct msy_store_txn *txn, uint32_t space,
                                       const uint8_t device[32], uint64_t *lsn);
-/* Replaces a key by the next one that has records behind a word, such as "invite" or "access".
- * Begin with zeros. E_END. */
-meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const char *word,
+/* Replaces `key` with the next key that has records of a type, such as "invite" or "access". Start
+ * with all zeros. Returns E_END after the last one. */
+meshsync_status msy_ruling_next(struct msy_store_txn *txn, uint32_t space, const char *type,
                                 uint8_t key[32]);
 
 #endif

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Collects the "access", "invite" and "member" records of a space by walking the history of each
+ * control path in the log. */
 #include "access/records.h"
 
 #include <stdlib.h>
@@ -14,19 +16,19 @@
 #include "secure/ticket.h"
 #include "wire/msgpack_check.h"
 
-/* Where one path is read. */
-struct gather_at {
-    struct msy_gather *gather;
+/* State for reading one control path. */
+struct records_at {
+    struct msy_gather *list;
     const struct msy_gather_from *from;
     struct msy_back back;
     enum msy_fold_type type;
     meshsync_bytes path;
-    uint8_t key[32];       /* The second part of the path. */
-    struct msy_actor last; /* The actor that was looked up last, */
-    uint8_t device[32];    /* and its device. */
+    uint8_t key[32];       /* Second component of the path. */
+    struct msy_actor last; /* The most recently looked-up actor. */
+    uint8_t device[32];    /* Device of the actor `last`. */
     bool known;
-    uint64_t since;     /* Changes up to this one are not read: an earlier gathering has them. */
-    uint32_t paths_old; /* Paths that such changes wrote. */
+    uint64_t since;     /* Changes up to this LSN are skipped; an earlier collection has them. */
+    uint32_t paths_old; /* Number of paths that the skipped changes wrote. */
 };
 
 int msy_gather_order(const struct msy_gather_dot *a, const struct msy_gather_dot *b)
@@ -44,75 +46,77 @@ int msy_gather_order(const struct msy_gather_dot *a, const struct msy_gather_dot
     return a->index < b->index ? -1 : a->index > b->index;
 }
 
-static int gather_sort(const void *a, const void *b)
+static int records_sort(const void *a, const void *b)
 {
     return msy_gather_order(&((const struct msy_gather_record *)a)->dot,
                             &((const struct msy_gather_record *)b)->dot);
 }
 
-static int gather_order_dot(const void *record, const void *dot)
+static int records_order_dot(const void *record, const void *dot)
 {
     return msy_gather_order(&((const struct msy_gather_record *)record)->dot,
                             (const struct msy_gather_dot *)dot);
 }
 
-bool msy_gather_find(const struct msy_gather *gather, const struct msy_gather_dot *dot,
+bool msy_gather_find(const struct msy_gather *list, const struct msy_gather_dot *dot,
                      uint32_t *index)
 {
-    return msy_array_find(gather->records, gather->records_count, sizeof *gather->records, dot,
-                          gather_order_dot, index);
+    return msy_array_find(list->records, list->records_count, sizeof *list->records, dot,
+                          records_order_dot, index);
 }
 
-void msy_gather_init(struct msy_gather *gather, struct msy_alloc *alloc)
+void msy_gather_init(struct msy_gather *list, struct msy_alloc *alloc)
 {
-    memset(gather, 0, sizeof *gather);
-    gather->alloc = alloc;
+    memset(list, 0, sizeof *list);
+    list->alloc = alloc;
 }
 
-void msy_gather_fini(struct msy_gather *gather)
+void msy_gather_fini(struct msy_gather *list)
 {
-    msy_free(gather->alloc, gather->records, gather->records_cap * sizeof *gather->records);
-    msy_free(gather->alloc, gather->tips, gather->tips_cap * sizeof *gather->tips);
-    msy_free(gather->alloc, gather->kills, gather->kills_cap * sizeof *gather->kills);
-    msy_gather_init(gather, gather->alloc);
+    msy_free(list->alloc, list->records, list->records_cap * sizeof *list->records);
+    msy_free(list->alloc, list->tips, list->tips_cap * sizeof *list->tips);
+    msy_free(list->alloc, list->kills, list->kills_cap * sizeof *list->kills);
+    msy_gather_init(list, list->alloc);
 }
 
 /* ---- One record ---- */
 
-static meshsync_status gather_tips(struct msy_gather *gather, struct msy_decision_list list,
-                                   struct msy_gather_record *record)
+static meshsync_status records_tips(struct msy_gather *list, struct msy_decision_list tips,
+                                    struct msy_gather_record *record)
 {
     struct msy_tip tip;
-    record->from_first = gather->tips_count;
-    while (msy_decision_next_tip(&list, &tip)) {
-        if (!msy_array_grow(gather->alloc, &gather->tips, &gather->tips_cap, gather->tips_count + 1,
-                            sizeof *gather->tips)) {
+    record->from_first = list->tips_count;
+    while (msy_decision_next_tip(&tips, &tip)) {
+        if (!msy_array_grow(list->alloc, &list->tips, &list->tips_cap, list->tips_count + 1,
+                            sizeof *list->tips)) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        gather->tips[gather->tips_count++] = tip;
+        list->tips[list->tips_count++] = tip;
         record->from_count += 1;
     }
     return MESHSYNC_OK;
 }
 
-static meshsync_status gather_kills(struct msy_gather *gather, const struct msy_back_change *change,
-                                    struct msy_back_said *said, struct msy_gather_record *record)
+static meshsync_status records_supersedes(struct msy_gather *list,
+                                          const struct msy_back_change *change,
+                                          struct msy_back_said *said,
+                                          struct msy_gather_record *record)
 {
-    record->kills_first = gather->kills_count;
+    record->kills_first = list->kills_count;
     record->kills_count = said->kills_count;
-    if (!msy_array_grow(gather->alloc, &gather->kills, &gather->kills_cap,
-                        gather->kills_count + said->kills_count, sizeof *gather->kills)) {
+    if (!msy_array_grow(list->alloc, &list->kills, &list->kills_cap,
+                        list->kills_count + said->kills_count, sizeof *list->kills)) {
         return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < record->kills_count; i++) {
-        struct msy_gather_dot *kill = &gather->kills[gather->kills_count++];
+        struct msy_gather_dot *kill = &list->kills[list->kills_count++];
         msy_back_kill(change, said, &kill->ref, &kill->index);
     }
     return MESHSYNC_OK;
 }
 
-static bool gather_decision(meshsync_bytes array, struct msy_decision *decision,
-                            struct msy_gather_record *record)
+static bool records_decision(meshsync_bytes array, struct msy_decision *decision,
+                             struct msy_gather_record *record)
 {
     if (!msy_decision_read(array, decision)) {
         return false;
@@ -125,8 +129,9 @@ static bool gather_decision(meshsync_bytes array, struct msy_decision *decision,
     return true;
 }
 
-/* [1, role, expires, uses], which gives all that its author has, or an array of version 2. */
-static bool gather_invitation(meshsync_bytes array, struct msy_gather_record *record)
+/* Parses a version 2 invitation, or the version 1 form [1, role, expires, uses], which grants all
+ * permissions of its issuer. */
+static bool records_invitation(meshsync_bytes array, struct msy_gather_record *record)
 {
     struct msy_decision_invite invite;
     struct msy_cursor cursor;
@@ -146,9 +151,9 @@ static bool gather_invitation(meshsync_bytes array, struct msy_gather_record *re
            version == 1 && msy_mp_uint(&cursor, &role) && msy_mp_uint(&cursor, &record->time_ms);
 }
 
-/* A device joins by a record of its own. */
-static bool gather_member(const struct gather_at *at, meshsync_bytes array,
-                          struct msy_gather_record *record)
+/* A member record is valid only if the device wrote it and the proof is correct. */
+static bool records_member(const struct records_at *at, meshsync_bytes array,
+                           struct msy_gather_record *record)
 {
     uint8_t proof[64];
     return memcmp(record->author, at->key, sizeof at->key) == 0 &&
@@ -156,8 +161,8 @@ static bool gather_member(const struct gather_at *at, meshsync_bytes array,
            msy_ticket_check_once(at->from->verified, at->from->id, record->subject, at->key, proof);
 }
 
-static meshsync_status gather_author(struct gather_at *at, const struct msy_back_change *change,
-                                     struct msy_gather_record *record)
+static meshsync_status records_author(struct records_at *at, const struct msy_back_change *change,
+                                      struct msy_gather_record *record)
 {
     struct msy_epoch epoch;
     if (!at->known || !msy_actor_equal(&at->last, &change->actor)) {
@@ -174,20 +179,20 @@ static meshsync_status gather_author(struct gather_at *at, const struct msy_back
     return MESHSYNC_OK;
 }
 
-static meshsync_status gather_add(struct msy_gather *gather, const struct msy_gather_record *record)
+static meshsync_status records_add(struct msy_gather *list, const struct msy_gather_record *record)
 {
-    if (!msy_array_grow(gather->alloc, &gather->records, &gather->records_cap,
-                        gather->records_count + 1, sizeof *gather->records)) {
+    if (!msy_array_grow(list->alloc, &list->records, &list->records_cap, list->records_count + 1,
+                        sizeof *list->records)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    gather->records[gather->records_count++] = *record;
+    list->records[list->records_count++] = *record;
     return MESHSYNC_OK;
 }
 
-static meshsync_status gather_value(struct gather_at *at, const struct msy_back_change *change,
-                                    const struct msy_back_op *op, struct msy_back_said *said)
+static meshsync_status records_value(struct records_at *at, const struct msy_back_change *change,
+                                     const struct msy_back_op *op, struct msy_back_said *said)
 {
-    struct msy_gather *gather = at->gather;
+    struct msy_gather *list = at->list;
     struct msy_gather_record record = {.type = at->type,
                                        .dot = {msy_back_ref(change), op->index},
                                        .level = MSY_FOLD_LEVEL_OTHERS,
@@ -199,22 +204,23 @@ static meshsync_status gather_value(struct gather_at *at, const struct msy_back_
     if (said->kind != MSY_OP_VALUE || !msy_control_array(said->payload, &array)) {
         return MESHSYNC_OK;
     }
-    /* A member record follows from its op alone, and its proof costs a signature check. */
+    /* Reuse an earlier member record: it depends only on its op, and verifying its proof costs a
+     * signature check. */
     const struct msy_gather *earlier = at->type == MSY_FOLD_MEMBER ? at->from->earlier : NULL;
     uint32_t index = 0;
     if (earlier != NULL && msy_gather_find(earlier, &record.dot, &index)) {
-        return gather_add(gather, &earlier->records[index]);
+        return records_add(list, &earlier->records[index]);
     }
     memcpy(record.subject, at->key, sizeof record.subject);
-    meshsync_status status = gather_author(at, change, &record);
+    meshsync_status status = records_author(at, change, &record);
     if (status != MESHSYNC_OK) {
         return status;
     }
     switch (at->type) {
-    case MSY_FOLD_DECISION: good = gather_decision(array, &decision, &record); break;
-    case MSY_FOLD_INVITATION: good = gather_invitation(array, &record); break;
+    case MSY_FOLD_DECISION: good = records_decision(array, &decision, &record); break;
+    case MSY_FOLD_INVITATION: good = records_invitation(array, &record); break;
     case MSY_FOLD_MEMBER:
-        good = gather_member(at, array, &record);
+        good = records_member(at, array, &record);
         status = msy_control_stamp(at->from->txn, change->lsn, &hlc);
         record.time_ms = hlc >> 16;
         break;
@@ -223,25 +229,25 @@ static meshsync_status gather_value(struct gather_at *at, const struct msy_back_
         return status;
     }
     if (at->type == MSY_FOLD_DECISION) {
-        status = gather_tips(gather, decision.from, &record);
-        status = status == MESHSYNC_OK ? gather_kills(gather, change, said, &record) : status;
+        status = records_tips(list, decision.from, &record);
+        status = status == MESHSYNC_OK ? records_supersedes(list, change, said, &record) : status;
     }
-    return status == MESHSYNC_OK ? gather_add(gather, &record) : status;
+    return status == MESHSYNC_OK ? records_add(list, &record) : status;
 }
 
-/* ---- All of them ---- */
+/* ---- All records ---- */
 
-/* Who made an invitation can end it earlier, by another record. Looks at the records from `first`
- * on that have the key at hand. */
-static void gather_end(const struct gather_at *at, uint32_t first)
+/* Sets open_ms in the records of the current invitation, starting at index `first`. The issuer can
+ * shorten an invitation's lifetime by writing another record. */
+static void records_expiry(const struct records_at *at, uint32_t first)
 {
-    struct msy_gather *gather = at->gather;
-    for (uint32_t i = first; i < gather->records_count; i++) {
-        struct msy_gather_record *record = &gather->records[i];
+    struct msy_gather *list = at->list;
+    for (uint32_t i = first; i < list->records_count; i++) {
+        struct msy_gather_record *record = &list->records[i];
         const bool ours = record->type == MSY_FOLD_INVITATION &&
                           memcmp(record->subject, at->key, sizeof at->key) == 0;
-        for (uint32_t k = first; k < gather->records_count && ours; k++) {
-            const struct msy_gather_record *other = &gather->records[k];
+        for (uint32_t k = first; k < list->records_count && ours; k++) {
+            const struct msy_gather_record *other = &list->records[k];
             if (other->type == MSY_FOLD_INVITATION && other->time_ms != 0 &&
                 (record->open_ms == 0 || other->time_ms < record->open_ms) &&
                 memcmp(other->subject, at->key, sizeof at->key) == 0 &&
@@ -252,14 +258,15 @@ static void gather_end(const struct gather_at *at, uint32_t first)
     }
 }
 
-/* Each change that wrote the path names the one before. */
-static meshsync_status gather_path(struct gather_at *at, uint64_t lsn)
+/* Reads the history of the current path. Each change links to the previous one that wrote the
+ * path. */
+static meshsync_status records_path(struct records_at *at, uint64_t lsn)
 {
-    struct msy_gather *gather = at->gather;
-    const uint32_t first = gather->records_count;
+    struct msy_gather *list = at->list;
+    const uint32_t first = list->records_count;
     meshsync_status status = MESHSYNC_OK;
-    gather->lsn = lsn > gather->lsn ? lsn : gather->lsn;
-    gather->paths_count += 1;
+    list->lsn = lsn > list->lsn ? lsn : list->lsn;
+    list->paths_count += 1;
     while (lsn > at->since && status == MESHSYNC_OK) {
         struct msy_back_change *change = NULL;
         const struct msy_back_op *ops = NULL;
@@ -274,18 +281,18 @@ static meshsync_status gather_path(struct gather_at *at, uint64_t lsn)
             struct msy_back_said said;
             msy_back_read(change, &ops[i], &said);
             lsn = ops[i].before != 0 ? ops[i].before : lsn;
-            status = gather_value(at, change, &ops[i], &said);
+            status = records_value(at, change, &ops[i], &said);
         }
     }
     at->paths_old += lsn != 0 ? 1 : 0;
-    if (at->type == MSY_FOLD_INVITATION && gather->records_count > first) {
-        gather_end(at, lsn != 0 ? 0 : first);
+    if (at->type == MSY_FOLD_INVITATION && list->records_count > first) {
+        records_expiry(at, lsn != 0 ? 0 : first);
     }
     return status;
 }
 
-/* All paths that begin with a word and have a key behind it. */
-static meshsync_status gather_word(struct gather_at *at, uint32_t number, const char *word)
+/* Reads all paths that consist of the given record type and a public key. */
+static meshsync_status records_of_type(struct records_at *at, uint32_t number, const char *word)
 {
     uint8_t prefix[MSY_KEY_BYTES_MAX];
     uint8_t scratch[MSY_KEY_BYTES_MAX];
@@ -293,9 +300,9 @@ static meshsync_status gather_word(struct gather_at *at, uint32_t number, const 
     size_t len = 0;
     struct msy_leaf leaf;
     struct msy_store_each row = {.txn = at->from->txn, .table = MSY_TABLE_STATE};
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name(word)); /* It has room. */
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(word)); /* The path always fits. */
     row.prefix = msy_key_state(prefix, at->from->space, number, msy_bytes(path, len));
-    msy_leaf_init(&leaf, at->gather->alloc);
+    msy_leaf_init(&leaf, at->list->alloc);
     while (msy_store_each(&row)) {
         meshsync_bytes rest =
             msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
@@ -308,33 +315,33 @@ static meshsync_status gather_word(struct gather_at *at, uint32_t number, const 
         memcpy(path, row.key.data + MSY_STATE_PREFIX_BYTES, at->path.len);
         row.status = msy_leaf_read(&leaf, row.key, row.value);
         if (row.status == MESHSYNC_OK) {
-            row.status = gather_path(at, leaf.last_lsn);
+            row.status = records_path(at, leaf.last_lsn);
         }
     }
-    at->path = msy_bytes(NULL, 0); /* It was on this stack. */
+    at->path = msy_bytes(NULL, 0); /* Do not keep a pointer into this stack frame. */
     msy_leaf_fini(&leaf);
     return row.status;
 }
 
-static meshsync_status gather_words(struct gather_at *at, uint32_t number)
+static meshsync_status records_of_all_types(struct records_at *at, uint32_t number)
 {
     static const struct {
         const char *word;
         enum msy_fold_type type;
-    } words[] = {{"access", MSY_FOLD_DECISION},
+    } types[] = {{"access", MSY_FOLD_DECISION},
                  {"invite", MSY_FOLD_INVITATION},
                  {"member", MSY_FOLD_MEMBER}};
     meshsync_status status = MESHSYNC_OK;
-    msy_back_init(&at->back, at->gather->alloc, at->from->txn, at->from->space);
-    for (uint32_t i = 0; i < sizeof words / sizeof *words && status == MESHSYNC_OK; i++) {
-        at->type = words[i].type;
-        status = gather_word(at, number, words[i].word);
+    msy_back_init(&at->back, at->list->alloc, at->from->txn, at->from->space);
+    for (uint32_t i = 0; i < sizeof types / sizeof *types && status == MESHSYNC_OK; i++) {
+        at->type = types[i].type;
+        status = records_of_type(at, number, types[i].word);
     }
     msy_back_fini(&at->back);
     return status;
 }
 
-static meshsync_status gather_copy(struct msy_gather *to, const struct msy_gather *from)
+static meshsync_status records_copy(struct msy_gather *to, const struct msy_gather *from)
 {
     struct msy_alloc *alloc = to->alloc;
     if (!msy_array_grow(alloc, &to->records, &to->records_cap, from->records_count + 1,
@@ -356,24 +363,25 @@ static meshsync_status gather_copy(struct msy_gather *to, const struct msy_gathe
     return MESHSYNC_OK;
 }
 
-/* Records are only ever added, so those of an earlier gathering hold. *fits: the store agrees. It
- * does not when the transaction is older than that one's, or a lost leaf was mended since. */
-static meshsync_status gather_more(struct msy_gather *gather, const struct msy_gather_from *from,
-                                   uint32_t number, bool *fits)
+/* Extends an earlier collection, which stays valid because records are only ever added. Sets *fits
+ * to false if the store disagrees with it. That happens if this transaction is older than the
+ * earlier collection, or if a lost leaf was repaired since. */
+static meshsync_status records_extend(struct msy_gather *list, const struct msy_gather_from *from,
+                                      uint32_t number, bool *fits)
 {
     const struct msy_gather *earlier = from->earlier;
-    struct gather_at at = {.gather = gather, .from = from, .since = earlier->lsn};
-    meshsync_status status = gather_copy(gather, earlier);
+    struct records_at at = {.list = list, .from = from, .since = earlier->lsn};
+    meshsync_status status = records_copy(list, earlier);
     if (status == MESHSYNC_OK) {
-        status = gather_words(&at, number);
+        status = records_of_all_types(&at, number);
     }
-    *fits = gather->lsn >= earlier->lsn && at.paths_old == earlier->paths_count;
+    *fits = list->lsn >= earlier->lsn && at.paths_old == earlier->paths_count;
     return status;
 }
 
-meshsync_status msy_gather_all(struct msy_gather *gather, const struct msy_gather_from *from)
+meshsync_status msy_gather_all(struct msy_gather *list, const struct msy_gather_from *from)
 {
-    struct gather_at at = {.gather = gather, .from = from};
+    struct records_at at = {.list = list, .from = from};
     uint32_t number = 0;
     bool done = false;
     meshsync_status status =
@@ -382,14 +390,14 @@ meshsync_status msy_gather_all(struct msy_gather *gather, const struct msy_gathe
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (from->earlier != NULL) {
-        status = gather_more(gather, from, number, &done);
+        status = records_extend(list, from, number, &done);
     }
     if (status == MESHSYNC_OK && !done) {
-        msy_gather_fini(gather);
-        status = gather_words(&at, number);
+        msy_gather_fini(list);
+        status = records_of_all_types(&at, number);
     }
-    if (gather->records_count > 1) {
-        qsort(gather->records, gather->records_count, sizeof *gather->records, gather_sort);
+    if (list->records_count > 1) {
+        qsort(list->records, list->records_count, sizeof *list->records, records_sort);
     }
     return status;
 }

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Reads from the log all records that say who may do what in a space of version 2, also those that
- * were written over or deleted since.
- */
+/* Collects from the log all access records of a version 2 space, including records that were later
+ * overwritten or deleted. */
 #ifndef MSY_ACCESS_RECORDS_H
 #define MSY_ACCESS_RECORDS_H
 
@@ -11,7 +9,7 @@
 #include "secure/verified.h"
 #include "wire/change.h"
 
-/* One op: the change that has it, and its place there. */
+/* Identifies an op by its change and its index in that change. */
 struct msy_gather_dot {
     struct msy_ref ref;
     uint32_t index;
@@ -23,51 +21,51 @@ struct msy_gather_record {
     bool out;
     bool own;
     bool compared; /* access/guests.c has compared this member record with its ticket's
-                     withdrawal, */
-    bool late;     /* and it is not among the withdrawal's causes. */
+                      withdrawal. */
+    bool late;     /* The member record does not causally precede the withdrawal. */
     uint32_t actions;
     uint32_t level;
     uint8_t author[32];
-    uint8_t subject[32]; /* The device decided about, or the invitation's key. */
-    uint8_t invite[32];  /* By which the device came that is decided about; zeros: none. */
-    uint64_t uses;       /* Devices that an invitation lets in; 0: any number. */
+    uint8_t subject[32]; /* The device that a decision is about, or the invitation's key. */
+    uint8_t invite[32];  /* Invitation that the subject of a decision joined with, or zeros. */
+    uint64_t uses;       /* Use limit of an invitation, or 0 for no limit. */
     uint64_t lsn;
     uint64_t time_ms;    /* As in struct msy_fold_record. */
-    uint64_t open_ms;    /* The earliest end that the author of an invitation has named; 0: none. */
-    uint32_t from_first; /* Into tips. */
+    uint64_t open_ms;    /* Earliest expiry time that the invitation's author has written, or 0. */
+    uint32_t from_first; /* Start of the record's cutoff in `tips`. */
     uint32_t from_count;
-    uint32_t kills_first; /* Into kills. */
+    uint32_t kills_first; /* Start of the ops that the record supersedes in `kills`. */
     uint32_t kills_count;
 };
 
 struct msy_gather {
     struct msy_alloc *alloc;
-    struct msy_gather_record *records; /* Ascending by dot. Owned, as all below. */
+    struct msy_gather_record *records; /* Sorted by dot. All arrays here are owned. */
     uint32_t records_count, records_cap;
-    struct msy_tip *tips; /* With 8 bytes of their hashes. */
+    struct msy_tip *tips; /* Only the first 8 bytes of each hash are set. */
     uint32_t tips_count, tips_cap;
     struct msy_gather_dot *kills;
     uint32_t kills_count, kills_cap;
-    uint64_t lsn;         /* The last change that wrote one of the paths, */
-    uint32_t paths_count; /* and how many these are. */
+    uint64_t lsn;         /* LSN of the last change that wrote an access path. */
+    uint32_t paths_count; /* Number of access paths. */
 };
 
 struct msy_gather_from {
     struct msy_store_txn *txn;
     uint32_t space;
-    const uint8_t *id; /* Of the space. */
+    const uint8_t *id; /* The space id. */
     struct msy_verified *verified;
-    const struct msy_gather *earlier; /* Of the same space in this store, or NULL. What it has is
-                                         not read again. */
+    const struct msy_gather *earlier; /* An earlier result for the same space and store, or NULL.
+                                         Its records are not read again. */
 };
 
 int msy_gather_order(const struct msy_gather_dot *a, const struct msy_gather_dot *b);
 /* Finds the index of a record by its op. */
-bool msy_gather_find(const struct msy_gather *gather, const struct msy_gather_dot *dot,
+bool msy_gather_find(const struct msy_gather *list, const struct msy_gather_dot *dot,
                      uint32_t *index);
-void msy_gather_init(struct msy_gather *gather, struct msy_alloc *alloc);
-void msy_gather_fini(struct msy_gather *gather);
-/* Once for each object. E_STORE_CORRUPT: a record is damaged. */
-meshsync_status msy_gather_all(struct msy_gather *gather, const struct msy_gather_from *from);
+void msy_gather_init(struct msy_gather *list, struct msy_alloc *alloc);
+void msy_gather_fini(struct msy_gather *list);
+/* Collects all records. Call it once per list. Returns E_STORE_CORRUPT if a record is corrupt. */
+meshsync_status msy_gather_all(struct msy_gather *list, const struct msy_gather_from *from);
 
 #endif

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Determines why a device is not admitted to a space, stores refusals that peers report, and
+ * formats the messages. */
 #include "access/refusal.h"
 
 #include <stdio.h>
@@ -17,7 +19,7 @@ const char *msy_refusal_text(int32_t reason)
     case MESHSYNC_REFUSAL_STILL_JOINING:
         return "the refusing node is still joining and must first sync with a member";
     case MESHSYNC_REFUSAL_UNKNOWN_DEVICE:
-        return "it is not known as a member; one of the two must sync with another member";
+        return "it is not a known member; one of the two nodes must sync with another member";
     case MESHSYNC_REFUSAL_OUTDATED: return "its release is too old for the space; update meshsync";
     case MESHSYNC_REFUSAL_TICKET_UNKNOWN:
         return "its ticket is unknown; the device that made the ticket must sync first";
@@ -29,63 +31,64 @@ const char *msy_refusal_text(int32_t reason)
     case MESHSYNC_REFUSAL_TICKET_WITHDRAWN:
         return "its ticket was withdrawn; leave the space and join with a new ticket";
     case MESHSYNC_REFUSAL_INVITER:
-        return "the maker of its ticket may not invite, or could not then; leave the space and "
-               "join with a new ticket, or ask an administrator";
+        return "the issuer of its ticket may not invite, or could not then; leave the space and "
+               "join "
+               "with a new ticket, or ask an administrator";
     case MESHSYNC_REFUSAL_REMOVED: return "it was removed; an administrator can reinstate it";
     default: return "no reason was given; see the log of the refusing node";
     }
 }
 
-/* ---- What the records say ---- */
+/* ---- Reasons derived from the local records ---- */
 
-/* The reason for refusing a device that came by this ticket, as far as the ticket tells. */
-static meshsync_status refusal_ticket(struct msy_judges *judges, struct msy_store_txn *txn,
+/* Gets the reason for refusing a device, as far as its ticket determines one. */
+static meshsync_status refusal_ticket(struct msy_judges *cache, struct msy_store_txn *txn,
                                       uint32_t space, const struct msy_join_claim *claim,
                                       struct msy_ruling_invite *invite, int32_t *reason)
 {
-    struct msy_judge *judge = NULL;
+    struct msy_judge *perms = NULL;
     bool valid = false;
     bool open = false;
     meshsync_status status =
-        claim->proof != NULL ? msy_judges_may_join(judges, txn, space, claim, &open) : MESHSYNC_OK;
+        claim->proof != NULL ? msy_judges_may_join(cache, txn, space, claim, &open) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
         status = msy_ruling_invite(txn, space, claim->invite, invite);
     }
-    if (open) { /* A limited ticket admits nobody until a member has signed for the device. */
+    if (open) { /* A limited-use ticket needs a member's decision for each device. */
         *reason = invite->uses != 0 ? MESHSYNC_REFUSAL_PENDING : MESHSYNC_REFUSAL_NONE;
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_judges_get(judges, txn, space, &judge);
+        status = msy_judges_get(cache, txn, space, &perms);
     }
     if (status == MESHSYNC_OK && claim->proof != NULL) {
-        /* This checks the proof and the original expiry time, which a withdrawal precedes. */
-        status = msy_access_may_join(txn, space, claim, judges->verified, &valid);
+        /* Check the proof and the original expiry time, to tell withdrawal from expiry. */
+        status = msy_access_may_join(txn, space, claim, cache->verified, &valid);
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    const bool maker_may = judge == NULL || msy_guests_authorized(judge, claim->invite);
-    if (claim->proof == NULL) { /* It may have been admitted by a decision that is not here. */
-        *reason = maker_may ? *reason : MESHSYNC_REFUSAL_INVITER;
+    const bool issuer_may = perms == NULL || msy_guests_authorized(perms, claim->invite);
+    if (claim->proof == NULL) { /* A decision that this node lacks may have admitted it. */
+        *reason = issuer_may ? *reason : MESHSYNC_REFUSAL_INVITER;
     } else if (invite->expires_ms != 0 && claim->at_ms > invite->expires_ms) {
         *reason = valid ? MESHSYNC_REFUSAL_TICKET_WITHDRAWN : MESHSYNC_REFUSAL_TICKET_EXPIRED;
     } else if (valid) {
-        *reason = maker_may && invite->uses != 0 ? MESHSYNC_REFUSAL_TICKET_USED_UP
-                                                 : MESHSYNC_REFUSAL_INVITER;
+        *reason = issuer_may && invite->uses != 0 ? MESHSYNC_REFUSAL_TICKET_USED_UP
+                                                  : MESHSYNC_REFUSAL_INVITER;
     }
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_refusal_of(struct msy_judges *judges, struct msy_store_txn *txn, uint32_t space,
+meshsync_status msy_refusal_of(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
                                const struct msy_join_claim *claim, struct msy_ruling_invite *invite,
                                int32_t *reason)
 {
     struct msy_access access;
-    struct msy_ruling ruling;
+    struct msy_ruling query;
     *reason =
         claim->invite != NULL ? MESHSYNC_REFUSAL_TICKET_UNKNOWN : MESHSYNC_REFUSAL_UNKNOWN_DEVICE;
-    meshsync_status status = msy_judges_may(judges, txn, space, claim->device, &access);
+    meshsync_status status = msy_judges_may(cache, txn, space, claim->device, &access);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -94,21 +97,21 @@ meshsync_status msy_refusal_of(struct msy_judges *judges, struct msy_store_txn *
         return MESHSYNC_OK;
     }
     if (claim->invite != NULL) {
-        return refusal_ticket(judges, txn, space, claim, invite, reason);
+        return refusal_ticket(cache, txn, space, claim, invite, reason);
     }
-    msy_ruling_init(&ruling, judges->alloc);
+    msy_ruling_init(&query, cache->alloc);
     if (access.why == MSY_ACCESS_CLOSED) {
-        status = msy_ruling_read(&ruling, txn, space, claim->device);
+        status = msy_ruling_read(&query, txn, space, claim->device);
     }
-    if (status == MESHSYNC_OK && ruling.has_invite) {
-        const struct msy_join_claim recorded = {.invite = ruling.invite};
-        status = refusal_ticket(judges, txn, space, &recorded, invite, reason);
+    if (status == MESHSYNC_OK && query.has_invite) {
+        const struct msy_join_claim recorded = {.invite = query.invite};
+        status = refusal_ticket(cache, txn, space, &recorded, invite, reason);
     }
-    msy_ruling_fini(&ruling);
+    msy_ruling_fini(&query);
     return status;
 }
 
-/* ---- The note ---- */
+/* ---- The stored refusal note ---- */
 
 meshsync_status msy_refusal_read(struct msy_store_txn *txn, uint32_t space,
                                  struct msy_refusal_note *note)
@@ -186,7 +189,7 @@ void msy_refusal_by(struct msy_store_txn *txn, uint32_t space, const uint8_t dev
 }
 
 struct refusal_self {
-    struct msy_judges *judges;
+    struct msy_judges *cache;
     struct msy_store_txn *txn;
     uint32_t space;
     struct msy_space_row_descriptor row;
@@ -195,8 +198,9 @@ struct refusal_self {
     struct msy_refusal_note note;
 };
 
-/* Reads the note and drops it if it is obsolete. A signed removal is obsolete once it is in the
- * log, where the permission rules evaluate it, or once its signer loses its rank. */
+/* Reads the note and clears the copy in memory if it is obsolete. A note about a signed revocation
+ * is obsolete once the revocation is in the log, where the permission rules evaluate it, or once
+ * its signer no longer outranks this device. */
 static meshsync_status refusal_note(struct refusal_self *at)
 {
     struct msy_refusal_note *note = &at->note;
@@ -209,7 +213,7 @@ static meshsync_status refusal_note(struct refusal_self *at)
         status = msy_history_find(at->txn, at->space, &note->actor, note->seq, NULL, &lsn);
         holds = status == MESHSYNC_E_NOT_FOUND;
         if (holds) {
-            status = msy_judges_may(at->judges, at->txn, at->space, note->device, &signer);
+            status = msy_judges_may(at->cache, at->txn, at->space, note->device, &signer);
             holds = status == MESHSYNC_OK && msy_refusal_outranks(&signer, &at->access);
         }
     }
@@ -219,7 +223,7 @@ static meshsync_status refusal_note(struct refusal_self *at)
     return status;
 }
 
-/* What the local records say of the ticket by which this device is joining. */
+/* Gets the reason that the local records give for the ticket this device is joining with. */
 static meshsync_status refusal_joining(struct refusal_self *at, int32_t *reason)
 {
     uint8_t invite[MSY_SIGN_PUBLIC_BYTES];
@@ -230,7 +234,7 @@ static meshsync_status refusal_joining(struct refusal_self *at, int32_t *reason)
     claim.invite = invite;
     claim.proof = proof;
     const meshsync_status status =
-        msy_refusal_of(at->judges, at->txn, at->space, &claim, &record, reason);
+        msy_refusal_of(at->cache, at->txn, at->space, &claim, &record, reason);
     if (*reason == MESHSYNC_REFUSAL_NONE || *reason == MESHSYNC_REFUSAL_TICKET_UNKNOWN) {
         *reason = MESHSYNC_REFUSAL_NOT_SYNCED;
     }
@@ -251,13 +255,13 @@ static meshsync_status refusal_explain(struct refusal_self *at, meshsync_refusal
         }
         refusal->reason = MESHSYNC_REFUSAL_REMOVED;
         (void)msy_fail(&text, MESHSYNC_E_REFUSED,
-                       "this device was removed from \"%s\"%s; what is here stays readable",
+                       "this device was removed from \"%s\"%s; its local data stays readable",
                        at->row.name, by);
     } else if (!at->row.joining && !at->access.member) {
         refusal->reason = MESHSYNC_REFUSAL_INVITER;
         (void)msy_fail(&text, MESHSYNC_E_REFUSED,
-                       "this device is not in \"%s\" any more: whoever invited it may not invite "
-                       "now; an administrator can let it in again",
+                       "this device is not in \"%s\" any more: its inviter may no longer invite; "
+                       "an administrator can readmit it",
                        at->row.name);
     } else {
         status = at->row.joining ? refusal_joining(at, &refusal->reason) : MESHSYNC_OK;
@@ -277,11 +281,10 @@ static meshsync_status refusal_explain(struct refusal_self *at, meshsync_refusal
     return status;
 }
 
-meshsync_status msy_refusal_own(struct msy_judges *judges, struct msy_store_txn *txn,
-                                uint32_t space, const struct msy_join_claim *self,
-                                meshsync_refusal *refusal)
+meshsync_status msy_refusal_own(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
+                                const struct msy_join_claim *self, meshsync_refusal *refusal)
 {
-    struct refusal_self at = {.judges = judges, .txn = txn, .space = space, .claim = *self};
+    struct refusal_self at = {.cache = cache, .txn = txn, .space = space, .claim = *self};
     *refusal = (meshsync_refusal){.size = refusal->size, .direction = MESHSYNC_REFUSED_HERE};
     meshsync_status status = msy_access_row(txn, space, &at.row);
     memcpy(refusal->space, at.row.name, sizeof refusal->space);
@@ -291,7 +294,7 @@ meshsync_status msy_refusal_own(struct msy_judges *judges, struct msy_store_txn 
                        "this device has left \"%s\"; join it with a ticket to sync again",
                        at.row.name);
     } else if (status == MESHSYNC_OK) {
-        status = msy_judges_may(judges, txn, space, self->device, &at.access);
+        status = msy_judges_may(cache, txn, space, self->device, &at.access);
         if (status == MESHSYNC_OK) {
             status = refusal_note(&at);
         }

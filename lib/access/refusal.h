@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Why a device is not admitted to a space (docs/internals/protocol.md, section 5). */
+/* Explains why a device is not admitted to a space (docs/internals/protocol.md, section 5). */
 #ifndef MSY_ACCESS_REFUSAL_H
 #define MSY_ACCESS_REFUSAL_H
 
@@ -8,48 +8,49 @@
 #include "access/permissions_cache.h"
 #include "access/query.h"
 
-/* Gets the enum meshsync_refusal_reason that the local records give for refusing a device that is
- * not a member: none if it shows a valid unlimited ticket. claim->invite is NULL if it shows no
- * ticket. Fills in *invite if the ticket is on record. */
-meshsync_status msy_refusal_of(struct msy_judges *judges, struct msy_store_txn *txn, uint32_t space,
+/* Gets the reason (enum meshsync_refusal_reason) that the local records give for refusing a
+ * non-member. The reason is NONE if the device presents a valid unlimited ticket. claim->invite is
+ * NULL if it presents no ticket. Fills in *invite if the ticket is on record. */
+meshsync_status msy_refusal_of(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
                                const struct msy_join_claim *claim, struct msy_ruling_invite *invite,
                                int32_t *reason);
-/* If this device is joining by the same ticket, raises *reason to what a peer said of it. */
+/* If this device is joining with the same ticket, raises *reason to the reason that a peer reported
+ * for that ticket. */
 meshsync_status msy_refusal_shared(struct msy_store_txn *txn, uint32_t space,
                                    const uint8_t invite[32], int32_t *reason);
-/* The cause and the remedy, as a static text. */
+/* Returns a static string that states the cause and the remedy. */
 const char *msy_refusal_text(int32_t reason);
 
 /* What this device last learned from a peer about its own admission. It is local, not replicated,
  * and has no effect on which changes are authorized. */
 struct msy_refusal_note {
-    uint8_t reason;     /* MESHSYNC_REFUSAL_NONE: there is no note. */
+    uint8_t reason;     /* MESHSYNC_REFUSAL_NONE if there is no note. */
     uint8_t device[32]; /* The peer that gave the reason, or the signer of the removal. */
     uint64_t basis;     /* From msy_refusal_basis(). The note is obsolete once that changes. */
-    /* A signed removal whose causes are missing. seq is 0 if the note is only a peer's report. */
+    /* Identifies a signed revocation whose dependencies are missing. seq is 0 if the note is only a
+     * peer's report. */
     struct msy_actor actor;
     uint64_t seq;
     uint64_t at_ms;
 };
 
-/* A missing row gives an empty note. */
+/* Reads the note. The note is empty if the row does not exist. */
 meshsync_status msy_refusal_read(struct msy_store_txn *txn, uint32_t space,
                                  struct msy_refusal_note *note);
-/* An empty note deletes the row. */
+/* Writes the note. An empty note deletes the row. */
 meshsync_status msy_refusal_write(struct msy_store_txn *txn, uint32_t space,
                                   const struct msy_refusal_note *note);
-/* A number that changes with each new access decision about this device, with its admission, and
- * with the ticket that it joins by. */
+/* Returns a number that changes when there is a new access decision about this device, when the
+ * device is admitted, or when it joins with a different ticket. */
 uint64_t msy_refusal_basis(const struct msy_space_row_descriptor *row,
                            const struct msy_access *own);
-/* May the signer remove the device? */
+/* True if the signer outranks the device and so may revoke it. */
 bool msy_refusal_outranks(const struct msy_access *signer, const struct msy_access *device);
 
 /* Explains why this device is not admitted, from its records and its note. self->device is this
  * device and self->at_ms the current time. Fills in everything but refusal->size. */
-meshsync_status msy_refusal_own(struct msy_judges *judges, struct msy_store_txn *txn,
-                                uint32_t space, const struct msy_join_claim *self,
-                                meshsync_refusal *refusal);
+meshsync_status msy_refusal_own(struct msy_judges *cache, struct msy_store_txn *txn, uint32_t space,
+                                const struct msy_join_claim *self, meshsync_refusal *refusal);
 
 enum { MSY_REFUSAL_BY_BYTES = 160 };
 /* Formats " by NAME on DAY". */

@@ -1,72 +1,75 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Evaluates the permission rules in two passes. The first finds the effective decisions, level by
+ * level. The second propagates admissions through decisions and invitations until it reaches a
+ * fixed point. */
 #include "access/rules.h"
 
 #include "access/access.h"
 
-enum { FOLD_NO_FORCE = MSY_FOLD_LEVELS };
+enum { RULES_NOT_EFFECTIVE = MSY_FOLD_LEVELS };
 
-/* Lists go through the indexes of records; MSY_FOLD_NONE ends them. */
-struct fold_record {
-    uint32_t force;     /* Level that the decision has force from, or FOLD_NO_FORCE. */
-    uint32_t killed;    /* The look that found it killed. */
-    int32_t next_about; /* Decision with force about the same device. */
-    int32_t next_by;    /* Record of the same author. */
-    int32_t next_under; /* Record of the same invitation, or member record under it. */
-    bool applies;       /* The look at hand is not covered by its `from`. */
-    bool barred;        /* The device had been put out when it wrote this member record. */
-    bool seen;          /* This member record lies before all decisions about its device. */
+/* Evaluation state of a record. Lists are linked by record index and end with MSY_FOLD_NONE. */
+struct rules_record {
+    uint32_t force;     /* Level from which the decision is effective, or RULES_NOT_EFFECTIVE. */
+    uint32_t killed;    /* Number of the last evaluation that found it superseded. */
+    int32_t next_about; /* Next effective decision about the same device. */
+    int32_t next_by;    /* Next record by the same author. */
+    int32_t next_under; /* Next invitation or member record with the same invitation key. */
+    bool applies;       /* Its cutoff does not cover the change being evaluated. */
+    bool barred;        /* The device was revoked at the time it wrote this member record. */
+    bool seen;          /* This member record precedes all decisions about its device. */
     bool opens;         /* The author of this invitation may invite. */
 };
 
-struct fold_device {
-    int32_t about;   /* First decision with force about it. */
-    uint32_t forces; /* Bit l: one of them has force from level l. */
-    int32_t by;      /* First record that it wrote. */
-    int32_t next;    /* In the queue of those whose records are to be looked at again. */
+struct rules_device {
+    int32_t about;   /* First effective decision about the device. */
+    uint32_t forces; /* Bit l is set if a decision about it is effective from level l. */
+    int32_t by;      /* First record that the device wrote. */
+    int32_t next;    /* Next device in the work queue. */
     bool queued;
     bool let_in;
-    uint32_t actions; /* Of what lets it in. */
-    int32_t let_by;   /* The first that did, */
-    int32_t under;    /* and the invitation, if it is a member record. */
+    uint32_t actions; /* Union of the permissions from all records that admit the device. */
+    int32_t let_by;   /* The first record that admitted the device. */
+    int32_t under;    /* The invitation, if that record is a member record. */
 };
 
 struct msy_fold {
     struct msy_alloc *alloc; /* Borrowed. */
     struct msy_fold_input input;
-    struct fold_record *records; /* Owned, as all below. */
-    struct fold_device *devices;
-    int32_t *under; /* First record with each invitation's key. */
+    struct rules_record *records; /* This and the arrays below are owned. */
+    struct rules_device *devices;
+    int32_t *under; /* For each invitation key, the first record in its list. */
     uint32_t looks;
-    int32_t queue; /* First device in it. */
+    int32_t queue; /* Head of the queue of devices whose records must be evaluated again. */
 };
 
-/* What the decisions about a device say. */
-struct fold_view {
+/* The combined result of the decisions about a device. */
+struct rules_view {
     bool decided;
     bool out;
     uint32_t actions;
     uint32_t level;
-    uint32_t levels; /* Bit l: decisions that have force from level l count. */
+    uint32_t levels; /* Bit l is set if decisions effective from level l were applied. */
 };
 
-static uint32_t fold_author(const struct msy_fold *fold, const struct msy_fold_record *record)
+static uint32_t rules_author(const struct msy_fold *rules, const struct msy_fold_record *record)
 {
-    return fold->input.chains[record->at.chain].device;
+    return rules->input.chains[record->at.chain].device;
 }
 
-static bool fold_ignores(const struct msy_fold *fold, uint32_t record)
+static bool rules_ignores(const struct msy_fold *rules, uint32_t record)
 {
-    return fold->input.ignored != NULL && fold->input.ignored[record];
+    return rules->input.ignored != NULL && rules->input.ignored[record];
 }
 
 /* ---- Decisions ---- */
 
-/* Does a history that ends at `tip` hold the change? */
-static bool fold_holds(const struct msy_fold *fold, struct msy_fold_place tip,
-                       const struct msy_fold_place *change)
+/* True if the history that ends at `tip` contains the change. */
+static bool rules_contains(const struct msy_fold *rules, struct msy_fold_place tip,
+                           const struct msy_fold_place *change)
 {
-    while (tip.chain > change->chain) { /* What came before has smaller indexes. */
-        const struct msy_fold_chain *chain = &fold->input.chains[tip.chain];
+    while (tip.chain > change->chain) { /* Earlier chains have smaller indexes. */
+        const struct msy_fold_chain *chain = &rules->input.chains[tip.chain];
         if (chain->before == MSY_FOLD_NONE) {
             return false;
         }
@@ -75,40 +78,41 @@ static bool fold_holds(const struct msy_fold *fold, struct msy_fold_place tip,
     return tip.chain == change->chain && change->seq <= tip.seq;
 }
 
-static bool fold_covers(const struct msy_fold *fold, const struct msy_fold_record *record,
-                        const struct msy_fold_place *at)
+static bool rules_covers(const struct msy_fold *rules, const struct msy_fold_record *record,
+                         const struct msy_fold_place *at)
 {
     for (uint32_t i = 0; at != NULL && i < record->from_count; i++) {
-        if (fold_holds(fold, record->from[i], at)) {
+        if (rules_contains(rules, record->from[i], at)) {
             return true;
         }
     }
     return false;
 }
 
-/* Is it one of those at hand? levels has a bit for each level whose decisions are. */
-static bool fold_counts(const struct fold_record *state, uint32_t levels)
+/* True if the decision applies to the change being evaluated and its level is in the mask
+ * `levels`. */
+static bool rules_applies(const struct rules_record *state, uint32_t levels)
 {
     return state->applies && (levels >> state->force & 1) != 0;
 }
 
-/* What the decisions about a device say that have force from these levels. */
-static struct fold_view fold_say(struct msy_fold *fold, uint32_t device, uint32_t levels)
+/* Combines the decisions about a device that are effective from the levels in the mask `levels`. */
+static struct rules_view rules_combine(struct msy_fold *rules, uint32_t device, uint32_t levels)
 {
-    struct fold_view view = {.actions = MSY_ACTIONS_ALL, .levels = levels};
-    fold->looks += 1;
-    for (int32_t i = fold->devices[device].about; i != MSY_FOLD_NONE;
-         i = fold->records[i].next_about) {
-        const struct msy_fold_record *record = &fold->input.records[i];
-        uint32_t kills_count = fold_counts(&fold->records[i], levels) ? record->kills_count : 0;
+    struct rules_view view = {.actions = MSY_ACTIONS_ALL, .levels = levels};
+    rules->looks += 1;
+    for (int32_t i = rules->devices[device].about; i != MSY_FOLD_NONE;
+         i = rules->records[i].next_about) {
+        const struct msy_fold_record *record = &rules->input.records[i];
+        uint32_t kills_count = rules_applies(&rules->records[i], levels) ? record->kills_count : 0;
         for (uint32_t k = 0; k < kills_count; k++) {
-            fold->records[record->kills[k]].killed = fold->looks;
+            rules->records[record->kills[k]].killed = rules->looks;
         }
     }
-    for (int32_t i = fold->devices[device].about; i != MSY_FOLD_NONE;
-         i = fold->records[i].next_about) {
-        const struct msy_fold_record *record = &fold->input.records[i];
-        if (fold_counts(&fold->records[i], levels) && fold->records[i].killed != fold->looks) {
+    for (int32_t i = rules->devices[device].about; i != MSY_FOLD_NONE;
+         i = rules->records[i].next_about) {
+        const struct msy_fold_record *record = &rules->input.records[i];
+        if (rules_applies(&rules->records[i], levels) && rules->records[i].killed != rules->looks) {
             view.decided = true;
             view.out = view.out || record->out;
             view.actions &= record->actions;
@@ -118,60 +122,64 @@ static struct fold_view fold_say(struct msy_fold *fold, uint32_t device, uint32_
     if (view.out) {
         view.level = MSY_FOLD_LEVEL_OTHERS;
     } else if (!view.decided) {
-        view.level = device == fold->input.founder ? 1 : MSY_FOLD_LEVEL_OTHERS;
+        view.level = device == rules->input.founder ? 1 : MSY_FOLD_LEVEL_OTHERS;
     }
     return view;
 }
 
-/* level(d, q, below), with what else decided(d, q, below) says. */
-static struct fold_view fold_look(struct msy_fold *fold, uint32_t device,
-                                  const struct msy_fold_place *at, uint32_t below)
+/* Computes level(d, q, below) and the combined result of decided(d, q, below), as defined in
+ * docs/internals/format.md. */
+static struct rules_view rules_evaluate(struct msy_fold *rules, uint32_t device,
+                                        const struct msy_fold_place *at, uint32_t below)
 {
     uint32_t levels = 0;
-    if (fold->input.recovery != MSY_FOLD_NONE && device == (uint32_t)fold->input.recovery) {
-        return (struct fold_view){.level = 0}; /* Nobody is above it. */
+    if (rules->input.recovery != MSY_FOLD_NONE && device == (uint32_t)rules->input.recovery) {
+        return (struct rules_view){.level = 0}; /* No device outranks the recovery key. */
     }
-    for (int32_t i = fold->devices[device].about; i != MSY_FOLD_NONE;
-         i = fold->records[i].next_about) {
-        fold->records[i].applies = !fold_covers(fold, &fold->input.records[i], at);
+    for (int32_t i = rules->devices[device].about; i != MSY_FOLD_NONE;
+         i = rules->records[i].next_about) {
+        rules->records[i].applies = !rules_covers(rules, &rules->input.records[i], at);
     }
-    struct fold_view view = fold_say(fold, device, levels);
+    struct rules_view view = rules_combine(rules, device, levels);
     for (uint32_t level = 0; level < below; level++) {
-        /* Nobody decides about equals: here view.level is level(d, q, level). */
-        if ((fold->devices[device].forces >> level & 1) != 0 && view.level > level) {
+        /* A decision applies only if its author outranks the device. At this point view.level is
+         * level(d, q, level). */
+        if ((rules->devices[device].forces >> level & 1) != 0 && view.level > level) {
             levels |= 1u << level;
-            view = fold_say(fold, device, levels);
+            view = rules_combine(rules, device, levels);
         }
     }
     return view;
 }
 
-/* From the highest level down: what has force from one level says who is at the next. */
-static void fold_forces(struct msy_fold *fold)
+/* Finds the effective decisions, starting at level 0. The decisions effective from one level
+ * determine which devices hold the following levels. */
+static void rules_find_effective(struct msy_fold *rules)
 {
     for (uint32_t level = 0; level < MSY_FOLD_LEVELS; level++) {
-        for (uint32_t i = 0; i < fold->input.records_count; i++) {
-            const struct msy_fold_record *record = &fold->input.records[i];
-            struct fold_record *state = &fold->records[i];
-            if (record->type != MSY_FOLD_DECISION || state->force != FOLD_NO_FORCE ||
-                record->level <= level || fold_ignores(fold, i) ||
-                fold_look(fold, fold_author(fold, record), &record->at, level).level != level) {
+        for (uint32_t i = 0; i < rules->input.records_count; i++) {
+            const struct msy_fold_record *record = &rules->input.records[i];
+            struct rules_record *state = &rules->records[i];
+            if (record->type != MSY_FOLD_DECISION || state->force != RULES_NOT_EFFECTIVE ||
+                record->level <= level || rules_ignores(rules, i) ||
+                rules_evaluate(rules, rules_author(rules, record), &record->at, level).level !=
+                    level) {
                 continue;
             }
             state->force = level;
-            state->next_about = fold->devices[record->subject].about;
-            fold->devices[record->subject].about = (int32_t)i;
-            fold->devices[record->subject].forces |= 1u << level;
+            state->next_about = rules->devices[record->subject].about;
+            rules->devices[record->subject].about = (int32_t)i;
+            rules->devices[record->subject].forces |= 1u << level;
         }
     }
 }
 
-/* ---- Letting in ---- */
+/* ---- Admission ---- */
 
-struct msy_fold_answer msy_fold_may(struct msy_fold *fold, uint32_t device,
+struct msy_fold_answer msy_fold_may(struct msy_fold *rules, uint32_t device,
                                     const struct msy_fold_place *at)
 {
-    struct fold_view view = fold_look(fold, device, at, MSY_FOLD_LEVELS);
+    struct rules_view view = rules_evaluate(rules, device, at, MSY_FOLD_LEVELS);
     struct msy_fold_answer answer = {.level = view.level};
     if (view.out) {
         return answer;
@@ -183,28 +191,28 @@ struct msy_fold_answer msy_fold_may(struct msy_fold *fold, uint32_t device,
         answer.member = true;
         answer.actions = MSY_ACTIONS_ALL;
     } else {
-        answer.member = fold->devices[device].let_in;
-        answer.actions = fold->devices[device].actions;
+        answer.member = rules->devices[device].let_in;
+        answer.actions = rules->devices[device].actions;
     }
     return answer;
 }
 
-static void fold_enqueue(struct msy_fold *fold, uint32_t device)
+static void rules_enqueue(struct msy_fold *rules, uint32_t device)
 {
-    struct fold_device *state = &fold->devices[device];
+    struct rules_device *state = &rules->devices[device];
     if (!state->queued) {
         state->queued = true;
-        state->next = fold->queue;
-        fold->queue = (int32_t)device;
+        state->next = rules->queue;
+        rules->queue = (int32_t)device;
     }
 }
 
-/* By a record, and perhaps under an invitation. Each device gets more at most six times, so the
- * queue ends. */
-static void fold_let_in(struct msy_fold *fold, uint32_t device, uint32_t actions, uint32_t by,
+/* Admits a device through the record `by`, under an invitation or MSY_FOLD_NONE. A device gains
+ * membership or a permission at most six times, so the work queue eventually empties. */
+static void rules_admit(struct msy_fold *rules, uint32_t device, uint32_t actions, uint32_t by,
                         int32_t under)
 {
-    struct fold_device *state = &fold->devices[device];
+    struct rules_device *state = &rules->devices[device];
     if (!state->let_in) {
         state->let_by = (int32_t)by;
         state->under = under;
@@ -212,145 +220,148 @@ static void fold_let_in(struct msy_fold *fold, uint32_t device, uint32_t actions
     if (!state->let_in || (state->actions | actions) != state->actions) {
         state->let_in = true;
         state->actions |= actions;
-        fold_enqueue(fold, device);
+        rules_enqueue(rules, device);
     }
 }
 
-/* An earlier end puts out who is stamped later, and anybody can name any time. So only that of an
- * administrator counts here; the others close the door, but put nobody out. */
-static uint64_t fold_end(struct msy_fold *fold, const struct msy_fold_record *invitation)
+/* Returns the effective expiry time of an invitation. An earlier expiry revokes the guests with
+ * later timestamps, and the issuer can state any time. Only an administrator's earlier expiry is
+ * therefore used here. Withdrawals by other issuers stop new joins but revoke nobody. */
+static uint64_t rules_expiry(struct msy_fold *rules, const struct msy_fold_record *invitation)
 {
-    const uint32_t author = fold_author(fold, invitation);
+    const uint32_t author = rules_author(rules, invitation);
     uint64_t end_ms = invitation->time_ms != 0 ? invitation->time_ms : UINT64_MAX;
-    for (int32_t i = fold->under[invitation->subject]; i != MSY_FOLD_NONE;
-         i = fold->records[i].next_under) {
-        const struct msy_fold_record *other = &fold->input.records[i];
+    for (int32_t i = rules->under[invitation->subject]; i != MSY_FOLD_NONE;
+         i = rules->records[i].next_under) {
+        const struct msy_fold_record *other = &rules->input.records[i];
         if (other->type == MSY_FOLD_INVITATION && other->time_ms != 0 && other->time_ms < end_ms &&
-            fold_author(fold, other) == author &&
-            fold_look(fold, author, &other->at, MSY_FOLD_LEVELS).level < MSY_FOLD_LEVELS) {
+            rules_author(rules, other) == author &&
+            rules_evaluate(rules, author, &other->at, MSY_FOLD_LEVELS).level < MSY_FOLD_LEVELS) {
             end_ms = other->time_ms;
         }
     }
     return end_ms;
 }
 
-/* An invitation ends with its author's right to invite, but not for what a decision about a guest
- * has left as it was. */
-static void fold_invitation(struct msy_fold *fold, uint32_t number, uint32_t actions, bool opens)
+/* Admits the guests of an invitation. The invitation lapses when its issuer loses the invite
+ * permission, except for member records that the cutoff of a decision about the guest covers. */
+static void rules_invitation(struct msy_fold *rules, uint32_t number, uint32_t actions, bool opens)
 {
-    const struct msy_fold_record *invitation = &fold->input.records[number];
-    const uint64_t end_ms = fold_end(fold, invitation);
-    fold->records[number].opens = opens;
-    for (int32_t i = fold->under[invitation->subject]; i != MSY_FOLD_NONE && !invitation->counted;
-         i = fold->records[i].next_under) {
-        const struct msy_fold_record *member = &fold->input.records[i];
-        if (member->type == MSY_FOLD_MEMBER && !fold->records[i].barred &&
-            (opens || fold->records[i].seen) && member->time_ms <= end_ms) {
-            fold_let_in(fold, fold_author(fold, member), actions & invitation->actions, (uint32_t)i,
-                        (int32_t)number);
+    const struct msy_fold_record *invitation = &rules->input.records[number];
+    const uint64_t end_ms = rules_expiry(rules, invitation);
+    rules->records[number].opens = opens;
+    for (int32_t i = rules->under[invitation->subject]; i != MSY_FOLD_NONE && !invitation->counted;
+         i = rules->records[i].next_under) {
+        const struct msy_fold_record *member = &rules->input.records[i];
+        if (member->type == MSY_FOLD_MEMBER && !rules->records[i].barred &&
+            (opens || rules->records[i].seen) && member->time_ms <= end_ms) {
+            rules_admit(rules, rules_author(rules, member), actions & invitation->actions,
+                        (uint32_t)i, (int32_t)number);
         }
     }
 }
 
-/* Whom the records of a device let in. */
-static void fold_records_by(struct msy_fold *fold, uint32_t device)
+/* Admits the devices that this device's decisions and invitations admit. */
+static void rules_records_by(struct msy_fold *rules, uint32_t device)
 {
-    const struct msy_fold_answer now = msy_fold_may(fold, device, NULL);
-    for (int32_t i = fold->devices[device].by; i != MSY_FOLD_NONE; i = fold->records[i].next_by) {
-        const struct msy_fold_record *record = &fold->input.records[i];
-        bool lets = record->type == MSY_FOLD_DECISION && fold->records[i].force == FOLD_NO_FORCE &&
-                    !record->out && record->level == MSY_FOLD_LEVEL_OTHERS &&
-                    record->from_count == 0;
-        if (!lets && record->type != MSY_FOLD_INVITATION) {
+    const struct msy_fold_answer now = msy_fold_may(rules, device, NULL);
+    for (int32_t i = rules->devices[device].by; i != MSY_FOLD_NONE; i = rules->records[i].next_by) {
+        const struct msy_fold_record *record = &rules->input.records[i];
+        bool admits = record->type == MSY_FOLD_DECISION &&
+                      rules->records[i].force == RULES_NOT_EFFECTIVE && !record->out &&
+                      record->level == MSY_FOLD_LEVEL_OTHERS && record->from_count == 0;
+        if (!admits && record->type != MSY_FOLD_INVITATION) {
             continue;
         }
-        const struct msy_fold_answer there = msy_fold_may(fold, device, &record->at);
+        const struct msy_fold_answer there = msy_fold_may(rules, device, &record->at);
         if (!there.member || (!record->own && (there.actions & MSY_ACTION_INVITE) == 0)) {
             continue;
         }
-        if (lets) {
-            fold_let_in(fold, record->subject, record->actions & there.actions, (uint32_t)i,
+        if (admits) {
+            rules_admit(rules, record->subject, record->actions & there.actions, (uint32_t)i,
                         MSY_FOLD_NONE);
         } else {
-            fold_invitation(fold, (uint32_t)i, there.actions,
-                            now.member && (record->own || (now.actions & MSY_ACTION_INVITE) != 0));
+            rules_invitation(rules, (uint32_t)i, there.actions,
+                             now.member && (record->own || (now.actions & MSY_ACTION_INVITE) != 0));
         }
     }
 }
 
-static void fold_joins(struct msy_fold *fold)
+static void rules_admissions(struct msy_fold *rules)
 {
-    for (uint32_t i = 0; i < fold->input.records_count; i++) {
-        const struct msy_fold_record *record = &fold->input.records[i];
+    for (uint32_t i = 0; i < rules->input.records_count; i++) {
+        const struct msy_fold_record *record = &rules->input.records[i];
         if (record->type == MSY_FOLD_MEMBER) {
-            const uint32_t device = fold_author(fold, record);
-            const struct fold_view there = fold_look(fold, device, &record->at, MSY_FOLD_LEVELS);
-            fold->records[i].barred = there.out;
-            fold->records[i].seen =
-                !there.decided && fold_look(fold, device, NULL, MSY_FOLD_LEVELS).decided;
+            const uint32_t device = rules_author(rules, record);
+            const struct rules_view there =
+                rules_evaluate(rules, device, &record->at, MSY_FOLD_LEVELS);
+            rules->records[i].barred = there.out;
+            rules->records[i].seen =
+                !there.decided && rules_evaluate(rules, device, NULL, MSY_FOLD_LEVELS).decided;
         }
     }
-    for (uint32_t i = 0; i < fold->input.devices_count; i++) {
-        fold_enqueue(fold, i);
+    for (uint32_t i = 0; i < rules->input.devices_count; i++) {
+        rules_enqueue(rules, i);
     }
-    while (fold->queue != MSY_FOLD_NONE) {
-        uint32_t device = (uint32_t)fold->queue;
-        fold->queue = fold->devices[device].next;
-        fold->devices[device].queued = false;
-        fold_records_by(fold, device);
+    while (rules->queue != MSY_FOLD_NONE) {
+        uint32_t device = (uint32_t)rules->queue;
+        rules->queue = rules->devices[device].next;
+        rules->devices[device].queued = false;
+        rules_records_by(rules, device);
     }
 }
 
-struct msy_fold_why msy_fold_why(struct msy_fold *fold, uint32_t device)
+struct msy_fold_why msy_fold_why(struct msy_fold *rules, uint32_t device)
 {
     struct msy_fold_why why = {MSY_FOLD_NONE, MSY_FOLD_NONE, MSY_FOLD_NONE};
-    const struct fold_view view = fold_look(fold, device, NULL, MSY_FOLD_LEVELS);
-    for (int32_t i = fold->devices[device].about; i != MSY_FOLD_NONE && view.decided;
-         i = fold->records[i].next_about) {
-        bool counts = fold_counts(&fold->records[i], view.levels) &&
-                      fold->records[i].killed != fold->looks &&
-                      fold->input.records[i].out == view.out;
+    const struct rules_view view = rules_evaluate(rules, device, NULL, MSY_FOLD_LEVELS);
+    for (int32_t i = rules->devices[device].about; i != MSY_FOLD_NONE && view.decided;
+         i = rules->records[i].next_about) {
+        bool counts = rules_applies(&rules->records[i], view.levels) &&
+                      rules->records[i].killed != rules->looks &&
+                      rules->input.records[i].out == view.out;
         why.decided = counts && (why.decided == MSY_FOLD_NONE || i < why.decided) ? i : why.decided;
     }
-    if (!view.decided && fold->devices[device].let_in) {
-        why.let_in = fold->devices[device].let_by;
-        why.under = fold->devices[device].under;
+    if (!view.decided && rules->devices[device].let_in) {
+        why.let_in = rules->devices[device].let_by;
+        why.under = rules->devices[device].under;
     }
     return why;
 }
 
-bool msy_fold_opens(const struct msy_fold *fold, uint32_t invitation)
+bool msy_fold_opens(const struct msy_fold *rules, uint32_t invitation)
 {
-    return fold->records[invitation].opens;
+    return rules->records[invitation].opens;
 }
 
-uint32_t msy_fold_force(const struct msy_fold *fold, uint32_t record)
+uint32_t msy_fold_force(const struct msy_fold *rules, uint32_t record)
 {
-    return fold->records[record].force;
+    return rules->records[record].force;
 }
 
-struct msy_fold_answer msy_fold_joined(const struct msy_fold *fold, uint32_t device)
+struct msy_fold_answer msy_fold_joined(const struct msy_fold *rules, uint32_t device)
 {
-    return (struct msy_fold_answer){.member = fold->devices[device].let_in,
-                                    .actions = fold->devices[device].actions,
+    return (struct msy_fold_answer){.member = rules->devices[device].let_in,
+                                    .actions = rules->devices[device].actions,
                                     .level = MSY_FOLD_LEVEL_OTHERS};
 }
 
-/* ---- Making one ---- */
+/* ---- Construction ---- */
 
-static bool fold_place_good(const struct msy_fold_input *input, const struct msy_fold_place *place)
+static bool rules_position_valid(const struct msy_fold_input *input,
+                                 const struct msy_fold_place *place)
 {
     return place->chain < input->chains_count;
 }
 
-static bool fold_record_good(const struct msy_fold_input *input,
-                             const struct msy_fold_record *record)
+static bool rules_record_valid(const struct msy_fold_input *input,
+                               const struct msy_fold_record *record)
 {
-    bool good = fold_place_good(input, &record->at) &&
+    bool good = rules_position_valid(input, &record->at) &&
                 record->subject <
                     (record->type == MSY_FOLD_DECISION ? input->devices_count : input->keys_count);
     for (uint32_t i = 0; i < record->from_count && good; i++) {
-        good = fold_place_good(input, &record->from[i]);
+        good = rules_position_valid(input, &record->from[i]);
     }
     for (uint32_t i = 0; i < record->kills_count && good; i++) {
         good = record->kills[i] < input->records_count;
@@ -358,7 +369,7 @@ static bool fold_record_good(const struct msy_fold_input *input,
     return good;
 }
 
-static bool fold_input_good(const struct msy_fold_input *input)
+static bool rules_input_valid(const struct msy_fold_input *input)
 {
     bool good = input->founder < input->devices_count && input->records_count <= INT32_MAX &&
                 input->devices_count <= INT32_MAX && input->recovery >= MSY_FOLD_NONE &&
@@ -371,31 +382,32 @@ static bool fold_input_good(const struct msy_fold_input *input)
                 input->chains[chain->before].device == chain->device);
     }
     for (uint32_t i = 0; i < input->records_count && good; i++) {
-        good = fold_record_good(input, &input->records[i]);
+        good = rules_record_valid(input, &input->records[i]);
     }
     return good;
 }
 
-static void fold_link(struct msy_fold *fold)
+static void rules_link(struct msy_fold *rules)
 {
-    fold->queue = MSY_FOLD_NONE;
-    for (uint32_t i = 0; i < fold->input.devices_count; i++) {
-        fold->devices[i] = (struct fold_device){.about = MSY_FOLD_NONE, .by = MSY_FOLD_NONE};
+    rules->queue = MSY_FOLD_NONE;
+    for (uint32_t i = 0; i < rules->input.devices_count; i++) {
+        rules->devices[i] = (struct rules_device){.about = MSY_FOLD_NONE, .by = MSY_FOLD_NONE};
     }
-    for (uint32_t i = 0; i < fold->input.keys_count; i++) {
-        fold->under[i] = MSY_FOLD_NONE;
+    for (uint32_t i = 0; i < rules->input.keys_count; i++) {
+        rules->under[i] = MSY_FOLD_NONE;
     }
-    for (uint32_t i = 0; i < fold->input.records_count; i++) {
-        const struct msy_fold_record *record = &fold->input.records[i];
-        struct fold_device *author = &fold->devices[fold_author(fold, record)];
-        fold->records[i] = (struct fold_record){.force = FOLD_NO_FORCE, .next_by = author->by};
-        if (fold_ignores(fold, i)) {
+    for (uint32_t i = 0; i < rules->input.records_count; i++) {
+        const struct msy_fold_record *record = &rules->input.records[i];
+        struct rules_device *author = &rules->devices[rules_author(rules, record)];
+        rules->records[i] =
+            (struct rules_record){.force = RULES_NOT_EFFECTIVE, .next_by = author->by};
+        if (rules_ignores(rules, i)) {
             continue;
         }
         author->by = (int32_t)i;
         if (record->type != MSY_FOLD_DECISION) {
-            fold->records[i].next_under = fold->under[record->subject];
-            fold->under[record->subject] = (int32_t)i;
+            rules->records[i].next_under = rules->under[record->subject];
+            rules->under[record->subject] = (int32_t)i;
         }
     }
 }
@@ -404,35 +416,36 @@ meshsync_status msy_fold_new(struct msy_alloc *alloc, const struct msy_fold_inpu
                              struct msy_fold **out)
 {
     *out = NULL;
-    if (!fold_input_good(input)) {
+    if (!rules_input_valid(input)) {
         return MESHSYNC_E_INVALID;
     }
-    struct msy_fold *fold = msy_new(alloc, sizeof *fold);
-    if (fold == NULL) {
+    struct msy_fold *rules = msy_new(alloc, sizeof *rules);
+    if (rules == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    *fold = (struct msy_fold){.alloc = alloc, .input = *input};
-    fold->records = msy_new_array(alloc, input->records_count + 1u, sizeof *fold->records);
-    fold->devices = msy_new_array(alloc, input->devices_count, sizeof *fold->devices);
-    fold->under = msy_new_array(alloc, input->keys_count + 1u, sizeof *fold->under);
-    if (fold->records == NULL || fold->devices == NULL || fold->under == NULL) {
-        msy_fold_free(fold);
+    *rules = (struct msy_fold){.alloc = alloc, .input = *input};
+    rules->records = msy_new_array(alloc, input->records_count + 1u, sizeof *rules->records);
+    rules->devices = msy_new_array(alloc, input->devices_count, sizeof *rules->devices);
+    rules->under = msy_new_array(alloc, input->keys_count + 1u, sizeof *rules->under);
+    if (rules->records == NULL || rules->devices == NULL || rules->under == NULL) {
+        msy_fold_free(rules);
         return MESHSYNC_E_NO_MEMORY;
     }
-    fold_link(fold);
-    fold_forces(fold);
-    fold_joins(fold);
-    *out = fold;
+    rules_link(rules);
+    rules_find_effective(rules);
+    rules_admissions(rules);
+    *out = rules;
     return MESHSYNC_OK;
 }
 
-void msy_fold_free(struct msy_fold *fold)
+void msy_fold_free(struct msy_fold *rules)
 {
-    if (fold != NULL) {
-        const struct msy_fold_input *input = &fold->input;
-        msy_free(fold->alloc, fold->records, (input->records_count + 1u) * sizeof *fold->records);
-        msy_free(fold->alloc, fold->devices, input->devices_count * sizeof *fold->devices);
-        msy_free(fold->alloc, fold->under, (input->keys_count + 1u) * sizeof *fold->under);
-        msy_free(fold->alloc, fold, sizeof *fold);
+    if (rules != NULL) {
+        const struct msy_fold_input *input = &rules->input;
+        msy_free(rules->alloc, rules->records,
+                 (input->records_count + 1u) * sizeof *rules->records);
+        msy_free(rules->alloc, rules->devices, input->devices_count * sizeof *rules->devices);
+        msy_free(rules->alloc, rules->under, (input->keys_count + 1u) * sizeof *rules->under);
+        msy_free(rules->alloc, rules, sizeof *rules);
     }
 }

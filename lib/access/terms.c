@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes, parses and hashes the terms of a space. */
 #include "access/terms.h"
 
 #include "secure/crypto.h"
@@ -6,7 +7,7 @@
 
 enum { TERMS_VERSION = 1, TERMS_ELEMENTS = 5, TERMS_TOTALS = 1, TERMS_LENIENT = 2 };
 
-/* [1, recovery key or nil, sealed, old keys, random, compactable, flags] */
+/* Encodes [1, recovery key or nil, sealed, old keys, random, compactable, flags]. */
 meshsync_status msy_terms_write(const struct msy_terms *terms,
                                 const uint8_t random[MSY_TERMS_RANDOM_BYTES], struct msy_buf *out)
 {
@@ -27,8 +28,8 @@ meshsync_status msy_terms_write(const struct msy_terms *terms,
 
 void msy_terms_nonce(meshsync_bytes bytes, uint8_t nonce[MSY_TERMS_NONCE_BYTES])
 {
-    static const char words[] = "meshsync terms 1";
-    const meshsync_bytes parts[] = {{(const uint8_t *)words, sizeof words - 1}, bytes};
+    static const char label[] = "meshsync terms 1";
+    const meshsync_bytes parts[] = {{(const uint8_t *)label, sizeof label - 1}, bytes};
     msy_hash(nonce, MSY_TERMS_NONCE_BYTES, parts, 2);
 }
 
@@ -47,13 +48,14 @@ bool msy_terms_read(meshsync_bytes bytes, struct msy_terms *terms)
     if (terms->has_recovery && !msy_mp_bin_copy(&cursor, terms->recovery, sizeof terms->recovery)) {
         return false;
     }
-    meshsync_bytes passed;
-    uint64_t forgets = 0;
+    meshsync_bytes skipped;
+    uint64_t compactable = 0;
     uint64_t flags = 0;
     for (uint32_t i = 2; i < TERMS_ELEMENTS; i++) {
-        (void)msy_mp_raw(&cursor, &passed); /* Without these the next fails, too. */
+        (void)msy_mp_raw(&cursor, &skipped); /* If this fails, so do the reads below. */
     }
-    terms->compactable = count > TERMS_ELEMENTS && msy_mp_uint(&cursor, &forgets) && forgets == 1;
+    terms->compactable =
+        count > TERMS_ELEMENTS && msy_mp_uint(&cursor, &compactable) && compactable == 1;
     const bool flagged = count > TERMS_ELEMENTS + 1 && msy_mp_uint(&cursor, &flags);
     terms->totals = flagged && (flags & TERMS_TOTALS) != 0;
     terms->lenient = flagged && (flags & TERMS_LENIENT) != 0;

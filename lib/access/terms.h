@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The terms of a space of version 2 (docs/internals/format.md, section 7). Its nonce is a hash of
- * them, and its id a hash of the nonce: so nobody can give a space other terms, and a record that
- * has them is right whoever wrote it. */
+/*
+ * The terms of a version 2 space: settings that are fixed when it is created
+ * (docs/internals/format.md, section 7). The space's nonce is a hash of the terms, and its id is a
+ * hash of the nonce. The terms therefore cannot be changed, and a record with matching terms is
+ * valid regardless of its author.
+ */
 #ifndef MSY_ACCESS_TERMS_H
 #define MSY_ACCESS_TERMS_H
 
@@ -11,10 +14,10 @@ enum { MSY_TERMS_NONCE_BYTES = 16, MSY_TERMS_RANDOM_BYTES = 16 };
 
 struct msy_terms {
     bool has_recovery;
-    uint8_t recovery[32]; /* Public key that stands above the founder. */
-    bool compactable;     /* Nodes may forget changes, and take names of forgotten ones. */
-    bool totals;          /* Digests have the totals of counters, and not each increment. */
-    bool lenient;         /* Not only administrators change policies, but all with all actions. */
+    uint8_t recovery[32]; /* Public key that outranks the founder. */
+    bool compactable;     /* Nodes may compact changes and accept stubs from peers. */
+    bool totals;          /* Digests cover counter totals instead of individual increments. */
+    bool lenient;         /* Any device with all permissions may change policies. */
 };
 
 /* Appends terms to out. */
