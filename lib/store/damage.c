@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The list of damaged records of the log. Readers on any thread add records, the mesh machine asks
- * peers for them, and the replica machine removes repaired ones. Also notes the space whose state
- * may be wrong. */
+/* Tracks corruption found at run time: a list of corrupt log records, and one space whose state may
+ * be wrong. Readers on any thread add records to the list. The mesh state machine requests them
+ * from peers, and the replica state machine removes them once they are repaired. */
 #include <stdatomic.h>
 
 #include "base/buf.h"
@@ -21,7 +21,7 @@ static void damage_add(struct msy_store *store, uint64_t lsn)
             return;
         }
     }
-    /* If the list is full, the next reader of the record notes it again. */
+    /* The list is full. The next reader of the record will report it again. */
 }
 
 meshsync_status msy_store_suspect(struct msy_store_txn *txn, uint64_t lsn, meshsync_status status)
@@ -74,7 +74,7 @@ void msy_store_mended(struct msy_store *store, uint64_t lsn)
 {
     for (uint32_t i = 0; i < MSY_STORE_DAMAGED_MAX; i++) {
         uint64_t old = lsn;
-        /* Two readers may have added the record at the same time, so remove it everywhere. */
+        /* Concurrent readers may have added the record twice, so check every slot. */
         if (atomic_compare_exchange_strong(&store->damaged[i], &old, 0)) {
             atomic_fetch_sub(&store->damaged_count, 1);
         }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Preallocates disk space for the store's files, including LMDB's reader table (lock.mdb). */
 #include "store/disk.h"
 
 #include <errno.h>
@@ -13,14 +14,14 @@
 #include <linux/fs.h>
 #include <linux/magic.h>
 
-#define WHOLE_LOCK_NAME "lock.mdb"
-#define WHOLE_NEW_NAME "lock.new"
+#define DISK_LOCK_NAME "lock.mdb"
+#define DISK_NEW_NAME "lock.new"
 
-enum { WHOLE_BLOCK_BYTES = 4096, WHOLE_SECTOR_BYTES = 512 };
+enum { DISK_BLOCK_BYTES = 4096, DISK_SECTOR_BYTES = 512 };
 
 const uint8_t msy_disk_zeros[MSY_DISK_ZEROS_BYTES];
-/* LMDB's default number of readers, the bytes of each, and room for the table's head. */
-enum { WHOLE_READERS = 126, WHOLE_READER_BYTES = 64, WHOLE_HEAD_BYTES = 512 };
+/* LMDB's default number of reader slots, the size of a slot, and an allowance for the header. */
+enum { DISK_READERS = 126, DISK_READER_BYTES = 64, DISK_HEAD_BYTES = 512 };
 
 bool msy_disk_copies(int fd)
 {
@@ -34,7 +35,7 @@ void msy_disk_in_place(int fd)
     if (msy_disk_copies(fd) && ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 &&
         (flags & FS_NOCOW_FL) == 0) {
         flags |= FS_NOCOW_FL;
-        (void)ioctl(fd, FS_IOC_SETFLAGS, &flags); /* If this fails, the file needs more room. */
+        (void)ioctl(fd, FS_IOC_SETFLAGS, &flags); /* Failure only costs disk space. */
     }
 }
 
@@ -52,13 +53,13 @@ int msy_disk_reserve(int fd, uint64_t from, uint64_t len)
     return result;
 }
 
-/* True if the file system cannot reserve room. */
-static bool disk_is_refusal(int result)
+/* True if the error means that the file system does not support preallocation. */
+static bool disk_is_unsupported(int result)
 {
     return result == EOPNOTSUPP || result == ENOSYS || result == EINVAL;
 }
 
-/* Reserves room by writing zeros, which works everywhere. */
+/* Allocates space by writing zeros, which works on every file system. */
 static int disk_write(int fd, uint64_t bytes)
 {
     for (uint64_t at = 0; at < bytes; at += sizeof msy_disk_zeros) {
@@ -70,50 +71,49 @@ static int disk_write(int fd, uint64_t bytes)
     return fsync(fd) == 0 ? 0 : errno;
 }
 
-/* Creates the table under a temporary name, and renames it when it is complete, because a process
- * that opens it maps it immediately. */
+/* Creates the reader table under a temporary name and renames it when it is complete, because
+ * another process maps the table as soon as it opens it. */
 static int disk_make_lock(int folder_fd, uint64_t bytes, bool replaces)
 {
-    (void)unlinkat(folder_fd, WHOLE_NEW_NAME, 0); /* A crash may have left this file. */
-    int fd = openat(folder_fd, WHOLE_NEW_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    (void)unlinkat(folder_fd, DISK_NEW_NAME, 0); /* A crash may have left this file. */
+    int fd = openat(folder_fd, DISK_NEW_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0) {
         return errno;
     }
     msy_disk_in_place(fd);
     int result = msy_disk_reserve(fd, 0, bytes);
-    result = disk_is_refusal(result) ? disk_write(fd, bytes) : result;
+    result = disk_is_unsupported(result) ? disk_write(fd, bytes) : result;
     (void)close(fd); /* The file has no data yet. */
     if (result == 0 && replaces) {
-        result = renameat(folder_fd, WHOLE_NEW_NAME, folder_fd, WHOLE_LOCK_NAME) == 0 ? 0 : errno;
-    } else if (result == 0 &&
-               linkat(folder_fd, WHOLE_NEW_NAME, folder_fd, WHOLE_LOCK_NAME, 0) != 0) {
+        result = renameat(folder_fd, DISK_NEW_NAME, folder_fd, DISK_LOCK_NAME) == 0 ? 0 : errno;
+    } else if (result == 0 && linkat(folder_fd, DISK_NEW_NAME, folder_fd, DISK_LOCK_NAME, 0) != 0) {
         result = errno == EEXIST ? 0 : errno;
     }
-    (void)unlinkat(folder_fd, WHOLE_NEW_NAME, 0); /* Renamed, or useless. */
+    (void)unlinkat(folder_fd, DISK_NEW_NAME, 0); /* The temporary name is no longer needed. */
     return result;
 }
 
-/* Repairs an existing table, which may be in use: adds missing room, or replaces the table if no
- * process has it open. */
-static int disk_mend_lock(int folder_fd, int fd, uint64_t bytes)
+/* Repairs an existing reader table, which may be in use. Allocates any missing space. A table that
+ * is copy-on-write or cannot be preallocated is replaced if no process has it open. */
+static int disk_repair_lock(int folder_fd, int fd, uint64_t bytes)
 {
-    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_len = 1}; /* As LMDB does. */
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_len = 1}; /* Same as LMDB. */
     struct stat file;
     int flags = 0;
     if (fstat(fd, &file) != 0) {
         return errno;
     }
-    bool anew = msy_disk_copies(fd) && ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 &&
-                (flags & FS_NOCOW_FL) == 0;
+    bool recreate = msy_disk_copies(fd) && ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0 &&
+                    (flags & FS_NOCOW_FL) == 0;
     uint64_t need = (uint64_t)file.st_size > bytes ? (uint64_t)file.st_size : bytes;
-    uint64_t have = (uint64_t)file.st_blocks * WHOLE_SECTOR_BYTES;
-    /* Do not ask for existing room, because a full disk may refuse even that. */
+    uint64_t have = (uint64_t)file.st_blocks * DISK_SECTOR_BYTES;
+    /* Skip space that is already allocated, because a full disk may refuse even that request. */
     int result = have >= need ? 0 : msy_disk_reserve(fd, 0, need);
-    if (disk_is_refusal(result)) {
-        anew = true;
+    if (disk_is_unsupported(result)) {
+        recreate = true;
         result = 0;
     }
-    if (anew && fcntl(fd, F_OFD_SETLK, &lock) == 0) {
+    if (recreate && fcntl(fd, F_OFD_SETLK, &lock) == 0) {
         result = disk_make_lock(folder_fd, bytes, true);
     }
     return result;
@@ -121,14 +121,14 @@ static int disk_mend_lock(int folder_fd, int fd, uint64_t bytes)
 
 int msy_disk_reserve_lock(int folder_fd, uint32_t readers_max)
 {
-    uint64_t readers = readers_max == 0 ? WHOLE_READERS : readers_max;
-    uint64_t bytes = readers * WHOLE_READER_BYTES + WHOLE_HEAD_BYTES;
+    uint64_t readers = readers_max == 0 ? DISK_READERS : readers_max;
+    uint64_t bytes = readers * DISK_READER_BYTES + DISK_HEAD_BYTES;
     int result = 0;
-    bytes = (bytes + WHOLE_BLOCK_BYTES - 1) / WHOLE_BLOCK_BYTES * WHOLE_BLOCK_BYTES;
-    int fd = openat(folder_fd, WHOLE_LOCK_NAME, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
+    bytes = (bytes + DISK_BLOCK_BYTES - 1) / DISK_BLOCK_BYTES * DISK_BLOCK_BYTES;
+    int fd = openat(folder_fd, DISK_LOCK_NAME, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
     if (fd >= 0) {
-        result = disk_mend_lock(folder_fd, fd, bytes);
-        (void)close(fd); /* Nothing was written through it. */
+        result = disk_repair_lock(folder_fd, fd, bytes);
+        (void)close(fd); /* Nothing was written, so a close error is harmless. */
     } else if (errno == ENOENT) {
         result = disk_make_lock(folder_fd, bytes, false);
     }

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Reserves room on disk for files in advance. Writing to a mapped page for which a full disk has no
- * room would end the whole process.
- */
+/* Preallocates disk space for files. Without preallocation, writing to a mapped page on a full disk
+ * would kill the process. */
 #ifndef MSY_STORE_DISK_H
 #define MSY_STORE_DISK_H
 
@@ -13,21 +11,20 @@
 enum { MSY_DISK_ZEROS_BYTES = 4096 };
 extern const uint8_t msy_disk_zeros[MSY_DISK_ZEROS_BYTES];
 
-/* True if the file is on btrfs, which needs new room for every write unless this is turned off. */
+/* True if the file is on btrfs, where copy-on-write needs new space for every write by default. */
 bool msy_disk_copies(int fd);
-/* Makes btrfs write an empty file in place from now on. If this fails, the file only needs more
- * room. */
+/* Turns off copy-on-write for an empty file on btrfs. Failure only costs disk space. */
 void msy_disk_in_place(int fd);
 
-/* Reserves room for these bytes. Does not change the file's length or content. Returns 0 or an
- * errno; EOPNOTSUPP if the file system cannot do this. */
+/* Preallocates a byte range without changing the file's length or content. Returns 0 or an errno
+ * value, which is EOPNOTSUPP if the file system does not support preallocation. */
 int msy_disk_reserve(int fd, uint64_t from, uint64_t len);
 
-/* True for an errno that means a full disk, quota or file size limit. */
+/* True if an errno value means that the disk, a quota or the file size limit is exhausted. */
 bool msy_disk_is_full(int errno_value);
 
-/* Creates LMDB's table of readers, which LMDB maps and writes, with room for all of it. No store of
- * this process may have it open. Returns 0, or an errno when the disk is full. */
+/* Creates and preallocates LMDB's reader table, which LMDB writes through a memory map. No store in
+ * this process may have the table open. Returns 0, or an errno value if the disk is full. */
 int msy_disk_reserve_lock(int folder_fd, uint32_t readers_max);
 
 #endif

@@ -1,4 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Writes and replays the journal file. Record layout:
+ *
+ *   header   be32 "mjn1", be32 CRC32C of the rest, be64 salt, be64 base,
+ *            be64 record number (from 1), be32 length without block padding
+ *   per row  u8 kind, u8 table, be16 key length, be32 value length, key, value
+ */
 #include "store/journal.h"
 
 #include <errno.h>
@@ -13,9 +20,6 @@
 #include "base/owner.h"
 #include "store/disk.h"
 
-/* A record: be32 "mjn1"; be32 CRC32C over the rest; be64 salt; be64 base; be64 number, from 1;
- * be32 length without what fills its last block. Then the rows: u8 kind, u8 table, be16 length of
- * the key, be32 length of the value, key, value. */
 enum {
     JOURNAL_MAGIC = 0x6d6a6e31,
     JOURNAL_CRC_FROM = 8,
@@ -50,7 +54,7 @@ void msy_journal_fini(struct msy_journal *journal)
         (void)close(journal->fd); /* All valid records are synced. */
     }
     if (journal->folder_fd >= 0) {
-        (void)close(journal->folder_fd); /* Nothing was written through it. */
+        (void)close(journal->folder_fd); /* Nothing was written, so a close error is harmless. */
     }
     msy_buf_fini(&journal->record);
     journal->fd = -1;
@@ -59,8 +63,8 @@ void msy_journal_fini(struct msy_journal *journal)
 
 /* ---- Writing ---- */
 
-/* Grows the file by writing zeros. Later records then overwrite existing blocks, and a sync need
- * not update the file's metadata, as it would for room that was only reserved. */
+/* Grows the file by writing zeros. Records then overwrite existing blocks, so a sync need not
+ * update file metadata, as it would with merely preallocated space. */
 static bool journal_grow(struct msy_journal *journal, uint64_t bytes)
 {
     union {
@@ -96,7 +100,7 @@ static bool journal_make(struct msy_journal *journal)
         return true;
     }
     if (journal->fd >= 0) {
-        (void)close(journal->fd); /* An empty journal is none. */
+        (void)close(journal->fd); /* An empty journal is equivalent to none. */
         journal->fd = -1;
     }
     return false;
@@ -106,7 +110,7 @@ meshsync_status msy_journal_start(struct msy_journal *journal, uint64_t base)
 {
     uint64_t salt = 0;
     if (base != 0 && base == journal->base && journal->count > 0) {
-        /* Earlier records have no effect any more; new ones follow after them. */
+        /* The base is unchanged, so keep the existing records and append after them. */
         return MESHSYNC_OK;
     }
     if (base == 0 || getrandom(&salt, sizeof salt, 0) != (ssize_t)sizeof salt ||
@@ -213,7 +217,7 @@ struct journal_head {
     size_t len;
 };
 
-/* Reads the record at an offset. False: there is no complete one. */
+/* Reads and verifies the record at an offset. Returns false if there is no complete record. */
 static bool journal_read_head(const struct msy_buf *file, size_t at, struct journal_head *head)
 {
     if (at >= file->len || file->len - at < JOURNAL_HEAD_BYTES ||
@@ -234,10 +238,10 @@ static meshsync_status journal_load_from(int fd, struct msy_buf *bytes, meshsync
 {
     struct stat file;
     if (fstat(fd, &file) != 0) {
-        return msy_fail_errno(error, MESHSYNC_E_IO, errno, "look at the journal");
+        return msy_fail_errno(error, MESHSYNC_E_IO, errno, "stat the journal");
     }
     if (!S_ISREG(file.st_mode) || file.st_size > MSY_JOURNAL_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the journal is too long, or no file");
+        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the journal is too big or not a file");
     }
     if (msy_buf_reserve(bytes, (size_t)file.st_size) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for the journal");
@@ -249,25 +253,25 @@ static meshsync_status journal_load_from(int fd, struct msy_buf *bytes, meshsync
             return msy_fail_errno(error, MESHSYNC_E_IO, errno, "read the journal");
         }
         if (got == 0) {
-            break; /* A writer has just restarted the journal; the tree has the old records. */
+            break; /* A writer has just truncated the journal; the B-tree has the old records. */
         }
         bytes->len += (size_t)got;
     }
-    /* Sync first, because the reported rows must survive a power cut. */
+    /* Sync first, because rows that become visible must survive a power failure. */
     return fdatasync(fd) == 0 ? MESHSYNC_OK
                               : msy_fail_errno(error, MESHSYNC_E_IO, errno, "sync the journal");
 }
 
 static meshsync_status journal_load(int folder_fd, struct msy_buf *bytes, meshsync_error *error)
 {
-    /* O_NONBLOCK, because opening a pipe of this name would block for ever. */
+    /* Use O_NONBLOCK, because opening a FIFO with this name would block forever. */
     int fd = openat(folder_fd, MSY_JOURNAL_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     if (fd < 0) {
         return errno == ENOENT ? MESHSYNC_OK
                                : msy_fail_errno(error, MESHSYNC_E_IO, errno, "open the journal");
     }
     meshsync_status status = journal_load_from(fd, bytes, error);
-    (void)close(fd); /* Nothing was written through it. */
+    (void)close(fd); /* Nothing was written, so a close error is harmless. */
     return status;
 }
 
@@ -278,8 +282,8 @@ static bool journal_is_newer(uint64_t base, uint64_t than)
     return ahead != 0 && ahead <= INT32_MAX;
 }
 
-/* Finds the end and the number of the records after the base. A crash can only damage the last
- * record. So a damaged record that is followed by a complete one is real damage. */
+/* Finds the end and the number of the records that follow the base. A crash can tear only the last
+ * record, so an invalid record followed by a valid one means that the file is corrupt. */
 static meshsync_status journal_measure(const struct msy_buf *file, uint64_t base, size_t *end,
                                        uint64_t *count, meshsync_error *error)
 {
@@ -288,8 +292,7 @@ static meshsync_status journal_measure(const struct msy_buf *file, uint64_t base
     *end = 0;
     *count = 0;
     if (journal_read_head(file, 0, &head) && journal_is_newer(head.base, base)) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                        "the journal goes on from a newer commit than the data have");
+        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the journal is newer than the data file");
     }
     while (journal_read_head(file, *end, &head) && head.base == base && head.number == *count + 1 &&
            (*count == 0 || head.salt == salt)) {
@@ -301,13 +304,13 @@ static meshsync_status journal_measure(const struct msy_buf *file, uint64_t base
         if (journal_read_head(file, at, &head) && head.base == base &&
             (*count == 0 || head.salt == salt)) {
             return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                            "the journal is damaged at byte %zu, and goes on behind it", *end);
+                            "the journal is damaged at byte %zu, before its end", *end);
         }
     }
     return MESHSYNC_OK;
 }
 
-/* Checks a row by the rules of the store. */
+/* Validates a row's table, kind and key length. */
 static bool journal_row_is_good(uint8_t kind, const struct msy_memtable_row *row)
 {
     return (unsigned)row->table < MSY_TABLE_COUNT && row->key.len > 0 &&
@@ -316,8 +319,8 @@ static bool journal_row_is_good(uint8_t kind, const struct msy_memtable_row *row
            kind >= JOURNAL_PUT && kind <= JOURNAL_APPEND && (!row->del || row->value.len == 0);
 }
 
-static meshsync_status journal_tell_rows(const uint8_t *bytes, size_t len, msy_journal_fn fn,
-                                         void *user)
+static meshsync_status journal_replay_rows(const uint8_t *bytes, size_t len, msy_journal_fn fn,
+                                           void *user)
 {
     struct msy_cursor cursor;
     meshsync_status status = MESHSYNC_OK;
@@ -355,8 +358,8 @@ meshsync_status msy_journal_read(struct msy_alloc *alloc, int folder_fd, uint64_
     }
     for (size_t at = 0; at < end && journal_read_head(&file, at, &head) && status == MESHSYNC_OK;
          at += (size_t)journal_blocks(head.len)) {
-        status = journal_tell_rows(file.data + at + JOURNAL_HEAD_BYTES,
-                                   head.len - JOURNAL_HEAD_BYTES, fn, user);
+        status = journal_replay_rows(file.data + at + JOURNAL_HEAD_BYTES,
+                                     head.len - JOURNAL_HEAD_BYTES, fn, user);
         if (status != MESHSYNC_OK) {
             status = msy_fail(error, status, "applying the journal: %s", meshsync_strerror(status));
         }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A store that writes commits to a journal and keeps them in memory, and later writes many of them
- * to a tree of pages together. So a commit needs only one write in one place and a sync, while a
- * tree needs a write for each page. A page that many commits change is written only once.
+ * Internals of the journaled store. It writes each commit to a journal and a memtable, and later
+ * flushes many commits to the B-tree (LMDB) at once. A commit thus needs one contiguous write and
+ * one sync instead of one write per changed page. A page that many commits change is written only
+ * once.
  *
- * A snapshot consists of a snapshot of the tree, and one of the memory with the commits after it.
- * Once the tree has a newer commit, it has everything from that memory, and a snapshot of the tree
- * is enough.
+ * A snapshot combines a B-tree snapshot with a memtable snapshot that holds the later commits. Any
+ * newer B-tree commit includes that whole memtable, so a B-tree snapshot alone is then sufficient.
  */
 #ifndef MSY_STORE_JOURNALED_H
 #define MSY_STORE_JOURNALED_H
@@ -19,58 +19,58 @@
 
 struct journaled_store;
 
-/* The next entry of a cursor on one side: from the tree, or from memory. */
+/* The next entry from one of a cursor's two sources, the B-tree or the memtable. */
 struct journaled_side {
-    meshsync_status status; /* E_END: no entry is left. */
+    meshsync_status status; /* E_END if the source is exhausted. */
     struct msy_memtable_row row;
     bool taken; /* The cursor returned this entry last. */
 };
 
 struct journaled_iter {
     struct msy_store_iter head;
-    struct msy_store_iter *tree; /* Owned; NULL: not opened yet. */
+    struct msy_store_iter *tree; /* Owned; NULL until the first move. */
     struct journaled_side in_tree;
     struct journaled_side in_memory;
     meshsync_bytes key; /* Key of the current entry. */
-    bool back;          /* The sides are before the current entry. */
+    bool back;          /* The cursor is moving backward. */
     struct journaled_iter *next;
 };
 
 struct journaled_txn {
     struct msy_store_txn head;
-    struct journaled_store *store; /* Borrowed: outlives it. */
-    struct msy_store_txn *tree;    /* Owned: a snapshot of the tree, or a writer's transaction. */
-    struct msy_store_txn *before;  /* Owned: the earlier snapshot of a writer that continued in the
-                                      tree. */
-    struct msy_memtable *memtable; /* A counted reference; NULL: the tree has everything. */
-    uint64_t snapshot;             /* Snapshot of the memtable. */
+    struct journaled_store *store; /* Borrowed; outlives the transaction. */
+    struct msy_store_txn *tree;    /* Owned. A B-tree snapshot or write transaction. */
+    struct msy_store_txn *before;  /* Owned. A writer's snapshot from before it spilled to the
+                                      B-tree. */
+    struct msy_memtable *memtable; /* Counted reference, or NULL if the B-tree has every row. */
+    uint64_t snapshot;             /* Memtable version that this transaction reads. */
     uint64_t bytes;                /* Bytes that a writer has changed. */
-    struct journaled_iter *idle;   /* Owned: closed by their users. */
+    struct journaled_iter *idle;   /* Owned. Closed cursors, kept for reuse. */
     uint32_t iters_open;
-    struct journaled_txn *next; /* In the store's idle list. */
+    struct journaled_txn *next; /* Next in the store's idle list. */
 };
 
 struct journaled_store {
     struct msy_store head;
     struct msy_alloc *alloc;     /* Borrowed. */
-    struct msy_store *tree;      /* Owned: of LMDB. */
-    struct msy_journal journal;  /* Of the writer. */
+    struct msy_store *tree;      /* Owned. The LMDB store. */
+    struct msy_journal journal;  /* Used only by the writer. */
     pthread_mutex_t turn;        /* Held by the writing thread. */
-    struct msy_memtable *spare;  /* Owned, empty; NULL: none. */
-    struct journaled_txn writer; /* For one write transaction after the other. */
-    uint64_t room_bytes;         /* Bytes that memory may take before the room in the tree is
-                                    checked again. */
+    struct msy_memtable *spare;  /* Owned. An empty memtable for the next flush, or NULL. */
+    struct journaled_txn writer; /* Reused by every write transaction. */
+    uint64_t room_bytes;         /* Memtable size that triggers a flush and a new check of free
+                                    space. */
     uint64_t commits_count;      /* Atomic: commits so far. */
-    uint64_t aside_bytes;        /* Of memory, for which the disk has room. */
-    uint64_t direct_count;       /* The first commits, if small, go to the tree. */
+    uint64_t aside_bytes;        /* Memtable size for which disk space is reserved. */
+    uint64_t direct_count;       /* Number of initial small commits that bypass the journal. */
     uint64_t gone_count;         /* Atomic: deleted rows that cursors had to skip. */
     bool large;                  /* The last transaction was large, so the next probably is too. */
     bool distrusted;             /* The outcome of a commit is unknown. */
 
-    pthread_mutex_t lock;          /* Guards the rest. */
-    struct msy_memtable *memtable; /* Owned: changes that the tree does not have. */
-    uint64_t base;                 /* The commit of the tree after which the memtable begins. */
-    struct journaled_txn *idle;    /* Owned: ended readers, for reuse. */
+    pthread_mutex_t lock;          /* Guards the members below. */
+    struct msy_memtable *memtable; /* Owned. Changes that are not in the B-tree yet. */
+    uint64_t base;                 /* The B-tree commit that the memtable extends. */
+    struct journaled_txn *idle;    /* Owned. Finished read transactions, kept for reuse. */
     uint32_t readers_count;
     bool writing;
 };
@@ -92,8 +92,9 @@ bool msy_journaled_is_sound(struct msy_store_txn *txn, const struct msy_store_pa
 meshsync_status msy_journaled_share(struct msy_store_txn *txn, struct msy_store_txn **out);
 bool msy_journaled_is_newest(struct msy_store_txn *txn);
 
-/* Adds a journal to a tree. Always takes ownership of tree. Changes that a crash left in the
- * folder's journal go into the tree, or into memory if the store is opened for reading. */
+/* Wraps a B-tree store in a journaled store. Takes ownership of `tree`, even on failure. Commits
+ * that a crash left in the journal are replayed into the B-tree, or only into the memtable if the
+ * store is read-only. */
 meshsync_status msy_store_open_journaled(struct msy_store *tree,
                                          const struct msy_store_options *options, int folder_fd,
                                          struct msy_store **store, meshsync_error *error);

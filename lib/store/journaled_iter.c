@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Cursors over the rows of tree and memory together. */
+/* Cursors of the journaled store, which merge the rows of the B-tree and the memtable. */
 #include "store/journaled.h"
 
 #include "base/buf.h"
@@ -20,7 +20,7 @@ meshsync_status msy_journaled_iter_open(struct msy_store_txn *base, enum msy_tab
 {
     struct journaled_txn *txn = (struct journaled_txn *)base;
     struct journaled_iter *iter = txn->idle;
-    (void)table; /* Kept in the cursor's head. */
+    (void)table; /* store.c records it in the cursor's head. */
     if (iter != NULL) {
         txn->idle = iter->next;
     } else {
@@ -55,8 +55,8 @@ void msy_journaled_free_iters(struct journaled_txn *txn)
     }
 }
 
-/* Opens the tree's cursor at the first move, and again after the writer has continued in the
- * tree. */
+/* Opens the B-tree cursor on the first move, and again after the writer has spilled to the
+ * B-tree. */
 static meshsync_status iter_ready(struct journaled_iter *iter)
 {
     const struct journaled_txn *txn = iter_txn(iter);
@@ -103,8 +103,8 @@ static void iter_step(struct journaled_iter *iter)
     }
 }
 
-/* Changes the direction. Both sides begin again at the current entry. */
-static void iter_turn(struct journaled_iter *iter, bool back)
+/* Reverses direction by repositioning both sources at the current key. */
+static void iter_reverse(struct journaled_iter *iter, bool back)
 {
     iter->back = back;
     if (back) {
@@ -119,8 +119,8 @@ static void iter_turn(struct journaled_iter *iter, bool back)
     iter_move_memory(iter, MSY_MOVE_NEXT, iter->key);
 }
 
-/* Chooses the side that comes first. If both have the same key, memory has the newer version, which
- * may be a deletion. */
+/* Returns the next entry from whichever source comes first. If both have the same key, the
+ * memtable's version is newer, and may be a deletion. */
 static meshsync_status iter_choose(struct journaled_iter *iter, meshsync_bytes *key,
                                    meshsync_bytes *value)
 {
@@ -169,7 +169,7 @@ meshsync_status msy_journaled_move(struct msy_store_iter *base, enum msy_store_m
     } else if (back == iter->back) {
         iter_step(iter);
     } else {
-        iter_turn(iter, back);
+        iter_reverse(iter, back);
     }
     return iter_choose(iter, found_key, value);
 }

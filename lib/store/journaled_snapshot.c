@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What else can be asked of a snapshot of tree and memory. */
+/* Snapshot operations of the journaled store: freshness check, lookup with neighbouring rows,
+ * checksum verification, and sharing between threads. */
 #include "store/journaled.h"
 #include "store/lmdb_store.h"
 
@@ -14,7 +15,7 @@ bool msy_journaled_is_newest(struct msy_store_txn *base)
         in_tree ? msy_memtable_committed(memtable) == 0
                 : memtable == txn->memtable && msy_memtable_committed(memtable) == txn->snapshot;
     (void)pthread_mutex_unlock(&store->lock);
-    /* After the memory: it is emptied only when the tree has a newer commit. */
+    /* Check the B-tree second: the memtable is emptied only after a newer B-tree commit exists. */
     return same && msy_lmdb_is_newest(in_tree ? base : txn->tree);
 }
 

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Walks and validates every B-tree in the data file, reading pages with pread(). Optionally passes
+ * the validated pages to a sink that copies them. */
 #include "store/lmdb_check.h"
 
 #include <errno.h>
@@ -18,7 +20,7 @@ struct check_table {
     struct msy_page_tree tree;
 };
 
-/* A page on the path from the root, and its next node. */
+/* A page on the path from the root, and the index of its next node. */
 struct check_level {
     uint64_t page;
     uint32_t next;
@@ -29,27 +31,26 @@ struct check {
     int fd;
     meshsync_error *error;
     struct msy_lmdb_file file;
-    uint64_t file_pages; /* Pages that the file really has. */
-    uint8_t *used;       /* Owned: a bit per page of the file. */
+    uint64_t file_pages; /* Actual length of the file, in pages. */
+    uint8_t *used;       /* Owned. One bit per page of the file. */
     size_t used_size;
-    uint8_t *pages; /* Owned: one for each level. */
+    uint8_t *pages; /* Owned. One page buffer per tree level. */
     size_t pages_size;
-    uint8_t *covered; /* Owned: a byte for each two of a page. */
+    uint8_t *covered; /* Owned. Scratch memory for msy_page_check(). */
     struct check_level levels[MSY_PAGE_DEPTH_MAX];
     const char *name; /* Name of the current tree. */
     enum check_kind kind;
     struct msy_page_tree found;
-    uint8_t last[MSY_PAGE_KEY_MAX]; /* The last key, or the separator that the next key may
-                                       equal. */
+    uint8_t last[MSY_PAGE_KEY_MAX]; /* Last key or separator. The next key may equal a separator. */
     size_t last_len;
     bool has_last;
     bool last_is_separator;
-    bool free_words; /* The marked page is free, not part of the tree that lists free pages. */
+    bool free_words; /* The page being marked is a free page, not a page of the free list. */
     struct check_table tables[CHECK_TABLES_MAX];
     uint32_t tables_count;
-    const struct msy_lmdb_sink *sink; /* NULL: nothing is copied. */
-    uint64_t value_pages;             /* Number of pages of the last checked value. */
-    uint64_t copied;                  /* Number of the last page in the copy. */
+    const struct msy_lmdb_sink *sink; /* NULL if the pages are not being copied. */
+    uint64_t value_pages;             /* Page count of the last overflow value checked. */
+    uint64_t copied;                  /* Page number, in the copy, of the last page copied. */
     uint64_t copied_roots[CHECK_TABLES_MAX];
 };
 
@@ -69,19 +70,19 @@ static meshsync_status check_read(int fd, void *bytes, size_t len, uint64_t from
             continue;
         }
         if (got < 0) {
-            return msy_fail_errno(error, MESHSYNC_E_IO, errno, "the data cannot be read");
+            return msy_fail_errno(error, MESHSYNC_E_IO, errno, "cannot read the data");
         }
         if (got == 0) {
             const unsigned long long end = from + done;
-            return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                            "the file ends at %llu, where a page should be", end);
+            return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the file is truncated at byte %llu",
+                            end);
         }
         done += (size_t)got;
     }
     return MESHSYNC_OK;
 }
 
-/* ---- The roots ---- */
+/* ---- Root pages ---- */
 
 static meshsync_status check_root_page(int fd, unsigned number, uint64_t at,
                                        struct msy_page_root *root, meshsync_error *error)
@@ -97,8 +98,8 @@ static meshsync_status check_root_page(int fd, unsigned number, uint64_t at,
                : msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "root page %u: %s", number, wrong);
 }
 
-/* Reads both roots, the newest first. Commit n has its root on page n modulo 2, and commit n - 1 on
- * the other page. Any other combination means that a root is outdated or damaged. */
+/* Reads both root pages, newest first. Commit n has its root on page n modulo 2, and commit n - 1
+ * on the other page. Any other combination means that a root is stale or corrupt. */
 static meshsync_status check_roots(int fd, struct msy_lmdb_file *file,
                                    struct msy_page_root roots[2], meshsync_error *error)
 {
@@ -144,13 +145,13 @@ meshsync_status msy_lmdb_check_roots(int fd, struct msy_lmdb_file *file, meshsyn
 static meshsync_status check_take(struct check *at, uint64_t page, uint64_t count)
 {
     if (page < 2 || page >= at->file.pages_count || count > at->file.pages_count - page) {
-        return check_bad(at, page, "there is no such page");
+        return check_bad(at, page, "no such page");
     }
     if (page + count > at->file_pages) {
         /* A free page at the end of the file may never have been written. */
         return at->kind == CHECK_FREE && count == 1 && page >= at->file_pages && at->free_words
                    ? MESHSYNC_OK
-                   : check_bad(at, page, "the file ends before it");
+                   : check_bad(at, page, "past the end of the file");
     }
     for (uint64_t i = page; i < page + count; i++) {
         uint8_t bit = (uint8_t)(1u << (i % 8));
@@ -166,7 +167,7 @@ static meshsync_status check_key(struct check *at, uint64_t page, meshsync_bytes
                                  bool separator)
 {
     if (key.len == 0 || key.len > MSY_PAGE_KEY_MAX || (at->kind == CHECK_FREE && key.len != 8)) {
-        return check_bad(at, page, "a key has an impossible length");
+        return check_bad(at, page, "invalid key length");
     }
     if (at->has_last) {
         int order = 0;
@@ -180,7 +181,7 @@ static meshsync_status check_key(struct check *at, uint64_t page, meshsync_bytes
             order = order != 0 ? order : at->last_len < key.len ? -1 : at->last_len > key.len;
         }
         if (order > 0 || (order == 0 && !at->last_is_separator)) {
-            return check_bad(at, page, "its keys are out of order");
+            return check_bad(at, page, "keys are out of order");
         }
     }
     memcpy(at->last, key.data, key.len);
@@ -190,9 +191,10 @@ static meshsync_status check_key(struct check *at, uint64_t page, meshsync_bytes
     return MESHSYNC_OK;
 }
 
-/* ---- What leaves hold ---- */
+/* ---- Leaf entries ---- */
 
-/* Checks the list of pages that one commit freed: a count, then the page numbers, descending. */
+/* Checks the list of pages that one commit freed: a count, then page numbers in descending
+ * order. */
 static meshsync_status check_free_words(struct check *at, uint64_t page, const uint8_t *inline_data,
                                         uint64_t from, uint64_t len)
 {
@@ -201,7 +203,7 @@ static meshsync_status check_free_words(struct check *at, uint64_t page, const u
     uint64_t before = UINT64_MAX;
     meshsync_status status = MESHSYNC_OK;
     if (len < 8 || len % 8 != 0) {
-        return check_bad(at, page, "a list of free pages has an impossible length");
+        return check_bad(at, page, "invalid free list length");
     }
     for (uint64_t i = 0; i <= count && status == MESHSYNC_OK; i++) {
         uint64_t in_chunk = i % CHECK_CHUNK_WORDS;
@@ -218,12 +220,12 @@ static meshsync_status check_free_words(struct check *at, uint64_t page, const u
         if (status == MESHSYNC_OK && i == 0) {
             count = word;
             if (count > len / 8 - 1) {
-                status = check_bad(at, page, "a list of free pages is longer than its room");
+                status = check_bad(at, page, "a free list overflows its entry");
             }
         } else if (status == MESHSYNC_OK) {
             at->free_words = true;
             status = word < before ? check_take(at, word, 1)
-                                   : check_bad(at, page, "a list of free pages is out of order");
+                                   : check_bad(at, page, "a free list is out of order");
             at->free_words = false;
             before = word;
         }
@@ -236,7 +238,7 @@ static meshsync_status check_free_entry(struct check *at, uint64_t page,
 {
     uint64_t txn_id = msy_page_u64(node->key.data);
     if (txn_id == 0 || txn_id > at->file.txn_id) {
-        return check_bad(at, page, "pages were freed by a commit that never was");
+        return check_bad(at, page, "a free list has an invalid commit number");
     }
     return check_free_words(at, page, overflow == 0 ? node->data : NULL,
                             overflow * at->file.page_bytes + MSY_PAGE_HEAD_BYTES, node->data_len);
@@ -250,7 +252,7 @@ static meshsync_status check_roots_entry(struct check *at, uint64_t page,
         return MESHSYNC_OK;
     }
     if (row || !node->is_tree || node->data_len != MSY_PAGE_TREE_BYTES) {
-        return check_bad(at, page, "the root of a table has a wrong form");
+        return check_bad(at, page, "malformed table root");
     }
     if (at->tables_count == CHECK_TABLES_MAX) {
         return check_bad(at, page, "there are too many tables");
@@ -264,18 +266,17 @@ static meshsync_status check_roots_entry(struct check *at, uint64_t page,
         }
     }
     msy_page_tree_read(node->data, &table->tree);
-    return table->tree.flags == 0 ? MESHSYNC_OK
-                                  : check_bad(at, page, "a table has flags that we never set");
+    return table->tree.flags == 0 ? MESHSYNC_OK : check_bad(at, page, "unexpected table flags");
 }
 
-/* Checks the pages of a large value. */
+/* Checks the overflow pages of a large value. */
 static meshsync_status check_overflow(struct check *at, uint64_t page,
                                       const struct msy_page_node *node)
 {
     uint8_t head[MSY_PAGE_HEAD_BYTES];
     uint64_t need = (node->data_len + MSY_PAGE_HEAD_BYTES - 1) / at->file.page_bytes + 1;
     if (node->overflow < 2 || node->overflow >= at->file.pages_count) {
-        return check_bad(at, page, "a value lies on a page that does not exist");
+        return check_bad(at, page, "a value refers to a missing page");
     }
     meshsync_status status =
         check_read(at->fd, head, sizeof head, node->overflow * at->file.page_bytes, at->error);
@@ -284,14 +285,15 @@ static meshsync_status check_overflow(struct check *at, uint64_t page,
     }
     uint64_t count = msy_page_overflow_count(head, node->overflow);
     if (count < need) {
-        return check_bad(at, node->overflow, "it is not the value that it should hold");
+        return check_bad(at, node->overflow, "invalid overflow page");
     }
     at->found.overflow_pages += count;
     at->value_pages = count;
     return check_take(at, node->overflow, count);
 }
 
-/* Copies the page to which a checked entry refers, unless it was copied before. */
+/* Copies an entry's overflow pages, if any, and points the entry at the copy of its value or
+ * table. */
 static meshsync_status check_copy_entry(struct check *at, uint8_t *bytes, uint32_t index,
                                         const struct msy_page_node *node)
 {
@@ -315,10 +317,10 @@ static meshsync_status check_entry(struct check *at, uint64_t page, uint8_t *byt
         return status;
     }
     if (node.flags_wrong) {
-        return check_bad(at, page, "an entry has flags that we never set");
+        return check_bad(at, page, "unexpected entry flags");
     }
     if (node.is_tree && at->kind != CHECK_ROOTS) {
-        return check_bad(at, page, "an entry claims to be a table");
+        return check_bad(at, page, "unexpected nested table");
     }
     if (node.overflow != 0) {
         status = check_overflow(at, page, &node);
@@ -353,7 +355,7 @@ static uint8_t *check_page_at(struct check *at, uint32_t level)
     return at->pages + (size_t)level * at->file.page_bytes;
 }
 
-/* Reads a page of a tree and checks its inside, but not yet its keys. */
+/* Reads a tree page and checks its layout. Its keys are checked later. */
 static meshsync_status check_enter(struct check *at, uint64_t page, uint32_t level, bool leaf)
 {
     uint8_t *bytes = check_page_at(at, level);
@@ -367,14 +369,14 @@ static meshsync_status check_enter(struct check *at, uint64_t page, uint32_t lev
     }
     const char *wrong = msy_page_check(bytes, (size_t)at->file.page_bytes, page, leaf, at->covered);
     if (wrong == NULL && !leaf && at->kind != CHECK_FREE && msy_page_count(bytes) < 2) {
-        wrong = "it leads to one page only"; /* LMDB asserts that there are more. */
+        wrong = "branch with only one child"; /* LMDB asserts that a branch has two. */
     }
     at->levels[level].page = page;
     at->levels[level].next = 0;
     return wrong == NULL ? MESHSYNC_OK : check_bad(at, page, wrong);
 }
 
-/* Copies a page after all pages below it, and lets the page above refer to the copy. */
+/* Copies a page after all its descendants, and points its parent at the copy. */
 static meshsync_status check_copy_page(struct check *at, uint32_t level)
 {
     if (at->sink == NULL) {
@@ -432,9 +434,9 @@ static meshsync_status check_tree(struct check *at, const char *name, enum check
     at->last_is_separator = false;
     memset(&at->found, 0, sizeof at->found);
     if (tree->root == UINT64_MAX) {
-        status = tree->depth == 0 ? MESHSYNC_OK : check_bad(at, 0, "it has a depth but no root");
+        status = tree->depth == 0 ? MESHSYNC_OK : check_bad(at, 0, "the tree has no root");
     } else if (tree->depth == 0 || tree->depth > MSY_PAGE_DEPTH_MAX) {
-        status = check_bad(at, tree->root, "its depth is impossible");
+        status = check_bad(at, tree->root, "invalid tree depth");
     } else {
         status = check_tree_pages(at, tree);
     }
@@ -442,7 +444,7 @@ static meshsync_status check_tree(struct check *at, const char *name, enum check
         (tree->branch_pages != at->found.branch_pages || tree->leaf_pages != at->found.leaf_pages ||
          tree->overflow_pages != at->found.overflow_pages || tree->entries != at->found.entries)) {
         return msy_fail(at->error, MESHSYNC_E_STORE_CORRUPT,
-                        "table %s: %llu entries on %llu pages, it should have %llu on %llu", name,
+                        "table %s: %llu entries on %llu pages, expected %llu on %llu", name,
                         (unsigned long long)at->found.entries,
                         (unsigned long long)at->found.leaf_pages, (unsigned long long)tree->entries,
                         (unsigned long long)tree->leaf_pages);
@@ -450,8 +452,8 @@ static meshsync_status check_tree(struct check *at, const char *name, enum check
     return status;
 }
 
-/* Checks the older root: it must not list pages freed by a later commit. If it does, it is really
- * the newest root with a damaged commit number. */
+/* Checks that the older root lists no pages freed by a later commit. If it does, it is really the
+ * newest root with a corrupt commit number. */
 static meshsync_status check_older(struct check *at, const struct msy_page_root *older)
 {
     uint64_t page = older->free_list.root;
@@ -461,7 +463,7 @@ static meshsync_status check_older(struct check *at, const struct msy_page_root 
         return MESHSYNC_OK;
     }
     if (older->free_list.depth == 0 || older->free_list.depth > MSY_PAGE_DEPTH_MAX) {
-        return check_bad(at, page, "its depth is impossible");
+        return check_bad(at, page, "invalid tree depth");
     }
     memset(at->used, 0, at->used_size);
     for (uint32_t level = 0; level < older->free_list.depth; level++) {
@@ -476,7 +478,7 @@ static meshsync_status check_older(struct check *at, const struct msy_page_root 
         if (!leaf) {
             page = node.child;
         } else if (node.key.len != 8 || msy_page_u64(node.key.data) > older->txn_id) {
-            return check_bad(at, page, "the older root is newer than it says");
+            return check_bad(at, page, "the older root has a wrong commit number");
         }
     }
     return MESHSYNC_OK;
@@ -498,7 +500,7 @@ static meshsync_status check_run(struct check *at, const struct msy_page_root ro
     return status;
 }
 
-/* Frees a check. Its pages may be NULL. */
+/* Frees the checker. Its buffers may be NULL. */
 static void check_free(struct check *at)
 {
     struct msy_alloc *alloc = at->alloc;
@@ -508,7 +510,7 @@ static void check_free(struct check *at)
     msy_free(alloc, at, sizeof *at);
 }
 
-/* NULL: no memory. */
+/* Returns NULL if out of memory. */
 static struct check *check_new(struct msy_alloc *alloc, int fd, const struct msy_lmdb_file *file,
                                meshsync_error *error)
 {
@@ -551,8 +553,8 @@ meshsync_status msy_lmdb_check_pages(struct msy_alloc *alloc, int fd, meshsync_e
     return status;
 }
 
-/* Copies all tables. Finds their roots first, and writes them last, when the place of each table is
- * known. */
+/* Copies all tables. The main tree is read first to find the tables' roots, and written last, when
+ * their new page numbers are known. */
 static meshsync_status check_run_copy(struct check *at, const struct msy_page_root *root,
                                       const struct msy_lmdb_sink *sink)
 {

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Makes a compact copy of a store that is in use. LMDB can do this too, but damaged pages would
- * make it end the process. Here each page is checked first. The unused room in pages may have bytes
- * of values that were erased: the copy has zeros there.
- */
+/* Makes a compact copy of a store while it is in use. LMDB's own copy function would kill the
+ * process on a corrupt page, so this code checks each page first. Unused space in a page may still
+ * hold erased values, and is zeroed in the copy. */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -44,7 +42,7 @@ static meshsync_status copy_flush(struct copy *copy)
     return MESHSYNC_OK;
 }
 
-/* Adds a page of zeros. NULL on failure; status has the reason. */
+/* Appends a zeroed page to the buffer. Returns NULL on failure, with the reason in *status. */
 static uint8_t *copy_add(struct copy *copy, meshsync_status *status)
 {
     *status = copy->len + copy->page_bytes > COPY_BUFFER_BYTES ? copy_flush(copy) : MESHSYNC_OK;
@@ -98,7 +96,7 @@ static meshsync_status copy_value(void *user, const struct msy_page_node *entry,
         const off_t at = (off_t)((entry->overflow + i) * copy->page_bytes);
         left -= len;
         if (to != NULL && pread(copy->from, to, len, at) != (ssize_t)len) {
-            return msy_fail_errno(copy->error, MESHSYNC_E_IO, errno, "the data cannot be read");
+            return msy_fail_errno(copy->error, MESHSYNC_E_IO, errno, "cannot read the data");
         }
         if (to != NULL && i == 0) {
             memcpy(to, number, sizeof *number);
@@ -107,21 +105,21 @@ static meshsync_status copy_value(void *user, const struct msy_page_node *entry,
     return status;
 }
 
-/* Reads the root page of the snapshot. The second commit after it may overwrite this page at any
- * time, so the page is valid only if two reads agree. */
+/* Reads the snapshot's root page. The second commit after the snapshot may overwrite this page at
+ * any time, so the page is accepted only if two reads agree. */
 static meshsync_status copy_find_root(struct copy *copy, uint64_t txn_id, off_t at,
                                       struct msy_page_root *root)
 {
     uint8_t again[MSY_PAGE_ROOT_BYTES];
     if (pread(copy->from, copy->root, sizeof copy->root, at) != (ssize_t)sizeof copy->root ||
         pread(copy->from, again, sizeof again, at) != (ssize_t)sizeof again) {
-        return msy_fail_errno(copy->error, MESHSYNC_E_IO, errno, "the data cannot be read");
+        return msy_fail_errno(copy->error, MESHSYNC_E_IO, errno, "cannot read the data");
     }
     const char *wrong = msy_page_root_read(copy->root, txn_id & 1, root);
     if (memcmp(again, copy->root, sizeof again) != 0 || (wrong == NULL && root->txn_id > txn_id)) {
         return MESHSYNC_E_BUSY;
     }
-    wrong = wrong == NULL && root->txn_id != txn_id ? "it is of another commit" : wrong;
+    wrong = wrong == NULL && root->txn_id != txn_id ? "wrong commit number" : wrong;
     return wrong == NULL ? MESHSYNC_OK
                          : msy_fail(copy->error, MESHSYNC_E_STORE_CORRUPT, "root page %u: %s",
                                     (unsigned)(txn_id & 1), wrong);
@@ -146,7 +144,7 @@ static meshsync_status copy_run(struct copy *copy, struct msy_lmdb_store *store)
     if (status == MESHSYNC_OK) {
         status = msy_lmdb_check_copy(store->alloc, copy->from, &root, &sink, copy->error);
     } else if (status == MESHSYNC_E_BUSY) {
-        (void)msy_fail(copy->error, status, "commits overtook it again and again");
+        (void)msy_fail(copy->error, status, "too many concurrent commits");
     }
     msy_store_abort(txn);
     return status == MESHSYNC_OK ? copy_flush(copy) : status;

@@ -1,32 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Wraps LMDB calls so that a failed LMDB assertion returns an error instead of aborting the
+ * process. Also maps LMDB results to status codes.
+ *
+ * A failed assertion returns to the wrapper through longjmp(). This is safe for readers, which hold
+ * no lock while they read pages. A writer is left mid-transaction, with the writer mutex locked and
+ * cursors that point into dead stack frames. The store is then marked broken, and that transaction
+ * is never committed, aborted or freed.
+ */
 #include "store/lmdb_store.h"
 
 #include <errno.h>
 #include <setjmp.h>
 
-/*
- * A failed assertion of LMDB returns to the guarded call by longjmp. This is safe for readers,
- * which hold no lock while they read pages. A writer leaves LMDB's transaction halfway, with the
- * writer's mutex locked and cursors that point into dead stack frames. So the store then counts as
- * broken, and this transaction is never committed, aborted or freed.
- */
 static _Thread_local jmp_buf guard_jump;
 static _Thread_local bool guard_armed;
 
-static void guard_fired(MDB_env *env, const char *words)
+static void guard_fired(MDB_env *env, const char *message)
 {
     (void)env;
-    (void)words;
+    (void)message;
     if (guard_armed) {
         guard_armed = false;
         longjmp(guard_jump, 1);
     }
-    /* In calls without a guard LMDB still aborts. Such calls read only the root pages. */
+    /* In an unguarded call LMDB still aborts. Those calls read only the root pages. */
 }
 
 void msy_lmdb_guard_install(MDB_env *env)
 {
-    (void)mdb_env_set_assert(env, guard_fired); /* Fails for a NULL environment only. */
+    (void)mdb_env_set_assert(env, guard_fired); /* Fails only if env is NULL. */
 }
 
 int msy_lmdb_get(MDB_txn *txn, MDB_dbi table, MDB_val *key, MDB_val *value)

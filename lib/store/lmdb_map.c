@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How large a map may be, and its growth. Declared in store/lmdb_store.h. */
+/* Chooses the size of LMDB's memory map and grows it. Declared in store/lmdb_store.h. */
 #include <sys/mman.h>
 #include <sys/stat.h>
 
@@ -18,7 +18,7 @@ static bool map_fits(uint64_t bytes)
     return at != MAP_FAILED && munmap(at, (size_t)bytes) == 0;
 }
 
-/* If the address space is limited (ulimit -v), the map takes half of the free part. */
+/* If the address space is limited (ulimit -v), the map takes half of the available space. */
 uint64_t msy_lmdb_map_bytes(uint64_t wanted, uint64_t file_bytes)
 {
     uint64_t needed = file_bytes + file_bytes / MAP_STEP;
@@ -40,7 +40,7 @@ size_t msy_lmdb_map_more(MDB_env *env)
     int fd = -1;
     if (mdb_env_info(env, &info) != MDB_SUCCESS || mdb_env_get_fd(env, &fd) != MDB_SUCCESS ||
         fstat(fd, &data) != 0) {
-        return 0; /* 0: the writer's size. */
+        return 0; /* Size 0 makes LMDB adopt the writer's map size. */
     }
     uint64_t file_bytes = (uint64_t)data.st_size;
     uint64_t most = file_bytes > info.me_mapsize ? file_bytes : info.me_mapsize;

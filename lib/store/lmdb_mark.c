@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The note that the store was closed properly. Declared in store/lmdb_check.h. */
+/* The clean-shutdown marker, which is stored in the writer's lock file. Declared in
+ * store/lmdb_check.h. */
 #include <string.h>
 #include <unistd.h>
 
 #include "base/buf.h"
 #include "store/lmdb_check.h"
 
-/* "mclean" and a version, be64 inode, size, seconds and nanoseconds of the last write, commit; then
- * be32 CRC32C. */
+/* Layout: "mclean" and a be16 version; the data file's inode, size, modification time (seconds and
+ * nanoseconds) and last commit number, each as be64; a be32 CRC32C. */
 enum { MARK_BYTES = 52, MARK_CRC_AT = 48 };
 
 static void mark_make(const struct msy_lmdb_file *file, uint8_t mark[MARK_BYTES])
 {
-    static const uint8_t words[8] = {'m', 'c', 'l', 'e', 'a', 'n', 0, 1};
-    memcpy(mark, words, sizeof words);
+    static const uint8_t magic[8] = {'m', 'c', 'l', 'e', 'a', 'n', 0, 1};
+    memcpy(mark, magic, sizeof magic);
     msy_put_be64(mark + 8, (uint64_t)file->stat.st_ino);
     msy_put_be64(mark + 16, (uint64_t)file->stat.st_size);
     msy_put_be64(mark + 24, (uint64_t)file->stat.st_mtim.tv_sec);
@@ -41,6 +42,6 @@ void msy_lmdb_mark_write(int lock_fd, const struct msy_lmdb_file *file)
     uint8_t mark[MARK_BYTES];
     mark_make(file, mark);
     if (pwrite(lock_fd, mark, sizeof mark, 0) != (ssize_t)sizeof mark) {
-        (void)ftruncate(lock_fd, 0); /* The checksum reveals an incomplete note. */
+        (void)ftruncate(lock_fd, 0); /* If this fails too, a partial marker never matches. */
     }
 }

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Opens or creates a store on disk. Takes the locks, validates the data file, opens LMDB, upgrades
+ * the format, and attaches the journal. */
 #include "store/lmdb_store.h"
 #include "store/upgrade.h"
 
@@ -18,16 +20,16 @@
 
 #define OPEN_LOCK_NAME "writer.lock"
 
-/* With at most this many pages, every opening checks all of them, which takes a few
+/* A file with at most this many pages is fully checked at every open, which takes a few
  * milliseconds. */
 enum { OPEN_CHECKED_PAGES = 1024 };
 
-/* Bytes of writer.lock that the writer locks. Older writers, which do not see the locks of readers
- * on the data file (lmdb_others.c), lock the file to its end. This shows readers which kind of
- * writer runs. */
+/* Length of the range of writer.lock that the writer locks. Writers of earlier releases lock the
+ * whole file, and ignore readers' locks on the data file (lmdb_readers.c). The length thus tells a
+ * reader which kind of writer is running. */
 #define OPEN_LOCK_BYTES (INT64_C(1) << 62)
 
-/* Data for all steps of opening. */
+/* State shared by the steps of opening a store. */
 struct opening {
     const struct msy_store_options *options;
     struct msy_lmdb_store *store;
@@ -54,24 +56,24 @@ static meshsync_status open_fail_errno(const struct opening *opening, int errno_
                  errno_value == EOPNOTSUPP;
     return msy_fail_errno(opening->error, status, errno_value, "store %.120s: %s%s",
                           opening->options->path, what,
-                          lacks ? ": the file system cannot do this, take a local disk" : "");
+                          lacks ? ": unsupported file system, use a local disk" : "");
 }
 
 static meshsync_status open_fail_lmdb(const struct opening *opening, int result, const char *what)
 {
-    if (result == EAGAIN) { /* From LMDB's lock for the process id. */
-        return msy_fail(opening->error, MESHSYNC_E_RESOURCE,
-                        "store %.100s: it is open in process %ld, this one or one of another "
-                        "container, beside a node of an earlier version: start that one again with "
-                        "this version",
-                        opening->options->path, (long)getpid());
+    if (result == EAGAIN) { /* LMDB's lock for this process id is taken. */
+        return msy_fail(
+            opening->error, MESHSYNC_E_RESOURCE,
+            "store %.100s: process id %ld already has it open, here or in another container, "
+            "beside a node of an earlier release; restart that node with this release",
+            opening->options->path, (long)getpid());
     }
     if (result > 0) {
         return open_fail_errno(opening, result, what);
     }
-    const char *words = result == MSY_LMDB_ASSERTED ? "damaged page" : mdb_strerror(result);
+    const char *reason = result == MSY_LMDB_ASSERTED ? "damaged page" : mdb_strerror(result);
     return msy_fail(opening->error, msy_lmdb_status(result), "store %s: %s: %s",
-                    opening->options->path, what, words);
+                    opening->options->path, what, reason);
 }
 
 static meshsync_status open_check_options(const struct msy_store_options *options,
@@ -81,19 +83,19 @@ static meshsync_status open_check_options(const struct msy_store_options *option
         return msy_fail(error, MESHSYNC_E_INVALID, "store: the path is empty");
     }
     if (options->map_bytes < MSY_LMDB_MAP_BYTES_MIN || options->map_bytes > SIZE_MAX / 2) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "store: map_bytes %llu is not %d to %zu",
+        return msy_fail(error, MESHSYNC_E_INVALID, "store: map_bytes %llu must be %d to %zu",
                         (unsigned long long)options->map_bytes, MSY_LMDB_MAP_BYTES_MIN,
                         SIZE_MAX / 2);
     }
     if (options->bytes_max > options->map_bytes) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "store: bytes_max %llu is over map_bytes %llu",
+        return msy_fail(error, MESHSYNC_E_INVALID, "store: bytes_max %llu exceeds map_bytes %llu",
                         (unsigned long long)options->bytes_max,
                         (unsigned long long)options->map_bytes);
     }
     return MESHSYNC_OK;
 }
 
-/* Syncs a folder. The name of a file survives a power cut only after that. */
+/* Syncs a directory, so that its entries survive a power failure. */
 static meshsync_status open_sync_dir(const struct opening *opening, const char *name)
 {
     int fd = openat(opening->dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -102,7 +104,7 @@ static meshsync_status open_sync_dir(const struct opening *opening, const char *
     }
     int synced = fsync(fd);
     int sync_errno = errno;
-    (void)close(fd); /* Nothing was written through it. */
+    (void)close(fd); /* Nothing was written, so a close error is harmless. */
     if (synced != 0 && sync_errno != EINVAL) {
         return open_fail_errno(opening, sync_errno, "sync the folder");
     }
@@ -115,24 +117,24 @@ static meshsync_status open_folder(struct opening *opening)
     if (!options->read_only && mkdir(options->path, 0700) != 0 && errno != EEXIST) {
         return errno != ENOENT ? open_fail_errno(opening, errno, "make the folder")
                                : msy_fail(opening->error, MESHSYNC_E_NOT_FOUND,
-                                          "%.150s cannot be made: the folder above it is missing. "
-                                          "Make that, or mount its disk",
+                                          "cannot create %.150s: the folder above it is missing; "
+                                          "create it or mount its disk",
                                           options->path);
     }
     opening->dir_fd = open(options->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (opening->dir_fd < 0) {
-        return open_fail_errno(opening, errno,
-                               errno == ENOENT && !options->read_only
-                                   ? "it leads to a folder that is missing. Make that, or mount "
-                                     "its disk"
-                                   : "open the folder");
+        return open_fail_errno(
+            opening, errno,
+            errno == ENOENT && !options->read_only
+                ? "it leads to a folder that is missing; create it or mount its disk"
+                : "open the folder");
     }
     return MESHSYNC_OK;
 }
 
-/* Syncs the names of the store's files and folder. Their creator may have been killed before
- * syncing them, and later commits must not be lost with a name. If this process may not read the
- * parent folder, its names are not synced. */
+/* Syncs the directory entries of the store's files and folder. Their creator may have been killed
+ * before syncing them, and losing an entry would lose later commits. The parent directory is
+ * skipped if this process may not read it. */
 static meshsync_status open_sync_names(const struct opening *opening)
 {
     meshsync_error error;
@@ -152,8 +154,9 @@ static meshsync_status open_sync_names(const struct opening *opening)
     return status;
 }
 
-/* Syncs the data. The writer of the newest root may have been killed before syncing it. The next
- * commit reuses pages of the root before, and a power cut could then leave only that older root. */
+/* Syncs the data file. The writer of the newest root may have been killed before syncing it. The
+ * next commit reuses pages of the previous root, and a power failure could then leave only that
+ * overwritten root. */
 static meshsync_status open_sync_data(const struct opening *opening)
 {
     int fd = openat(opening->dir_fd, MSY_LMDB_DATA_NAME, O_RDONLY | O_CLOEXEC);
@@ -162,14 +165,14 @@ static meshsync_status open_sync_data(const struct opening *opening)
     }
     int synced = fdatasync(fd);
     int sync_errno = errno;
-    (void)close(fd); /* Nothing was written through it. */
+    (void)close(fd); /* Nothing was written, so a close error is harmless. */
     return synced == 0 ? MESHSYNC_OK
                        : open_fail_errno(opening, sync_errno, "sync " MSY_LMDB_DATA_NAME);
 }
 
-/* Takes the writer's lock. It belongs to the open file description, so closing another descriptor
- * of the file does not release it, as it would release a lock of the process. The system releases
- * it when the process ends in any way. */
+/* Takes the writer lock. It is an open file description lock, so unlike a process lock it survives
+ * when another descriptor of the file is closed. The kernel releases it however the process
+ * exits. */
 static meshsync_status open_lock(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;
@@ -185,13 +188,13 @@ static meshsync_status open_lock(struct opening *opening)
     }
     if (errno == EAGAIN || errno == EACCES) {
         return msy_fail(opening->error, MESHSYNC_E_STORE_LOCKED,
-                        "store %s: it is open for writing already, here or in another process",
+                        "store %s: it is already open for writing in this or another process",
                         opening->options->path);
     }
     return open_fail_errno(opening, errno, "lock " OPEN_LOCK_NAME);
 }
 
-/* Opens an environment for path. NULL on failure; result has the reason. */
+/* Opens an LMDB environment. Returns NULL on failure, with the reason in *result. */
 static MDB_env *open_env(const struct opening *opening, const char *path, unsigned flags,
                          int *result)
 {
@@ -229,8 +232,8 @@ static MDB_env *open_env(const struct opening *opening, const char *path, unsign
     return env;
 }
 
-/* Opens an environment after creating the complete table of readers. If another process replaced
- * the table at the same moment, this opens the new one. */
+/* Preallocates the reader table, then opens an environment. Reopens the environment if another
+ * process replaced the table at the same time. */
 static MDB_env *open_env_with_readers(const struct opening *opening, unsigned flags, int *result)
 {
     const struct msy_store_options *options = opening->options;
@@ -240,7 +243,7 @@ static MDB_env *open_env_with_readers(const struct opening *opening, unsigned fl
     if (*result != 0) {
         return NULL;
     }
-    (void)fstatat(opening->dir_fd, "lock.mdb", &before, 0); /* Zeros: there is none. */
+    (void)fstatat(opening->dir_fd, "lock.mdb", &before, 0); /* Stays zero if the file is missing. */
     MDB_env *env = open_env(opening, options->path, flags, result);
     if (env != NULL && fstatat(opening->dir_fd, "lock.mdb", &after, 0) == 0 && before.st_ino != 0 &&
         after.st_ino != before.st_ino) {
@@ -250,9 +253,9 @@ static MDB_env *open_env_with_readers(const struct opening *opening, unsigned fl
     return env;
 }
 
-/* Creates a store. LMDB syncs neither its first pages nor the folder. So a new store is created
- * under a temporary name, and gets its final name only when it is on disk. After a crash it exists
- * completely or not at all. */
+/* Creates a store atomically. LMDB syncs neither its first pages nor the folder, so the file is
+ * created under a temporary name and renamed once it is on disk. After a crash the store either is
+ * complete or does not exist. */
 static meshsync_status open_create(const struct opening *opening)
 {
     struct msy_alloc *alloc = opening->options->alloc;
@@ -264,7 +267,7 @@ static meshsync_status open_create(const struct opening *opening)
     (void)snprintf(path, path_size, "%s/" MSY_LMDB_NEW_NAME, opening->options->path);
     meshsync_status status = MESHSYNC_OK;
     if (unlinkat(opening->dir_fd, MSY_JOURNAL_NAME, 0) == 0) {
-        /* The removed file belonged to a store that is gone. */
+        /* The removed journal belonged to a store that no longer exists. */
         status = open_sync_dir(opening, ".");
     } else if (errno != ENOENT) {
         status = open_fail_errno(opening, errno, "remove an old " MSY_JOURNAL_NAME);
@@ -278,9 +281,9 @@ static meshsync_status open_create(const struct opening *opening)
     }
     int fd =
         openat(opening->dir_fd, MSY_LMDB_NEW_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd >= 0) { /* LMDB accepts an empty file as a new store, and reports other errors. */
+    if (fd >= 0) { /* LMDB accepts an empty file as a new store, and will report any error. */
         msy_disk_in_place(fd);
-        (void)close(fd); /* Nothing was written through it. */
+        (void)close(fd); /* Nothing was written, so a close error is harmless. */
     }
     int result = MDB_SUCCESS;
     MDB_env *env = open_env(opening, path, MDB_NOSUBDIR | MDB_NOLOCK, &result);
@@ -292,11 +295,11 @@ static meshsync_status open_create(const struct opening *opening)
     }
     if (result != MDB_SUCCESS) {
         status = open_fail_lmdb(opening, result, "create");
-        (void)unlinkat(opening->dir_fd, MSY_LMDB_NEW_NAME, 0); /* Or the next opening. */
+        (void)unlinkat(opening->dir_fd, MSY_LMDB_NEW_NAME, 0); /* The next open retries. */
         goto out;
     }
     if (renameat(opening->dir_fd, MSY_LMDB_NEW_NAME, opening->dir_fd, MSY_LMDB_DATA_NAME) != 0) {
-        status = open_fail_errno(opening, errno, "name the new " MSY_LMDB_DATA_NAME);
+        status = open_fail_errno(opening, errno, "rename the new " MSY_LMDB_DATA_NAME);
     }
 
 out:
@@ -319,28 +322,28 @@ static meshsync_status open_find_data(struct opening *opening)
     if (!there) {
         return open_create(opening);
     }
-    if (!opening->options->read_only) { /* An interrupted shrinking leaves its copy behind. */
+    if (!opening->options->read_only) { /* Remove the copy left by an interrupted shrink. */
         (void)unlinkat(opening->dir_fd, MSY_LMDB_NEW_NAME, 0);
     }
     /* LMDB would accept an empty file as a new store. */
     if (!S_ISREG(data.st_mode) || data.st_size == 0) {
         return msy_fail(opening->error, MESHSYNC_E_STORE_CORRUPT,
-                        "store %s: " MSY_LMDB_DATA_NAME " is empty or no file",
+                        "store %s: " MSY_LMDB_DATA_NAME " is empty or not a file",
                         opening->options->path);
     }
     return MESHSYNC_OK;
 }
 
-/* True if another process holds a writer's lock from this offset on. */
+/* True if a writer holds a lock on writer.lock at or after this offset. */
 static bool open_is_locked(const struct opening *opening, int64_t from)
 {
     int fd = openat(opening->dir_fd, OPEN_LOCK_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = from};
-    bool lives = fd >= 0 && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_WRLCK;
+    bool locked = fd >= 0 && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_WRLCK;
     if (fd >= 0) {
-        (void)close(fd); /* Nothing was written through it. */
+        (void)close(fd); /* Nothing was written, so a close error is harmless. */
     }
-    return lives;
+    return locked;
 }
 
 /* True if a writer is running. It checked the data when it opened the store, and may be changing it
@@ -355,14 +358,15 @@ static bool open_is_marked(const struct opening *opening, const struct msy_lmdb_
     int fd = openat(opening->dir_fd, OPEN_LOCK_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     bool marked = fd >= 0 && msy_lmdb_mark_read(fd, file);
     if (fd >= 0) {
-        (void)close(fd); /* Nothing was written through it. */
+        (void)close(fd); /* Nothing was written, so a close error is harmless. */
     }
     return marked;
 }
 
-/* True if a writer has changed the file since the check. A store opened for reading can then ignore
- * the check's result. */
-static bool open_moved_on(const struct opening *opening, int fd, const struct msy_lmdb_file *file)
+/* True if a writer may have changed the file during the check. A read-only store can then ignore a
+ * failed check. */
+static bool open_file_changed(const struct opening *opening, int fd,
+                              const struct msy_lmdb_file *file)
 {
     struct msy_lmdb_file now;
     return opening->options->read_only &&
@@ -370,10 +374,8 @@ static bool open_moved_on(const struct opening *opening, int fd, const struct ms
             now.txn_id != file->txn_id);
 }
 
-/*
- * Checks the file before LMDB maps it. Always checks the roots, and that no page after the end of
- * the file is used. Checks every page if the store was not closed properly, or has few pages.
- */
+/* Checks the file before LMDB maps it. Always checks the root pages. Checks every page if the store
+ * was not closed cleanly, is shorter than its root states, or is small. */
 static meshsync_status open_check_data(struct opening *opening)
 {
     struct msy_lmdb_file file;
@@ -391,11 +393,11 @@ static meshsync_status open_check_data(struct opening *opening)
     if (status == MESHSYNC_OK &&
         (!marked || !file.whole || file.pages_count <= OPEN_CHECKED_PAGES)) {
         status = msy_lmdb_check_pages(opening->options->alloc, fd, &why);
-        if (status == MESHSYNC_E_STORE_CORRUPT && open_moved_on(opening, fd, &file)) {
+        if (status == MESHSYNC_E_STORE_CORRUPT && open_file_changed(opening, fd, &file)) {
             status = MESHSYNC_OK;
         }
     }
-    (void)close(fd); /* Nothing was written through it. */
+    (void)close(fd); /* Nothing was written, so a close error is harmless. */
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         return msy_fail(opening->error, status, "store %.120s is damaged, %s",
                         opening->options->path, why.message);
@@ -411,9 +413,9 @@ static meshsync_status open_check_data(struct opening *opening)
     return MESHSYNC_OK;
 }
 
-/* Grows the file to the length that its root states. Free pages at its end may be missing, and
- * touching them through the map would kill the process. All used pages exist, which was checked
- * before. */
+/* Extends the file to the length that its root states. Free pages at the end may be missing, and
+ * touching them through the map would kill the process. An earlier check has shown that all used
+ * pages exist. */
 static int open_fill_file(struct msy_lmdb_store *store)
 {
     MDB_envinfo info;
@@ -453,19 +455,20 @@ static meshsync_status open_fail_env(const struct opening *opening, int result)
                                 (unsigned long long)(opening->map_bytes >> 20));
 }
 
-/* Opens the store for reading. Readers show what they read by locks and do not need LMDB's table of
- * readers. Older writers see only this table, so it is used while such a writer runs. */
+/* Opens the store read-only. Readers announce their snapshots with file locks and do not need
+ * LMDB's reader table. Writers of earlier releases see only that table, so it is used while such a
+ * writer runs. */
 static meshsync_status open_reader(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;
     int result = MDB_SUCCESS;
     store->shows = !open_is_locked(opening, OPEN_LOCK_BYTES);
     if (!store->shows && faccessat(opening->dir_fd, "lock.mdb", W_OK, 0) != 0 && errno != ENOENT) {
-        return msy_fail_errno(opening->error, MESHSYNC_E_PERMISSION, errno,
-                              "store %.120s: the node that has it open is of an earlier version, "
-                              "and sees only readers that may write there; start it again with "
-                              "this version",
-                              opening->options->path);
+        return msy_fail_errno(
+            opening->error, MESHSYNC_E_PERMISSION, errno,
+            "store %.120s: it is open in a node of an earlier release, which requires readers to "
+            "have write access; restart that node with this release",
+            opening->options->path);
     }
     store->env = store->shows
                      ? open_env(opening, opening->options->path, MDB_RDONLY | MDB_NOLOCK, &result)
@@ -481,15 +484,15 @@ static meshsync_status open_reader(struct opening *opening)
     }
     return errno == EAGAIN
                ? msy_fail(opening->error, MESHSYNC_E_STORE_LOCKED,
-                          "store %.120s: it is being shrunk: try again afterwards",
+                          "store %.120s: it is being shrunk; try again later",
                           opening->options->path)
                : open_fail_errno(opening, errno, "lock " MSY_LMDB_DATA_NAME " for reading");
 }
 
-/* Opens and closes an environment, which frees all slots with this process id in the table of
- * readers. Some may belong to a killed node that had the same id. No other process would free them
- * while this one runs. */
-static int open_free_places(struct opening *opening)
+/* Closes and reopens the environment, which frees all reader slots that have this process id. Some
+ * may belong to a killed node that had the same id, and no other process would free them while this
+ * one runs. */
+static int open_free_slots(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;
     MDB_envinfo info;
@@ -514,9 +517,9 @@ static meshsync_status open_writer(struct opening *opening)
     int result = MDB_SUCCESS;
     store->env = open_env_with_readers(opening, 0, &result);
     if (store->env != NULL) {
-        result = open_free_places(opening);
+        result = open_free_slots(opening);
     }
-    open_follow(opening); /* Also after a failure, because some files may exist. */
+    open_follow(opening); /* Needed after a failure too, because some files may exist. */
     if (result == MDB_SUCCESS) {
         result = mdb_env_get_fd(store->env, &store->data_fd);
     }
@@ -534,27 +537,27 @@ static meshsync_status open_data(struct opening *opening)
     MDB_stat stat;
     int result = mdb_env_stat(store->env, &stat);
     if (result != MDB_SUCCESS) {
-        return open_fail_lmdb(opening, result, "look at the data");
+        return open_fail_lmdb(opening, result, "read its statistics");
     }
     store->page_bytes = stat.ms_psize;
-    /* The map begins at a page boundary of the system. */
+    /* The map itself is aligned only to the system page size. */
     store->aligned = sysconf(_SC_PAGESIZE) >= (long)stat.ms_psize;
     if (!read_only) {
         store->covered = (uint8_t *)msy_new(store->alloc, (size_t)store->page_bytes / 2);
         result = store->covered != NULL ? open_fill_file(store) : ENOMEM;
         if (result != MDB_SUCCESS) {
-            return open_fail_lmdb(opening, result, "grow the file to its pages");
+            return open_fail_lmdb(opening, result, "extend the data file");
         }
     }
     int dead = 0;
     result = mdb_reader_check(store->env, &dead);
     if (result != MDB_SUCCESS) {
-        return open_fail_lmdb(opening, result, "sweep readers");
+        return open_fail_lmdb(opening, result, "clear dead readers");
     }
     result = msy_lmdb_open_tables(store->env, MDB_RDONLY, store->tables, &store->apart);
     if (result == MDB_NOTFOUND) {
         return msy_fail(opening->error, MESHSYNC_E_STORE_CORRUPT,
-                        "store %s: tables are missing, it is no store of ours",
+                        "store %s: not a meshsync store: tables are missing",
                         opening->options->path);
     }
     if (result != MDB_SUCCESS) {
@@ -609,7 +612,7 @@ static meshsync_status open_steps(struct opening *opening)
     status = msy_lmdb_upgrade(opening->store, opening->options->alloc);
     if (status == MESHSYNC_E_READ_ONLY) {
         return msy_fail(opening->error, status,
-                        "store %.200s: of an earlier format; open it for writing once",
+                        "store %.200s: old format; open it for writing once to upgrade",
                         opening->options->path);
     }
     return status == MESHSYNC_OK
@@ -618,7 +621,7 @@ static meshsync_status open_steps(struct opening *opening)
                           opening->options->path, meshsync_strerror(status));
 }
 
-/* Adds the journal to the tree, and takes ownership of the tree. */
+/* Wraps the LMDB store in a journaled store, which takes ownership of it. */
 static meshsync_status open_journal(struct opening *opening, struct msy_store **out)
 {
     meshsync_error why = {0};
@@ -660,7 +663,7 @@ meshsync_status msy_store_open_lmdb(const struct msy_store_options *options, str
         return open_journal(&opening, out);
     }
     if (opening.dir_fd >= 0) {
-        (void)close(opening.dir_fd); /* Nothing was written through it. */
+        (void)close(opening.dir_fd); /* Nothing was written, so a close error is harmless. */
     }
     msy_lmdb_close(&store->head);
     return status;

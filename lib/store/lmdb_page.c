@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses, validates and patches the pages of an LMDB data file. */
 #include "store/lmdb_page.h"
 
 #include <string.h>
@@ -20,7 +21,7 @@ enum {
     PAGE_NODE_BYTES = 8,
     PAGE_TREE_ROOT_AT = 40,
     PAGE_FLAG_INTEGER_KEYS = 0x08,
-    PAGE_FLAG_NO_FOLDER = 0x4000 /* How the file was opened when it was created. */
+    PAGE_FLAG_NO_FOLDER = 0x4000 /* MDB_NOSUBDIR was set when the file was created. */
 };
 #define PAGE_MAGIC UINT32_C(0xBEEFC0DE)
 #define PAGE_MAP_BYTES_MAX (UINT64_C(1) << 47)
@@ -68,10 +69,10 @@ const char *msy_page_root_read(const uint8_t *bytes, uint64_t number, struct msy
     uint64_t map_bytes = msy_page_u64(meta + 16);
     memset(root, 0, sizeof *root);
     if (msy_page_u64(bytes) != number || page_u16(bytes + 10) != PAGE_META) {
-        return "it is no root page";
+        return "not a root page";
     }
     if (page_u32(meta) != PAGE_MAGIC || page_u32(meta + 4) != PAGE_MAGIC_VERSION) {
-        return "it is not of this format";
+        return "unknown file format";
     }
     root->page_bytes = page_u32(meta + 24);
     msy_page_tree_read(meta + 24, &root->free_list);
@@ -80,21 +81,21 @@ const char *msy_page_root_read(const uint8_t *bytes, uint64_t number, struct msy
     root->txn_id = msy_page_u64(meta + 128);
     if (root->page_bytes < PAGE_BYTES_MIN || root->page_bytes > PAGE_BYTES_MAX ||
         (root->page_bytes & (root->page_bytes - 1)) != 0) {
-        return "its pages have an impossible size";
+        return "invalid page size";
     }
     if (map_bytes > PAGE_MAP_BYTES_MAX || root->last_page < 1 ||
         root->last_page >= PAGE_MAP_BYTES_MAX / root->page_bytes) {
-        return "its number of pages is impossible";
+        return "invalid page count";
     }
     /* With other flags LMDB would map the file at a fixed address, or interpret keys differently.
      * */
     if ((root->free_list.flags & ~PAGE_FLAG_NO_FOLDER) != PAGE_FLAG_INTEGER_KEYS ||
         root->tables.flags != 0) {
-        return "it has flags that we never set";
+        return "unexpected flags";
     }
     return page_in(root->free_list.root, root) && page_in(root->tables.root, root)
                ? NULL
-               : "it leads to a page that does not exist";
+               : "it refers to a missing page";
 }
 
 uint32_t msy_page_count(const uint8_t *bytes)
@@ -270,36 +271,36 @@ const char *msy_page_check(const uint8_t *bytes, size_t page_bytes, uint64_t num
     size_t upper = page_u16(bytes + 14);
     size_t taken = 0;
     if (msy_page_u64(bytes) != number) {
-        return "another page stands in its place";
+        return "wrong page number";
     }
     if (page_u16(bytes + 10) != (leaf ? PAGE_LEAF : PAGE_BRANCH)) {
-        return "it is of another kind";
+        return "wrong page type";
     }
     if (lower <= MSY_PAGE_HEAD_BYTES || lower % 2 != 0 || lower > upper || upper > page_bytes) {
-        return "its room is impossible";
+        return "invalid free space bounds";
     }
     memset(begins, 0, page_bytes / 2);
     for (size_t i = MSY_PAGE_HEAD_BYTES; i < lower; i += 2) {
         size_t at = page_u16(bytes + i);
         if (at < upper || at % 2 != 0 || at + PAGE_NODE_BYTES > page_bytes) {
-            return "an entry lies outside of it";
+            return "invalid entry offset";
         }
         size_t node_bytes = page_node_bytes(bytes + at, leaf);
         if (node_bytes > page_bytes - at) {
-            return "an entry reaches out of it";
+            return "an entry overruns the page";
         }
         begins[at / 2] = 1;
         taken += node_bytes;
     }
     if (taken < page_bytes - upper) {
-        return "its entries do not fill their room";
+        return "gap between entries";
     }
-    /* The entries share nothing if each begins where another ends, and none is left over. */
+    /* No entries overlap if each starts where another ends and together they fill the space. */
     size_t at = upper;
     while (at < page_bytes && begins[at / 2] != 0) {
         at += page_node_bytes(bytes + at, leaf);
     }
-    return at == page_bytes && taken == page_bytes - upper ? NULL : "two entries share their bytes";
+    return at == page_bytes && taken == page_bytes - upper ? NULL : "two entries overlap";
 }
 
 uint64_t msy_page_overflow_count(const uint8_t *head, uint64_t number)

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The layout of LMDB 0.9's pages, as far as checks need it. Numbers have the byte order of the
- * machine. Pure functions of bytes. Only msy_page_check and msy_page_root_read accept unchecked
- * pages; the other functions are for pages that passed msy_page_check.
+ * The page layout of LMDB 0.9, as far as the store needs it. Numbers are in host byte order. A
+ * "root page" is what LMDB calls a meta page.
+ *
+ * The functions operate only on the bytes passed to them. Except for msy_page_check(),
+ * msy_page_root_read() and the group at the end, they require a page that passed msy_page_check().
  */
 #ifndef MSY_STORE_LMDB_PAGE_H
 #define MSY_STORE_LMDB_PAGE_H
@@ -15,7 +17,7 @@ enum {
     MSY_PAGE_HEAD_BYTES = 16,
     MSY_PAGE_ROOT_BYTES = 16 + 136,
     MSY_PAGE_TREE_BYTES = 48,
-    MSY_PAGE_DEPTH_MAX = 32, /* The greatest depth for LMDB's cursors. */
+    MSY_PAGE_DEPTH_MAX = 32, /* Maximum depth that LMDB's cursors support. */
     MSY_PAGE_KEY_MAX = 511
 };
 
@@ -26,7 +28,7 @@ struct msy_page_tree {
     uint64_t leaf_pages;
     uint64_t overflow_pages;
     uint64_t entries;
-    uint64_t root; /* UINT64_MAX: empty. */
+    uint64_t root; /* UINT64_MAX if the tree is empty. */
 };
 
 struct msy_page_root {
@@ -42,49 +44,50 @@ struct msy_page_node {
     uint64_t child; /* For a branch: the child page. */
     const uint8_t *data;
     uint64_t data_len;
-    uint64_t overflow; /* Page of a large value; 0: the value is in this page. */
+    uint64_t overflow; /* First overflow page, or 0 if the value is stored inline. */
     bool is_tree;
     bool flags_wrong;
 };
 
 uint64_t msy_page_u64(const uint8_t *bytes);
 void msy_page_tree_read(const uint8_t *bytes, struct msy_page_tree *tree);
-/* Reads a root page. Returns NULL, or words for what is wrong. */
+/* Parses and checks a root page. Returns NULL, or a description of the defect. */
 const char *msy_page_root_read(const uint8_t *bytes, uint64_t number, struct msy_page_root *root);
-/* Checks the inside of a branch or leaf page. Returns NULL, or words for what is wrong. begins:
- * scratch memory of at least half a page. */
+/* Checks the layout of a branch or leaf page. Returns NULL, or a description of the defect.
+ * `begins` is scratch memory of at least half a page. */
 const char *msy_page_check(const uint8_t *bytes, size_t page_bytes, uint64_t number, bool leaf,
                            uint8_t *begins);
 uint32_t msy_page_count(const uint8_t *bytes);
 void msy_page_node_read(const uint8_t *bytes, uint32_t index, struct msy_page_node *node);
-/* Changes the page number to which an entry refers: the child of a branch, the large value of a
- * leaf, or the root of a table. */
+/* Sets the page number that an entry refers to: a branch's child, a leaf's overflow value, or a
+ * table's root. */
 void msy_page_lead(uint8_t *bytes, uint32_t index, uint64_t page);
 /* Zeroes the bytes of a branch or leaf that belong to no entry. */
 void msy_page_scrub(uint8_t *bytes);
-/* Makes a root page for a file without free pages; page 0 gets no tables. like: a root page of the
- * same store. */
+/* Builds a root page for a file without free pages. Page 0 gets no tables. `like` is a root page of
+ * the same store to use as a template. */
 void msy_page_root_make(uint8_t *bytes, const uint8_t like[MSY_PAGE_ROOT_BYTES], uint64_t number,
                         uint64_t last_page);
-/* The functions below never read outside the page, even if it is damaged; then their results may be
- * wrong. Functions that return bool say whether the entry exists completely inside the page. */
-/* True if the page has this number, and is a leaf or a branch as asked. */
+/* The functions below never read outside the page, even if it is corrupt, although their results
+ * may then be wrong. Those that get an entry return false unless it lies entirely within the
+ * page. */
+/* True if the page has this page number and the requested type, leaf or branch. */
 bool msy_page_is(const uint8_t *bytes, uint64_t number, bool leaf);
-/* Number of entries that the page states, but never more than fit. */
+/* Returns the entry count in the page header, capped at the number that can fit. */
 uint32_t msy_page_count_within(const uint8_t *bytes, size_t page_bytes);
-/* Gets the key of an entry. index must be below that number. */
+/* Gets the key of an entry. index must be less than msy_page_count_within(). */
 bool msy_page_key(const uint8_t *bytes, size_t page_bytes, uint32_t index, meshsync_bytes *key);
 bool msy_page_child(const uint8_t *bytes, size_t page_bytes, uint32_t index, uint64_t *child);
-/* Gets an entry of a leaf. For a large value, only its page. */
+/* Gets an entry of a leaf. For an overflow value, gets only its page number. */
 bool msy_page_node_within(const uint8_t *bytes, size_t page_bytes, uint32_t index,
                           struct msy_page_node *node);
-/* Finds the entry of a leaf whose key is at offset key_at. UINT32_MAX: there is none. */
+/* Returns the index of the leaf entry whose key is at offset key_at, or UINT32_MAX. */
 uint32_t msy_page_find(const uint8_t *bytes, size_t page_bytes, size_t key_at);
-/* Gets key and value of a leaf's entry. False: the entry does not exist, has a large value on other
- * pages, or would reach outside the page. */
+/* Gets the key and value of a leaf entry. Returns false if the entry does not exist, has an
+ * overflow value, or extends past the page. */
 bool msy_page_entry(const uint8_t *bytes, size_t page_bytes, uint32_t index, meshsync_bytes *key,
                     meshsync_bytes *value);
-/* Number of pages of a large value, from its first page; 0 if that is not such a page. */
+/* Returns the page count of an overflow value, or 0 if `head` is not its first page. */
 uint64_t msy_page_overflow_count(const uint8_t *head, uint64_t number);
 
 #endif

@@ -1,20 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Readers in other processes. LMDB lists readers in the file lock.mdb, by process id, and each
- * reader writes to this file. That fails on a read-only mount, and two containers may use the same
- * process id. So readers of this library show what they read by locks on the data file, far after
- * its end: one lock while they have the store open, and one at the number of each commit that they
- * read. The system releases the locks when the process ends in any way. Before each commit the
- * writer looks for these locks, and keeps the commits that are read by opening snapshots of its
- * own.
+ * Coordinates the writer with readers in other processes, and shares snapshots between threads.
  *
- * LMDB overwrites pages of commit n in commit n + 3 at the earliest, and a snapshot of n + 1 also
- * keeps these pages. So a reader is safe if its commit n is still the last one after it has set the
- * lock: the writer looks for locks before commit n + 2, and then opens a snapshot of n or n + 1.
+ * LMDB lists readers by process id in lock.mdb, which every reader must write. That fails on a
+ * read-only mount, and two containers may use the same process id. Readers of this library
+ * therefore announce themselves with locks on the data file, far past its end. They hold one lock
+ * while the store is open, and one for each commit that they read, at an offset given by the commit
+ * number. The kernel releases the locks however the process exits. Before each commit the writer
+ * looks for these locks, and pins the commits being read by opening snapshots of its own.
  *
- * Readers of older versions are listed in lock.mdb. LMDB's locks on that file belong to the
- * process. They are lost when the host program closes any other descriptor of the file, for example
- * after copying the folder. So this file holds its own locks.
+ * LMDB overwrites the pages of commit n no earlier than in commit n + 3, and a snapshot of n + 1
+ * also pins those pages. A reader is therefore safe if n is still the last commit after it has set
+ * its lock: the writer looks for locks before commit n + 2, and then opens a snapshot of n or n +
+ * 1.
+ *
+ * Readers of earlier releases are listed in lock.mdb. LMDB's locks on that file are process locks,
+ * which are lost when the host program closes any other descriptor of the file, for example after
+ * copying the folder. This code therefore replaces them with open file description locks.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -24,19 +26,19 @@
 #include "base/inherit.h"
 #include "store/lmdb_store.h"
 
-#define OTHERS_OPEN_AT (INT64_C(1) << 62)
-#define OTHERS_COMMITS_AT (OTHERS_OPEN_AT + 1)
+#define READERS_OPEN_AT (INT64_C(1) << 62)
+#define READERS_COMMITS_AT (READERS_OPEN_AT + 1)
 
-static struct flock others_range(short type, int64_t at, int64_t len)
+static struct flock readers_range(short type, int64_t at, int64_t len)
 {
     return (struct flock){.l_type = type, .l_whence = SEEK_SET, .l_start = at, .l_len = len};
 }
 
-/* True if another process holds a lock in this range, also if the system cannot tell. len 0: to the
- * end. */
-static bool others_have(int fd, int64_t at, int64_t len)
+/* True if another process holds a lock in this range, or if the query fails. A len of 0 extends the
+ * range to the end. */
+static bool readers_hold(int fd, int64_t at, int64_t len)
 {
-    struct flock lock = others_range(F_WRLCK, at, len);
+    struct flock lock = readers_range(F_WRLCK, at, len);
     return fcntl(fd, F_OFD_GETLK, &lock) != 0 || lock.l_type != F_UNLCK;
 }
 
@@ -44,30 +46,31 @@ static bool others_have(int fd, int64_t at, int64_t len)
 
 bool msy_lmdb_show_opening(struct msy_lmdb_store *store, int folder_fd)
 {
-    struct flock lock = others_range(F_RDLCK, OTHERS_OPEN_AT, 0);
+    struct flock lock = readers_range(F_RDLCK, READERS_OPEN_AT, 0);
     struct stat mapped;
     struct stat own;
     struct stat named;
     int map_fd = -1;
-    /* Not LMDB's descriptor: its locks last until the map is gone, also that of a forked child. */
+    /* Use a separate descriptor. Locks on LMDB's would last as long as its map, even in a forked
+     * child. */
     store->data_fd = openat(folder_fd, MSY_LMDB_DATA_NAME, O_RDONLY | O_CLOEXEC);
     msy_inherit_note(store->data_fd);
     if (store->data_fd < 0 || mdb_env_get_fd(store->env, &map_fd) != MDB_SUCCESS ||
         fstat(map_fd, &mapped) != 0 || fstat(store->data_fd, &own) != 0) {
         return false;
     }
-    /* Until the lock is set the store may shrink, which gives the name to another file. */
+    /* Until the lock is set, a shrink may replace the file under this name. */
     if (fcntl(store->data_fd, F_OFD_SETLK, &lock) != 0 ||
         fstatat(folder_fd, MSY_LMDB_DATA_NAME, &named, 0) != 0) {
         return false;
     }
-    errno = ESTALE; /* Another store was put in its place meanwhile. */
+    errno = ESTALE; /* Reported if the file was replaced in the meantime. */
     return mapped.st_dev == own.st_dev && mapped.st_ino == own.st_ino && named.st_ino == own.st_ino;
 }
 
 void msy_lmdb_show_opened(const struct msy_lmdb_store *store)
 {
-    struct flock lock = others_range(F_UNLCK, OTHERS_COMMITS_AT, 0);
+    struct flock lock = readers_range(F_UNLCK, READERS_COMMITS_AT, 0);
     (void)fcntl(store->data_fd, F_OFD_SETLK, &lock); /* Releasing a lock cannot fail. */
 }
 
@@ -75,7 +78,7 @@ bool msy_lmdb_show(struct msy_lmdb_txn *txn)
 {
     struct msy_lmdb_store *store = txn->store;
     uint64_t commit = mdb_txn_id(txn->txn);
-    struct flock lock = others_range(F_RDLCK, OTHERS_COMMITS_AT + (int64_t)commit, 1);
+    struct flock lock = readers_range(F_RDLCK, READERS_COMMITS_AT + (int64_t)commit, 1);
     MDB_envinfo info;
     (void)pthread_mutex_lock(&store->lock);
     bool shown = fcntl(store->data_fd, F_OFD_SETLK, &lock) == 0;
@@ -93,7 +96,7 @@ void msy_lmdb_hide(struct msy_lmdb_txn *txn)
 {
     struct msy_lmdb_store *store = txn->store;
     uint64_t commit = mdb_txn_id(txn->txn);
-    struct flock lock = others_range(F_UNLCK, OTHERS_COMMITS_AT + (int64_t)commit, 1);
+    struct flock lock = readers_range(F_UNLCK, READERS_COMMITS_AT + (int64_t)commit, 1);
     bool read = false; /* Another snapshot reads the same commit. */
     (void)pthread_mutex_lock(&store->lock);
     struct msy_lmdb_txn **at = &store->shown;
@@ -117,7 +120,7 @@ meshsync_status msy_lmdb_share(struct msy_store_txn *base, struct msy_store_txn 
     struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
     struct msy_lmdb_txn *pin = txn->pin != NULL ? txn->pin : txn;
     if (!msy_lmdb_walks(txn)) {
-        return MESHSYNC_E_UNSUPPORTED; /* LMDB's functions change their transaction. */
+        return MESHSYNC_E_UNSUPPORTED; /* LMDB transactions are not safe to share. */
     }
     struct msy_lmdb_txn *made = (struct msy_lmdb_txn *)msy_new(txn->store->alloc, sizeof *made);
     if (made == NULL) {
@@ -145,13 +148,14 @@ bool msy_lmdb_is_newest(const struct msy_store_txn *base)
 bool msy_lmdb_is_watched(const struct msy_store *base)
 {
     const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
-    return others_have(store->data_fd, OTHERS_OPEN_AT, 0) || others_have(store->readers_fd, 0, 1);
+    return readers_hold(store->data_fd, READERS_OPEN_AT, 0) ||
+           readers_hold(store->readers_fd, 0, 1);
 }
 
 int msy_lmdb_bar_readers(const struct msy_lmdb_store *store)
 {
-    struct flock lock = others_range(F_WRLCK, OTHERS_OPEN_AT, 0);
-    struct flock table = others_range(F_WRLCK, 0, 1);
+    struct flock lock = readers_range(F_WRLCK, READERS_OPEN_AT, 0);
+    struct flock table = readers_range(F_WRLCK, 0, 1);
     if (fcntl(store->data_fd, F_OFD_SETLK, &lock) != 0 ||
         fcntl(store->readers_fd, F_OFD_GETLK, &table) != 0) {
         return errno;
@@ -159,7 +163,7 @@ int msy_lmdb_bar_readers(const struct msy_lmdb_store *store)
     return table.l_type == F_UNLCK ? 0 : EAGAIN;
 }
 
-static struct msy_lmdb_txn *others_let_go(struct msy_lmdb_txn *txn)
+static struct msy_lmdb_txn *readers_unpin(struct msy_lmdb_txn *txn)
 {
     struct msy_lmdb_txn *next = txn->next;
     txn->next = NULL;
@@ -170,34 +174,34 @@ static struct msy_lmdb_txn *others_let_go(struct msy_lmdb_txn *txn)
 void msy_lmdb_keep_none(struct msy_lmdb_store *store)
 {
     while (store->kept != NULL) {
-        store->kept = others_let_go(store->kept);
+        store->kept = readers_unpin(store->kept);
     }
 }
 
 meshsync_status msy_lmdb_keep_read(struct msy_lmdb_store *store)
 {
     struct msy_store_txn *last = NULL;
-    if (!others_have(store->data_fd, OTHERS_OPEN_AT, 0)) {
+    if (!readers_hold(store->data_fd, READERS_OPEN_AT, 0)) {
         msy_lmdb_keep_none(store);
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_store_begin(&store->head, MSY_TXN_READ, &last);
     if (status != MESHSYNC_OK) {
-        /* An older snapshot also keeps all later commits. */
+        /* An older snapshot also pins all later commits. */
         return store->kept != NULL ? MESHSYNC_OK : status;
     }
     struct msy_lmdb_txn *newer = (struct msy_lmdb_txn *)last;
     newer->next = store->kept;
     store->kept = newer;
     while (newer->next != NULL) {
-        /* The next older snapshot, which keeps pages that the newer one does not. */
+        /* Keep the next older snapshot only if a reader needs pages that `newer` does not pin. */
         struct msy_lmdb_txn *txn = newer->next;
         int64_t from = txn->next == NULL ? 0 : (int64_t)mdb_txn_id(txn->txn) - 1;
         int64_t to = (int64_t)mdb_txn_id(newer->txn) - 1;
-        if (to > from && others_have(store->data_fd, OTHERS_COMMITS_AT + from, to - from)) {
+        if (to > from && readers_hold(store->data_fd, READERS_COMMITS_AT + from, to - from)) {
             newer = txn;
         } else {
-            newer->next = others_let_go(txn);
+            newer->next = readers_unpin(txn);
         }
     }
     return MESHSYNC_OK;
@@ -205,10 +209,10 @@ meshsync_status msy_lmdb_keep_read(struct msy_lmdb_store *store)
 
 /* ---- lock.mdb ---- */
 
-/* Turns a lock of the process into one of the descriptor, without a gap. */
-static bool others_take_over(int fd, int64_t at)
+/* Converts a process lock into an open file description lock, without releasing it in between. */
+static bool readers_take_over(int fd, int64_t at)
 {
-    struct flock lock = others_range(F_RDLCK, at, 1);
+    struct flock lock = readers_range(F_RDLCK, at, 1);
     if (fcntl(fd, F_SETLK, &lock) != 0 || fcntl(fd, F_OFD_SETLK, &lock) != 0) {
         return false;
     }
@@ -220,8 +224,8 @@ bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd)
 {
     store->readers_fd = openat(folder_fd, "lock.mdb", O_RDWR | O_CLOEXEC);
     msy_inherit_note(store->readers_fd);
-    /* The lock on the first byte shows that the file is in use; the one at a process id shows that
-     * this process runs. */
-    return store->readers_fd >= 0 && others_take_over(store->readers_fd, 0) &&
-           others_take_over(store->readers_fd, getpid());
+    /* The lock on the first byte shows that the file is in use. The lock at the process id shows
+     * that this process is alive. */
+    return store->readers_fd >= 0 && readers_take_over(store->readers_fd, 0) &&
+           readers_take_over(store->readers_fd, getpid());
 }

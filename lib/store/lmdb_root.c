@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Handles failed writes of LMDB's root (meta) pages: restores the old page, diagnoses the error,
+ * and reopens the data for reading. Also derives commit identifiers from root pages. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -25,7 +27,7 @@ void msy_lmdb_root_put_back(const struct msy_lmdb_root *kept)
     uint8_t now[MSY_PAGE_ROOT_BYTES];
     if (kept->len > 0 && pread(kept->fd, now, sizeof now, kept->at) == (ssize_t)sizeof now &&
         memcmp(now, kept->bytes, sizeof now) != 0) {
-        /* If this also fails, the next opening reports a damaged store. */
+        /* If this also fails, the next open reports a corrupt store. */
         (void)(pwrite(kept->fd, kept->bytes, kept->len, kept->at) == (ssize_t)kept->len &&
                fdatasync(kept->fd) == 0);
     }
@@ -54,7 +56,7 @@ static int root_open_again(struct msy_lmdb_store *store, MDB_env *env)
     if (result != MDB_SUCCESS) {
         return result;
     }
-    /* The map never grows again. */
+    /* Nothing is written any more, so the map need not grow. */
     result = mdb_env_set_mapsize(env, (info.me_last_pgno + 1) * (size_t)store->page_bytes);
     if (result != MDB_SUCCESS) {
         return result;
@@ -75,7 +77,7 @@ static int root_open_again(struct msy_lmdb_store *store, MDB_env *env)
     (void)fcntl(fd, F_SETFD, FD_CLOEXEC);         /* LMDB leaves it open across exec. */
     memcpy(tables, store->tables, sizeof tables); /* Some tables have no tree. */
     result = msy_lmdb_open_tables(env, MDB_RDONLY, tables, &apart);
-    /* The tables get the same numbers again, because these depend on the order of opening. */
+    /* The table handles must be unchanged, since they depend only on the order of opening. */
     return result == MDB_SUCCESS && memcmp(tables, store->tables, sizeof tables) != 0 ? MDB_BAD_DBI
                                                                                       : result;
 }

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Maps the rows of the small tables to keys in LMDB's main tree, and iterates over one such
+ * table. */
 #include "store/lmdb_rows.h"
 
 #include <string.h>
@@ -19,7 +21,7 @@ static void row_head(uint8_t head[MSY_ROW_HEAD_BYTES], enum msy_table table, con
 
 MDB_val msy_row_key(uint8_t out[MSY_ROW_KEY_BYTES_MAX], enum msy_table table, meshsync_bytes key)
 {
-    /* A seek may use a longer key than any row has. Cutting it does not change the result. */
+    /* A seek key may be longer than any stored key. Truncating it does not change the result. */
     size_t room = MSY_ROW_KEY_BYTES_MAX - MSY_ROW_HEAD_BYTES;
     size_t len = key.len < room ? key.len : room;
     row_head(out, table, key.data, key.len);
@@ -47,10 +49,10 @@ static bool row_is_of(const MDB_val *key, enum msy_table table)
            ((const uint8_t *)key->mv_data)[ROW_PREFIX_BYTES] == (uint8_t)table;
 }
 
-/* Finds the smallest beginning of a row of the table after key, which belongs to another table.
- * False: no row can follow. */
-static bool row_head_behind(const MDB_val *key, enum msy_table table,
-                            uint8_t head[MSY_ROW_HEAD_BYTES])
+/* Computes the smallest key prefix of `table` that sorts after `key`, which belongs to another
+ * table. Returns false if there is none. */
+static bool row_head_after(const MDB_val *key, enum msy_table table,
+                           uint8_t head[MSY_ROW_HEAD_BYTES])
 {
     const uint8_t *bytes = key->mv_data;
     bool passed = key->mv_size > ROW_PREFIX_BYTES && bytes[ROW_PREFIX_BYTES] > (uint8_t)table;
@@ -69,7 +71,7 @@ static int row_skip(struct msy_lmdb_iter *iter, enum msy_table table, MDB_val *k
     int result = MDB_SUCCESS;
     while (result == MDB_SUCCESS && !row_is_of(key, table)) {
         uint8_t head[MSY_ROW_HEAD_BYTES];
-        if (!row_head_behind(key, table, head)) {
+        if (!row_head_after(key, table, head)) {
             return MDB_NOTFOUND;
         }
         *key = (MDB_val){sizeof head, head};
@@ -78,7 +80,7 @@ static int row_skip(struct msy_lmdb_iter *iter, enum msy_table table, MDB_val *k
     return result;
 }
 
-/* The same backwards, row by row, because this is rare. */
+/* Like row_skip(), but backward. It steps row by row, because backward moves are rare. */
 static int row_skip_back(struct msy_lmdb_iter *iter, enum msy_table table, MDB_val *key,
                          MDB_val *value)
 {

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Counts the pages and entries of an LMDB store. */
+/* Counts the pages and entries of an LMDB store, and estimates its remaining capacity. */
 #include "store/lmdb_rows.h"
 
 enum { STATS_ROOT_PAGES = 2 };
-/* How much more of the free disk than of the room below the store's limit may go into memory first.
- * A commit must never reach that limit. With more, the pages that scattered rows change did not fit
- * on the disk any more. */
+/* Weight of free disk space, relative to capacity below the store's size limit, in the memtable's
+ * budget. The limit gets the larger margin because a flush must never reach it. With a higher
+ * weight, the pages changed by scattered rows no longer fit on the disk. */
 enum { STATS_DISK_SHARE = 4 };
-/* On disk a row that is removed takes a copy of its page, and copies are free only two commits
- * later: so many times what the removal adds to the store. */
+/* Ratio of the disk space that a removal needs to the bytes that it adds to the store. Removing a
+ * row copies its page, and the old page becomes free only two commits later. */
 enum { STATS_COPY_SHARE = 64 };
 
 static uint64_t stats_pages(const struct msy_page_tree *tree)
@@ -16,7 +16,7 @@ static uint64_t stats_pages(const struct msy_page_tree *tree)
     return tree->branch_pages + tree->leaf_pages + tree->overflow_pages;
 }
 
-/* Reads the page counts of a table. MSY_TABLE_COUNT: the main tree. */
+/* Reads the page counts of a table, or of the main tree if `table` is MSY_TABLE_COUNT. */
 static int stats_look(struct msy_lmdb_txn *txn, unsigned table, struct msy_page_tree *tree)
 {
     MDB_stat stat;
@@ -36,13 +36,13 @@ static int stats_look(struct msy_lmdb_txn *txn, unsigned table, struct msy_page_
     return result;
 }
 
-/* Counts the pages of all trees. All other pages except the root pages are free, so the free list
- * need not be read. This is exact also within a transaction. */
+/* Counts the pages of all trees and the root pages. All other pages are free, so the free list need
+ * not be read. The result is exact even within a write transaction. */
 meshsync_status msy_lmdb_used_bytes(struct msy_lmdb_txn *txn, uint64_t *used)
 {
     const struct msy_lmdb_store *store = txn->store;
     uint64_t pages = STATS_ROOT_PAGES;
-    MDB_stat stat; /* The transaction itself has this tree's root. */
+    MDB_stat stat; /* Safe through LMDB: the transaction holds the free list's root. */
     int result = msy_lmdb_stat(txn->txn, MSY_LMDB_FREE, &stat);
     if (result == MDB_SUCCESS) {
         pages += (uint64_t)stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;

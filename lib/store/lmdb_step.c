@@ -1,22 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fast path for forward scans: steps through the entries of a leaf page directly, and prefetches
+ * the next entry and page. */
 #include <string.h>
 
 #include "store/lmdb_page.h"
 #include "store/lmdb_store.h"
 
-/* How much of the next entry is prefetched, in cache lines. */
-enum { STEP_LINE_BYTES = 64, STEP_FORESEE_BYTES = 256 };
+/* Size of a cache line, and the number of bytes of the next entry to prefetch. */
+enum { STEP_LINE_BYTES = 64, STEP_PREFETCH_BYTES = 256 };
 
 /* Finds the next entry of a scan and prefetches it while the caller uses the current one. Otherwise
  * a scan of a large store would wait for memory at each entry. */
-static void step_foresee(struct msy_lmdb_iter *iter, size_t page_bytes)
+static void step_prefetch(struct msy_lmdb_iter *iter, size_t page_bytes)
 {
     if (!msy_page_entry(iter->page, page_bytes, iter->index + 1, &iter->next_key,
                         &iter->next_value)) {
         iter->next_key.data = NULL;
         return;
     }
-    for (size_t line = 0; line < STEP_FORESEE_BYTES; line += STEP_LINE_BYTES) {
+    for (size_t line = 0; line < STEP_PREFETCH_BYTES; line += STEP_LINE_BYTES) {
         __builtin_prefetch(iter->next_key.data + line);
     }
 }
@@ -31,7 +33,7 @@ bool msy_lmdb_step(struct msy_lmdb_iter *iter, size_t page_bytes, meshsync_bytes
     *value = iter->next_value;
     iter->index += 1;
     iter->ahead = true;
-    step_foresee(iter, page_bytes);
+    step_prefetch(iter, page_bytes);
     return true;
 }
 
@@ -56,13 +58,13 @@ int msy_lmdb_follow(struct msy_lmdb_iter *iter, size_t page_bytes, enum msy_stor
     return msy_lmdb_iter_get(iter, &key_val, &value_val, MDB_SET);
 }
 
-/* Prefetches the page after this one. Data that was written in order is stored in order, so this is
- * often the next page of the scan. The entries of a page begin at its end. Prefetching missing
- * memory does nothing. */
-static void step_foresee_page(const uint8_t *page, size_t page_bytes)
+/* Prefetches the following page of the file. Data written in order is stored in order, so this is
+ * often the next page of the scan. A page's entries start at its end. Prefetching an unmapped
+ * address is harmless. */
+static void step_prefetch_page(const uint8_t *page, size_t page_bytes)
 {
     __builtin_prefetch(page + page_bytes);
-    for (size_t line = STEP_LINE_BYTES; line <= STEP_FORESEE_BYTES; line += STEP_LINE_BYTES) {
+    for (size_t line = STEP_LINE_BYTES; line <= STEP_PREFETCH_BYTES; line += STEP_LINE_BYTES) {
         __builtin_prefetch(page + 2 * page_bytes - line);
     }
 }
@@ -73,7 +75,7 @@ void msy_lmdb_settle(struct msy_lmdb_iter *iter, size_t page_bytes, const uint8_
     iter->index = msy_page_find(key - at, page_bytes, at);
     if (iter->index != UINT32_MAX) {
         iter->page = key - at;
-        step_foresee(iter, page_bytes);
-        step_foresee_page(iter->page, page_bytes);
+        step_prefetch(iter, page_bytes);
+        step_prefetch_page(iter->page, page_bytes);
     }
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Internals that only the files of the LMDB store share. */
+/* Internal structures and functions shared by the files of the LMDB store. */
 #ifndef MSY_STORE_LMDB_STORE_H
 #define MSY_STORE_LMDB_STORE_H
 
@@ -12,22 +12,22 @@
 #include "store/store_ops.h"
 
 #define MSY_LMDB_DATA_NAME "data.mdb"
-/* A data file while it is made: of a new store, or of one that shrinks. */
+/* Temporary name of a data file while a store is being created or shrunk. */
 #define MSY_LMDB_NEW_NAME "new.mdb"
-/* Most read transactions kept for reuse, each with its reader slot. There is no use for more than
- * threads that read at the same time. */
+/* Maximum number of read transactions kept for reuse, each with its reader slot. Keeping more than
+ * the number of concurrently reading threads has no benefit. */
 #define MSY_LMDB_IDLE_MAX 32
-/* Number of checked pages that a writer remembers. */
+/* Size of the writer's cache of validated pages. */
 #define MSY_LMDB_VOUCHED 1024
 /* Result of a guarded call in which an assertion of LMDB failed. */
 #define MSY_LMDB_ASSERTED (-31999)
-/* LMDB's own tables: the list of free pages, and the main tree, which has the roots of the other
- * tables and the rows of the small tables (lmdb_rows.h). */
+/* LMDB's built-in tables: the free list and the main tree. The main tree holds the roots of the
+ * other tables and the rows of the small tables (lmdb_rows.h). */
 enum { MSY_LMDB_FREE = 0, MSY_LMDB_MAIN = 1 };
 
-/* A reader's place in a tree, for lmdb_tree.c. */
+/* A reader's position in a tree, as the path from the root to a leaf. Used by lmdb_tree.c. */
 struct msy_lmdb_way {
-    struct msy_lmdb_txn *txn; /* Borrowed; NULL: the cursor is LMDB's. */
+    struct msy_lmdb_txn *txn; /* Borrowed. NULL if the iterator uses an LMDB cursor. */
     uint64_t root;
     uint32_t depth;
     bool placed; /* The cursor is on an entry. */
@@ -37,98 +37,99 @@ struct msy_lmdb_way {
 
 struct msy_lmdb_iter {
     struct msy_store_iter head;
-    MDB_cursor *cursor; /* Owned; NULL in a spare one, and where a way is. */
+    MDB_cursor *cursor; /* Owned. NULL in a spare iterator and in one that uses `way`. */
     struct msy_lmdb_way way;
-    struct msy_lmdb_iter *next; /* In the list of its transaction that holds it while unused. */
-    /* For a scanning reader: its current page, or NULL, and the entry there. */
+    struct msy_lmdb_iter *next; /* Next in its transaction's idle or spare list. */
+    /* For a scanning reader: the current page (or NULL) and the entry index in it. */
     const uint8_t *page;
     uint32_t index;
-    meshsync_bytes next_key; /* The next entry; data NULL: only LMDB's cursor can find it. */
+    meshsync_bytes next_key; /* The next entry. data is NULL if the cursor must find it. */
     meshsync_bytes next_value;
-    bool ahead; /* The cursor stands at an earlier entry of that page. */
+    bool ahead; /* The scan has moved ahead of the cursor within this page. */
 };
 
-/* The committed leaf whose way a writer checked last, in one tree. */
+/* The committed leaf of a tree whose path the writer validated last. */
 struct msy_lmdb_checked {
-    const uint8_t *leaf; /* In the map; NULL: none. */
-    bool last;           /* No leaf follows. */
-    bool beside;         /* Its neighbours were checked, too. */
+    const uint8_t *leaf; /* Address in the map, or NULL. */
+    bool last;           /* It is the last leaf of the tree. */
+    bool beside;         /* Its neighbours were validated too. */
 };
 
 struct msy_lmdb_txn {
     struct msy_store_txn head;
-    struct msy_lmdb_store *store; /* Borrowed: outlives it. */
-    MDB_txn *txn;                 /* Owned; in an idle read transaction it is reset. */
-    struct msy_lmdb_txn *pin;     /* Whose MDB_txn this one uses; NULL: its own. */
-    uint32_t users;               /* Atomic: readers that use the MDB_txn, this one included. */
+    struct msy_lmdb_store *store; /* Borrowed; outlives the transaction. */
+    MDB_txn *txn;                 /* Owned. Reset while a read transaction is idle. */
+    struct msy_lmdb_txn *pin;     /* Owner of `txn` if it is shared, else NULL. */
+    uint32_t users;               /* Atomic. Number of readers using `txn`, including this one. */
     struct msy_lmdb_txn *next;    /* Next in one of the store's lists. */
-    struct msy_lmdb_iter
-        *idle[MSY_TABLE_COUNT];  /* Owned, closed by their users, ready for reuse. */
-    struct msy_lmdb_iter *spare; /* Owned, without a cursor: LMDB ends those of a writer. */
+    struct msy_lmdb_iter *idle[MSY_TABLE_COUNT]; /* Owned. Closed iterators, kept for reuse. */
+    struct msy_lmdb_iter *spare; /* Owned. Iterators whose cursor ended with a write transaction. */
     uint32_t iters_open;
     /* For a reader: the root page of its commit, and the roots of the trees that it has used. */
     struct msy_page_root root;
     struct msy_page_tree trees[MSY_TABLE_COUNT + 1];
     uint32_t trees_known;
-    struct msy_lmdb_checked checked[MSY_TABLE_COUNT + 1]; /* Writer: as trees. */
-    uint64_t room_bytes; /* Writer: bytes that can be put before the used pages are counted
-                            again. */
+    struct msy_lmdb_checked checked[MSY_TABLE_COUNT + 1]; /* Writer only. Indexed like `trees`. */
+    uint64_t room_bytes; /* Writer only. Bytes that can be put before the used pages are
+                            recounted. */
 };
 
-/* NULL: the table has no tree of its own. */
+/* LMDB name of each table, or NULL if the table never has its own tree. */
 extern const char *const msy_lmdb_table_names[MSY_TABLE_COUNT];
 
 struct msy_lmdb_store {
     struct msy_store head;
     struct msy_alloc *alloc; /* Borrowed. */
     MDB_env *env;            /* Owned. */
-    MDB_env *again; /* Atomic. Owned; a second one for reading, after LMDB gave up the first; else
-                       NULL. */
-    MDB_dbi tables[MSY_TABLE_COUNT]; /* Small tables are only set if apart. */
-    bool apart; /* A store of format 1 or 2: the small tables have trees of their own. */
+    MDB_env *again; /* Atomic, owned. Read-only fallback after `env` failed fatally, else NULL. */
+    MDB_dbi tables[MSY_TABLE_COUNT]; /* Handles of small tables are set only if `apart`. */
+    bool apart;                      /* Format 1 or 2: the small tables have their own trees. */
     uint64_t bytes_max;
     uint64_t page_bytes;
-    bool aligned;              /* Pages of a reader begin at multiples of their size. */
-    int lock_fd;               /* Holds the writer's lock; -1 in a store for reading. */
-    const uint8_t *map;        /* LMDB's, for readers; NULL: only LMDB reads. */
-    int data_fd;               /* LMDB's; if shows: own, with the locks. */
-    int readers_fd;            /* Holds this process's locks on lock.mdb; -1: LMDB does not use this
-                                  file. */
-    bool shows;                /* A store for reading, which shows writers what it reads
-                                  (lmdb_others.c). */
-    struct msy_lmdb_txn *kept; /* Owned by the writer: snapshots of the commits that other processes
-                                  read, newest first. */
+    bool aligned;              /* Mapped pages are aligned to the page size. */
+    int lock_fd;               /* Holds the writer lock; -1 in a read-only store. */
+    const uint8_t *map;        /* Address of LMDB's map, or NULL if all reads go through LMDB. */
+    int data_fd;               /* LMDB's descriptor, or with `shows` an owned one that holds the
+                                  reader locks. */
+    int readers_fd;            /* Holds this process's locks on lock.mdb; -1 if that file is not
+                                  used. */
+    bool shows;                /* Read-only store that announces its snapshots with locks
+                                  (lmdb_readers.c). */
+    struct msy_lmdb_txn *kept; /* Owned by the writer. Snapshots that pin the commits other
+                                  processes are reading, newest first. */
 
-    pthread_mutex_t lock;       /* Guards the next six. */
-    struct msy_lmdb_txn *shown; /* Open snapshots, if the store shows them. */
+    pthread_mutex_t lock;       /* Guards the members from `shown` to `unmapped`. */
+    struct msy_lmdb_txn *shown; /* Open snapshots that are announced with locks. */
     struct msy_lmdb_txn *idle;  /* Owned. */
     uint32_t idle_count;
     uint32_t active_count; /* Number of open read transactions. */
     bool writing;
-    bool unmapped; /* Renewing the map failed. LMDB has no map, so it must not be used. */
+    bool unmapped; /* Remapping failed, so LMDB has no map and must not be used. */
 
-    struct msy_lmdb_txn writer; /* Of the thread that writes. */
-    uint64_t aside_end;         /* For the writing thread: room on disk is reserved up to this
-                                   offset of the data file. */
-    uint8_t *covered;           /* Owned: room to check a page; NULL: a store for reading. */
-    uint64_t vouched[MSY_LMDB_VOUCHED]; /* Pages that its transaction checked. */
-    bool distrusted;                    /* For the writing thread: a commit had a disk error. */
-    bool broken; /* Atomic. A write ended halfway, so the store must never write again. */
+    struct msy_lmdb_txn writer; /* Used only by the writing thread. */
+    uint64_t aside_end;         /* Writer only. Disk space is preallocated up to this file
+                                   offset. */
+    uint8_t *covered;           /* Owned. Scratch memory for page checks; NULL in a read-only
+                                   store. */
+    uint64_t vouched[MSY_LMDB_VOUCHED]; /* Pages validated in the current write transaction. */
+    bool distrusted;                    /* Writer only. A commit failed with a disk error. */
+    bool broken; /* Atomic. A write was interrupted, so the store must never write again. */
 
-    struct msy_lmdb_sound *sound; /* Atomic. Owned; NULL: no large part was read yet. */
+    struct msy_lmdb_sound *sound; /* Atomic, owned. Checksum cache; NULL until first used. */
 
-    bool opened; /* Opening has finished. */
-    bool unsure; /* Atomic. A commit failed while writing, so the next opening checks every page. */
+    bool opened; /* The store was opened successfully. */
+    bool unsure; /* Atomic. Skip the clean-shutdown marker, so the next open checks every page. */
 };
 
-/* Smallest map. In a smaller one the tables and the free list leave hardly a page for data. */
+/* Minimum map size. In a smaller map, the tables and the free list leave almost no pages for
+ * data. */
 enum { MSY_LMDB_MAP_BYTES_MIN = 1 << 18 };
-/* Size of the map: the wanted size, or less if the process has not enough address space, but at
- * least the file's size and an eighth more. */
+/* Returns the map size to use: `wanted`, or less if the process lacks address space. It is never
+ * reduced below 9/8 of the file size. */
 uint64_t msy_lmdb_map_bytes(uint64_t wanted, uint64_t file_bytes);
-/* Size of a new map for a reader whose file has grown beyond its map: twice the larger of both, if
- * there is room. The reader does not ask for the writer's size, which this process may not get:
- * after a refusal LMDB has no map at all. */
+/* Returns the new map size for a reader whose file has outgrown its map: twice the larger of the
+ * two sizes, if address space allows. The reader does not adopt the writer's size, which might not
+ * fit in this process. After a failed resize LMDB has no map at all. */
 size_t msy_lmdb_map_more(MDB_env *env);
 
 /* True if the table's rows are in LMDB's main tree. */
@@ -143,13 +144,15 @@ static inline bool msy_lmdb_walks(const struct msy_lmdb_txn *txn)
     return txn->head.mode == MSY_TXN_READ && txn->store->map != NULL;
 }
 
-/* The status for what LMDB or the system returned; success is MESHSYNC_OK. */
+/* Converts an LMDB result or errno value to a status. Success becomes MESHSYNC_OK. */
 meshsync_status msy_lmdb_status(int result);
 
-/* LMDB aborts the process when one of its assertions fails, which a damaged store can cause. So
- * calls that touch pages go through these functions, which return MSY_LMDB_ASSERTED instead. A read
- * transaction may continue or end after that. A write transaction must never be used again.
- * */
+/*
+ * LMDB aborts the process when one of its assertions fails, which a corrupt store can cause. Calls
+ * that touch pages therefore go through these wrappers, which return MSY_LMDB_ASSERTED instead.
+ * After that result a read transaction may continue or end, but a write transaction must never be
+ * used again.
+ */
 void msy_lmdb_guard_install(MDB_env *env);
 int msy_lmdb_get(MDB_txn *txn, MDB_dbi table, MDB_val *key, MDB_val *value);
 int msy_lmdb_put(MDB_txn *txn, MDB_dbi table, MDB_val *key, MDB_val *value, unsigned flags);
@@ -164,8 +167,8 @@ int msy_lmdb_table_open(MDB_txn *txn, const char *name, unsigned flags, MDB_dbi 
 int msy_lmdb_drop(MDB_txn *txn, MDB_dbi table);
 int msy_lmdb_commit(MDB_txn *txn);
 
-/* The old content of the page to which a commit writes its root. len 0: the page could not be
- * read. */
+/* The previous content of the page to which a commit writes its root. len is 0 if the page could
+ * not be read. */
 struct msy_lmdb_root {
     uint8_t bytes[MSY_PAGE_ROOT_BYTES];
     size_t len;
@@ -173,36 +176,37 @@ struct msy_lmdb_root {
     int fd;
 };
 void msy_lmdb_root_keep(const struct msy_lmdb_txn *txn, struct msy_lmdb_root *kept);
-/* Restores the whole old root page after a failed write. LMDB restores only the old commit number
- * but leaves the new tables, and such a root looks like a damaged one. */
+/* Restores the entire old root page after a failed write. LMDB restores only the commit number and
+ * leaves the new table roots, which makes the page look corrupt. */
 void msy_lmdb_root_put_back(const struct msy_lmdb_root *kept);
-/* Finds out why a root could not be written. LMDB reports EIO also when the disk is full. Writing
- * one more page after the end of the file shows which it was. */
+/* Diagnoses a failed root write. LMDB reports a full disk as EIO, so this tries to append a page to
+ * the file to tell the two apart. */
 int msy_lmdb_root_why(const struct msy_lmdb_root *kept, int result);
 
-/* True if writing the root page failed. LMDB then refuses all new transactions, also for
- * reading. */
+/* True if writing the root page failed. LMDB then refuses all new transactions, even read-only
+ * ones. */
 bool msy_lmdb_root_failed(const struct msy_lmdb_store *store);
-/* Opens a second environment for reading the existing data. It needs no table of readers, because
- * no one writes any more. */
+/* Opens a second, read-only environment on the existing data. It needs no reader table, because
+ * nothing is written any more. */
 int msy_lmdb_look_again(struct msy_lmdb_store *store);
-/* Opens all tables in one transaction, and ends it. *apart: the small tables have their own
+/* Opens all tables in a transaction of its own. Sets *apart if the small tables have their own
  * trees. */
 int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool *apart);
 
-/* Reserves the needed room on disk. Returns the bytes that can still be put until the disk is full;
- * used is the current use. removes: includes the room kept for changes that remove data. */
+/* Preallocates disk space for `need` more bytes beyond `used`. Returns the number of bytes that can
+ * be put in the preallocated space. With `removes`, this includes the space set aside for
+ * removals. */
 uint64_t msy_lmdb_disk_room(struct msy_lmdb_store *store, uint64_t used, uint64_t need,
                             bool removes);
-/* The same without reserving room, so other programs may still take it. removes: includes half of
- * the room that is kept. */
+/* Returns the number of bytes that fit on the disk, without preallocating them, so other programs
+ * may still take the space. With `removes`, this includes half of the space set aside for
+ * removals. */
 uint64_t msy_lmdb_disk_left(const struct msy_lmdb_store *store, uint64_t used, bool removes);
-/* Finds out why a commit failed before its root was written. LMDB reports EIO also when the disk is
- * full. */
+/* Diagnoses a commit that failed before its root was written. LMDB reports a full disk as EIO. */
 int msy_lmdb_disk_why(struct msy_lmdb_store *store, int result);
 
-/* Puts a row like reserve, for a writer that fills a large table in order. A row next to the last
- * one needs no search through the tree. */
+/* Like the reserve operation, for a writer that fills a large table in key order. A row next to the
+ * previous one needs no tree search. */
 meshsync_status msy_lmdb_put_next(struct msy_store_iter *iter, meshsync_bytes key, size_t value_len,
                                   enum msy_put_mode mode, uint8_t **value);
 
@@ -214,83 +218,85 @@ meshsync_status msy_lmdb_used_bytes(struct msy_lmdb_txn *txn, uint64_t *used);
 /* Copies the store and checks each page. */
 meshsync_status msy_lmdb_copy(struct msy_store *store, int fd, meshsync_error *error);
 
-/* lmdb_tree.c: does for readers what LMDB's cursors do, but does not trust the pages. */
+/* lmdb_tree.c: replacements for LMDB's read functions that do not trust the pages. */
 int msy_tree_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op);
 int msy_tree_find(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, MDB_val *value);
-/* msy_store_look() */
+/* Implements msy_store_look(). */
 meshsync_status msy_lmdb_look(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes *value, struct msy_store_beside *beside);
-/* Goes to the root of a table; MSY_TABLE_COUNT: the main tree. */
+/* Positions `way` at the root of a table, or of the main tree if `table` is MSY_TABLE_COUNT. */
 int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_way *way);
 const struct msy_page_tree *msy_tree_of(struct msy_lmdb_txn *txn, unsigned table);
-/* For a writer, which reads with LMDB: checks the committed pages that a change at key will use.
- * beside: also their neighbours, which a removal may join. msy_tree_begin_write must be called
- * first. */
+/* The writer reads through LMDB, so msy_tree_vouch() first validates the committed pages that a
+ * change at `key` will touch. With `beside` it also validates their neighbours, which a delete may
+ * merge. Call msy_tree_begin_write() at the start of the transaction. */
 int msy_tree_begin_write(struct msy_lmdb_txn *txn);
 int msy_tree_vouch(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, bool beside);
-/* Finds the address of LMDB's new map. */
+/* Finds the address of LMDB's map. Call it whenever the map has changed. */
 void msy_tree_map(struct msy_lmdb_store *store);
 /* Reads the root page of a snapshot that just began. */
 int msy_tree_begin(struct msy_lmdb_txn *txn);
-/* A cursor of either kind. */
+/* Moves an iterator, through either its LMDB cursor or lmdb_tree.c. */
 int msy_lmdb_iter_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, MDB_cursor_op op);
 
-/* lmdb_sound.c */
+/* lmdb_checksum_cache.c */
 bool msy_lmdb_is_sound(struct msy_store_txn *txn, const struct msy_store_part *part);
 void msy_lmdb_sound_free(struct msy_lmdb_store *store);
 
-/* lmdb_others.c: readers in other processes. While a reader opens the store, it shows that it may
- * read any commit, and afterwards only that it exists. False: the system refuses the lock. */
+/* lmdb_readers.c: readers in other processes. While a reader opens the store, it locks all commits.
+ * Once the store is open, it keeps only the lock that shows its presence. The first function
+ * returns false if it cannot take the lock. */
 bool msy_lmdb_show_opening(struct msy_lmdb_store *store, int folder_fd);
 void msy_lmdb_show_opened(const struct msy_lmdb_store *store);
-/* msy_lmdb_show() shows which commit a snapshot reads; msy_lmdb_hide() ends that. False: there was
- * a newer commit meanwhile. */
+/* msy_lmdb_show() announces which commit a snapshot reads, and msy_lmdb_hide() withdraws the
+ * announcement. msy_lmdb_show() returns false if a newer commit was made in the meantime. */
 bool msy_lmdb_show(struct msy_lmdb_txn *txn);
 void msy_lmdb_hide(struct msy_lmdb_txn *txn);
-/* Keeps the commits that other processes read; the writer calls this before each commit. The next
- * function keeps none any more. */
+/* msy_lmdb_keep_read() pins the commits that other processes are reading. The writer calls it
+ * before each write transaction. msy_lmdb_keep_none() releases all pins. */
 meshsync_status msy_lmdb_keep_read(struct msy_lmdb_store *store);
 void msy_lmdb_keep_none(struct msy_lmdb_store *store);
-/* Takes over LMDB's locks on its table of readers, after the first transaction. */
+/* Takes over LMDB's locks on its reader table. Call it after the first transaction. */
 bool msy_lmdb_hold_table(struct msy_lmdb_store *store, int folder_fd);
 /* True if another process has the store open for reading. */
 bool msy_lmdb_is_watched(const struct msy_store *store);
-/* Keeps readers away from this data file until the store is closed. Returns 0, EAGAIN if there is
- * one, or another errno. Readers of older versions are only noticed, not kept away. */
+/* Locks readers out of this data file until the store is closed. Returns 0, EAGAIN if a reader has
+ * it open, or another errno value. Readers of earlier releases are detected but not locked out. */
 int msy_lmdb_bar_readers(const struct msy_lmdb_store *store);
 
 /* For the journaled store: the number of the commit that a transaction reads. */
 uint64_t msy_lmdb_txn_id(const struct msy_store_txn *txn);
-/* Another reader with the same MDB_txn. */
+/* Creates another read transaction that shares the same MDB_txn. */
 meshsync_status msy_lmdb_share(struct msy_store_txn *txn, struct msy_store_txn **out);
 /* True if there was no commit since the transaction began. */
 bool msy_lmdb_is_newest(const struct msy_store_txn *txn);
-/* A mark of the last commit that differs in every other store; 0: the disk does not provide it. */
+/* Returns an identifier of a commit that also distinguishes it from commits of other stores, or 0
+ * if the root page cannot be read. */
 uint64_t msy_lmdb_mark(struct msy_store *store, uint64_t commit);
-/* Doubles the map. No transaction may be open. False: the map cannot grow any more. */
+/* Doubles the map. No transaction may be open. Returns false if the map cannot grow. */
 bool msy_lmdb_widen(struct msy_store *store);
-/* Bytes that can be put until only removals are accepted. */
+/* Estimates the bytes that can be put before the store accepts only removals. */
 uint64_t msy_lmdb_room(struct msy_store_txn *txn);
-/* For msy_store_spare(). */
+/* Implements msy_store_spare(). */
 uint64_t msy_lmdb_spare(struct msy_store_txn *txn);
-/* True if the disk has room for this many more bytes, besides the room kept for removals. */
+/* True if the disk has space for `bytes` more bytes, besides the space set aside for removals. */
 bool msy_lmdb_has_disk(struct msy_store_txn *txn, uint64_t bytes);
-/* Statistics of exactly this snapshot. */
+/* Gets the statistics of this snapshot. */
 meshsync_status msy_lmdb_snapshot_stats(struct msy_store_txn *txn, struct msy_store_stats *stats);
 
-/* A reader's pages are aligned in the map and never change. So a scan steps through the entries of
- * a page by itself, and uses LMDB's cursor only to find the next page. */
-/* Steps to the next entry of the page. False: LMDB's cursor must find it. */
+/* lmdb_step.c: a reader's pages are aligned in the map and never change. A scan therefore steps
+ * through the entries of a page directly, and uses the cursor only to find the next page. */
+/* Steps to the next entry of the page. Returns false if the cursor must find the entry instead. */
 bool msy_lmdb_step(struct msy_lmdb_iter *iter, size_t page_bytes, meshsync_bytes *key,
                    meshsync_bytes *value);
-/* Moves LMDB's cursor to the reader's place, if the next move depends on it. Call this before using
+/* Moves the cursor to the scan's position if the next move depends on it. Call this before using
  * the cursor. */
 int msy_lmdb_follow(struct msy_lmdb_iter *iter, size_t page_bytes, enum msy_store_move move);
-/* Lets steps continue from the key that LMDB's cursor has found. */
+/* Prepares msy_lmdb_step() to continue from a key that the cursor has found. */
 void msy_lmdb_settle(struct msy_lmdb_iter *iter, size_t page_bytes, const uint8_t *key);
 
 extern const struct msy_store_ops msy_lmdb_ops;
-/* Frees everything that opening made. The environment may be NULL. */
+/* Closes the store and frees its resources. Also accepts a store without an environment. */
 void msy_lmdb_close(struct msy_store *store);
 
 #endif

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The tables as trees of LMDB. Declared in store/lmdb_store.h. */
+/* Names and opens the LMDB trees that hold the store's tables. Declared in store/lmdb_store.h. */
 #include "store/lmdb_store.h"
 
-/* Names of the tables on disk: part of the format. The small ones had them up to format 2. */
+/* These names are part of the disk format. Small tables had named trees only up to format 2. */
 const char *const msy_lmdb_table_names[MSY_TABLE_COUNT] = {
     [MSY_TABLE_META] = "meta",     [MSY_TABLE_SPACES] = "spaces",     [MSY_TABLE_NAMES] = "names",
     [MSY_TABLE_LOG] = "log",       [MSY_TABLE_BY_ACTOR] = "by_actor", [MSY_TABLE_STATE] = "state",
@@ -10,8 +10,7 @@ const char *const msy_lmdb_table_names[MSY_TABLE_COUNT] = {
     [MSY_TABLE_DIGEST] = "digest", [MSY_TABLE_PEERS] = "peers",
 };
 
-/* All tables in one transaction, which it ends. *apart: do the small ones have trees of their own?
- * Then one of them is the first. */
+/* The small tables have their own trees if a tree for META, the first of them, exists. */
 int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool *apart)
 {
     MDB_txn *txn = NULL;
@@ -28,7 +27,7 @@ int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool
         result = result == MDB_NOTFOUND ? MDB_SUCCESS : result;
     }
     if (result == MDB_SUCCESS) {
-        result = msy_lmdb_table_open(txn, NULL, 0, &rows); /* Needed for cursors of this table. */
+        result = msy_lmdb_table_open(txn, NULL, 0, &rows); /* Cursors on the main tree need this. */
     }
     for (unsigned i = 0; i < MSY_TABLE_COUNT && result == MDB_SUCCESS; i++) {
         if (msy_lmdb_table_names[i] != NULL && (*apart || !msy_table_is_small((enum msy_table)i))) {
@@ -36,7 +35,7 @@ int msy_lmdb_open_tables(MDB_env *env, unsigned txn_flags, MDB_dbi *tables, bool
         }
     }
     if (result == MDB_SUCCESS) {
-        return msy_lmdb_commit(txn); /* Ends it whatever it returns. */
+        return msy_lmdb_commit(txn); /* Ends the transaction, even on failure. */
     }
     if (result != MSY_LMDB_ASSERTED || (txn_flags & MDB_RDONLY) != 0) {
         mdb_txn_abort(txn);

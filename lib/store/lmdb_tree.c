@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads LMDB's pages without LMDB, which trusts them: a damaged offset or size would make it read
- * outside its map and end the process. This code reads nothing outside a page, and no page that
- * does not belong to the snapshot.
+ * A bounds-checked reader of LMDB's B-trees. LMDB trusts its pages, so a corrupt offset or size
+ * would make it read outside its map and kill the process. This code never reads outside a page or
+ * beyond the snapshot's last page. It also validates the pages that the writer is about to access
+ * through LMDB.
  */
 #include <string.h>
 
@@ -21,9 +22,9 @@ static const uint8_t *tree_page(const struct msy_lmdb_txn *txn, uint64_t number,
     return msy_page_is(page, number, leaf) ? page : NULL;
 }
 
-/* Finds the entry of a page for a key. In a leaf this is the first key that is not less, or the
- * end. In a branch it is the last key that is not greater; the first entry of a branch has no
- * key. */
+/* Finds the index for a key in a page. In a leaf, this is the first entry whose key is not less, or
+ * the entry count. In a branch, it is the last entry whose key is not greater; the first entry of a
+ * branch has no key. */
 static bool tree_find(const uint8_t *page, size_t page_bytes, bool leaf, meshsync_bytes key,
                       uint32_t *index)
 {
@@ -46,7 +47,7 @@ static bool tree_find(const uint8_t *page, size_t page_bytes, bool leaf, meshsyn
     return true;
 }
 
-/* Goes down from a page on this level to a leaf. */
+/* Descends from a page at this level to a leaf. */
 static int tree_down(struct msy_lmdb_iter *iter, uint32_t level, uint64_t number,
                      enum tree_side side, meshsync_bytes key)
 {
@@ -71,8 +72,8 @@ static int tree_down(struct msy_lmdb_iter *iter, uint32_t level, uint64_t number
     }
 }
 
-/* Goes to the neighbouring leaf. */
-static int tree_beside(struct msy_lmdb_iter *iter, bool back)
+/* Moves to the next leaf, or with `back` to the previous one. */
+static int tree_next_leaf(struct msy_lmdb_iter *iter, bool back)
 {
     size_t page_bytes = (size_t)iter->way.txn->store->page_bytes;
     uint32_t level = iter->way.depth - 1;
@@ -93,7 +94,7 @@ static int tree_beside(struct msy_lmdb_iter *iter, bool back)
     return MDB_NOTFOUND;
 }
 
-/* Gets the current entry. */
+/* Gets an entry of a leaf, and locates its value if that is on overflow pages. */
 static int tree_entry(const struct msy_lmdb_txn *txn, const uint8_t *page, uint32_t index,
                       struct msy_page_node *node)
 {
@@ -126,7 +127,7 @@ static int tree_step(struct msy_lmdb_iter *iter, bool back)
         *index = back ? *index - 1 : *index + 1;
         return MDB_SUCCESS;
     }
-    return tree_beside(iter, back);
+    return tree_next_leaf(iter, back);
 }
 
 static int tree_seek(struct msy_lmdb_iter *iter, meshsync_bytes key)
@@ -136,7 +137,7 @@ static int tree_seek(struct msy_lmdb_iter *iter, meshsync_bytes key)
     if (result == MDB_SUCCESS && way->indexes[way->depth - 1] >=
                                      msy_page_count_within(way->pages[way->depth - 1],
                                                            (size_t)way->txn->store->page_bytes)) {
-        result = tree_beside(iter, false);
+        result = tree_next_leaf(iter, false);
     }
     return result;
 }
@@ -185,10 +186,10 @@ static int tree_look_up(struct msy_lmdb_txn *txn, const char *name, struct msy_p
     union {
         const char *read;
         void *any;
-    } words = {.read = name};
+    } name_bytes = {.read = name};
     const struct msy_page_tree *all = &txn->root.tables;
     struct msy_lmdb_iter iter = {.way = {.txn = txn, .root = all->root, .depth = all->depth}};
-    MDB_val key = {strlen(name), words.any};
+    MDB_val key = {strlen(name), name_bytes.any};
     MDB_val value;
     int result = msy_tree_get(&iter, &key, &value, MDB_SET);
     if (result != MDB_SUCCESS || value.mv_size != MSY_PAGE_TREE_BYTES) {
@@ -232,13 +233,13 @@ int msy_tree_enter(struct msy_lmdb_txn *txn, unsigned table, struct msy_lmdb_way
 
 int msy_tree_find(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, MDB_val *value)
 {
-    struct msy_lmdb_iter iter; /* Only its way is used. */
+    struct msy_lmdb_iter iter; /* Only iter.way is used. */
     MDB_val found = *key;
     int result = msy_tree_enter(txn, table, &iter.way);
     return result == MDB_SUCCESS ? msy_tree_get(&iter, &found, value, MDB_SET) : result;
 }
 
-/* Gets the entry at the way's place. */
+/* Gets the entry at the current position. */
 static int tree_row(const struct msy_lmdb_way *way, struct msy_store_row *row)
 {
     struct msy_page_node node;
@@ -251,8 +252,8 @@ static int tree_row(const struct msy_lmdb_way *way, struct msy_store_row *row)
     return result;
 }
 
-/* Goes down the tree once. The key's row, or those beside its place, are in the leaf that this
- * leads to, or one step from there. */
+/* Looks up a key with a single descent. The key's row, or its two neighbours, are in the leaf that
+ * is reached or one step away from it. */
 static int tree_look(struct msy_lmdb_iter *iter, meshsync_bytes key, meshsync_bytes *value,
                      struct msy_store_beside *beside)
 {
@@ -283,7 +284,7 @@ meshsync_status msy_lmdb_look(struct msy_store_txn *base, enum msy_table table, 
                               meshsync_bytes *value, struct msy_store_beside *beside)
 {
     struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
-    struct msy_lmdb_iter iter; /* Only its way is used. */
+    struct msy_lmdb_iter iter; /* Only iter.way is used. */
     if (!msy_lmdb_walks(txn)) {
         return msy_store_look_slowly(base, table, key, value, beside);
     }
@@ -306,8 +307,8 @@ int msy_tree_begin(struct msy_lmdb_txn *txn)
                                                                                 : MDB_CORRUPTED;
 }
 
-/* Finds the address of LMDB's map, which LMDB does not tell, from the address of a value. The
- * result is valid only if no commit can have overwritten the value meanwhile. */
+/* Derives the address of LMDB's map, which LMDB does not expose, from the address of a key. The
+ * result is valid only if no commit can have overwritten the key's page in the meantime. */
 static const uint8_t *tree_find_map(const struct msy_lmdb_store *store, MDB_txn *txn)
 {
     MDB_cursor *cursor = NULL;
@@ -350,9 +351,10 @@ int msy_lmdb_iter_get(struct msy_lmdb_iter *iter, MDB_val *key, MDB_val *value, 
                                  : msy_lmdb_cursor_get(iter->cursor, key, value, op);
 }
 
-/* ---- For the writer, which reads with LMDB ---- */
+/* ---- Page validation for the writer, which reads through LMDB ---- */
 
-static bool vouch_page(const struct msy_lmdb_txn *txn, uint64_t number, bool leaf, bool lists_free)
+static bool validate_page(const struct msy_lmdb_txn *txn, uint64_t number, bool leaf,
+                          bool lists_free)
 {
     struct msy_lmdb_store *store = txn->store;
     uint64_t *vouched = &store->vouched[number % MSY_LMDB_VOUCHED];
@@ -372,9 +374,10 @@ static bool vouch_page(const struct msy_lmdb_txn *txn, uint64_t number, bool lea
     return true;
 }
 
-/* Checks the child of a branch's entry, and its neighbours, because a removal may join them. */
-static bool vouch_children(const struct msy_lmdb_txn *txn, const uint8_t *page, uint32_t index,
-                           bool leaves, bool beside)
+/* Validates the child of a branch entry. With `beside`, also validates its neighbours, which a
+ * delete may merge. */
+static bool validate_children(const struct msy_lmdb_txn *txn, const uint8_t *page, uint32_t index,
+                              bool leaves, bool beside)
 {
     size_t page_bytes = (size_t)txn->store->page_bytes;
     uint32_t from = beside && index > 0 ? index - 1 : index;
@@ -382,20 +385,22 @@ static bool vouch_children(const struct msy_lmdb_txn *txn, const uint8_t *page, 
     bool good = true;
     for (uint32_t i = from; i <= to && good; i++) {
         uint64_t child = 0;
-        good = msy_page_child(page, page_bytes, i, &child) && vouch_page(txn, child, leaves, false);
+        good =
+            msy_page_child(page, page_bytes, i, &child) && validate_page(txn, child, leaves, false);
     }
     return good;
 }
 
-static int vouch_entry(struct msy_lmdb_txn *txn, const uint8_t *leaf, uint32_t index)
+static int validate_entry(struct msy_lmdb_txn *txn, const uint8_t *leaf, uint32_t index)
 {
     struct msy_page_node node;
     return index >= msy_page_count(leaf) ? MDB_SUCCESS : tree_entry(txn, leaf, index, &node);
 }
 
-/* Most keys are near the one before, so that their way needs no second check. */
-static bool vouch_near(const struct msy_lmdb_txn *txn, const struct msy_lmdb_checked *checked,
-                       meshsync_bytes key, bool beside, uint32_t *index)
+/* True if the key falls in the leaf that was validated last. Most keys are near the previous one,
+ * so their path need not be validated again. */
+static bool validate_near(const struct msy_lmdb_txn *txn, const struct msy_lmdb_checked *checked,
+                          meshsync_bytes key, bool beside, uint32_t *index)
 {
     return checked->leaf != NULL && (checked->beside || !beside) &&
            tree_find(checked->leaf, (size_t)txn->store->page_bytes, true, key, index) &&
@@ -411,12 +416,12 @@ int msy_tree_vouch(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *plac
     if (store->covered == NULL || store->map == NULL) {
         return MDB_SUCCESS;
     }
-    if (vouch_near(txn, checked, key, beside, &index)) {
-        return vouch_entry(txn, checked->leaf, index);
+    if (validate_near(txn, checked, key, beside, &index)) {
+        return validate_entry(txn, checked->leaf, index);
     }
     const struct msy_page_tree *tree = msy_tree_of(txn, table);
     if (tree == NULL ||
-        (tree->depth > 0 && !vouch_page(txn, tree->root, tree->depth == 1, false))) {
+        (tree->depth > 0 && !validate_page(txn, tree->root, tree->depth == 1, false))) {
         return MDB_CORRUPTED;
     }
     uint64_t number = tree->root;
@@ -427,11 +432,11 @@ int msy_tree_vouch(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *plac
         (void)tree_find(page, (size_t)store->page_bytes, leaf, key, &index);
         if (leaf) {
             *checked = (struct msy_lmdb_checked){page, last, beside};
-            return vouch_entry(txn, page, index);
+            return validate_entry(txn, page, index);
         }
         bool leaves = level + 2 == tree->depth;
         last = last && index + 1 == msy_page_count(page);
-        if (!vouch_children(txn, page, index, leaves, beside || !leaves) ||
+        if (!validate_children(txn, page, index, leaves, beside || !leaves) ||
             !msy_page_child(page, (size_t)store->page_bytes, index, &number)) {
             return MDB_CORRUPTED;
         }
@@ -439,8 +444,8 @@ int msy_tree_vouch(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *plac
     return MDB_SUCCESS;
 }
 
-/* Checks lists of free pages: a count, then the page numbers. */
-static bool vouch_free_leaf(const struct msy_lmdb_txn *txn, const uint8_t *page)
+/* Validates a leaf of the free list. Each value is a count followed by page numbers. */
+static bool validate_free_leaf(const struct msy_lmdb_txn *txn, const uint8_t *page)
 {
     uint32_t count = msy_page_count(page);
     for (uint32_t i = 0; i < count; i++) {
@@ -456,7 +461,7 @@ static bool vouch_free_leaf(const struct msy_lmdb_txn *txn, const uint8_t *page)
 
 /* Checks the lists of free pages that LMDB will use: it takes pages from the oldest lists, and adds
  * new lists at the end. */
-static int vouch_free(struct msy_lmdb_txn *txn)
+static int validate_free(struct msy_lmdb_txn *txn)
 {
     const struct msy_lmdb_store *store = txn->store;
     const struct msy_page_tree *tree = &txn->root.free_list;
@@ -468,17 +473,17 @@ static int vouch_free(struct msy_lmdb_txn *txn)
         uint64_t number = tree->root;
         for (uint32_t level = 0; level < tree->depth; level++) {
             bool leaf = level + 1 == tree->depth;
-            if (!vouch_page(txn, number, leaf, true)) {
+            if (!validate_page(txn, number, leaf, true)) {
                 return MDB_CORRUPTED;
             }
             const uint8_t *page = store->map + number * page_bytes;
             uint32_t count = msy_page_count(page);
-            if (leaf && !vouch_free_leaf(txn, page)) {
+            if (leaf && !validate_free_leaf(txn, page)) {
                 return MDB_CORRUPTED;
             }
             for (uint32_t i = 0; i < count && !leaf; i++) {
                 (void)msy_page_child(page, page_bytes, i, &number);
-                if (!vouch_page(txn, number, level + 2 == tree->depth, true)) {
+                if (!validate_page(txn, number, level + 2 == tree->depth, true)) {
                     return MDB_CORRUPTED;
                 }
             }
@@ -499,7 +504,7 @@ int msy_tree_begin_write(struct msy_lmdb_txn *txn)
     uint64_t commit = mdb_txn_id(txn->txn) - 1;
     memset(store->vouched, 0, sizeof store->vouched);
     memset(txn->checked, 0, sizeof txn->checked);
-    int result = tree_read_root(txn, commit) ? vouch_free(txn) : MDB_CORRUPTED;
+    int result = tree_read_root(txn, commit) ? validate_free(txn) : MDB_CORRUPTED;
     /* A commit writes the roots of the tables into the main tree. */
     for (unsigned i = 0; i < MSY_TABLE_COUNT && result == MDB_SUCCESS; i++) {
         union {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Gets a row, or the rows beside its place. */
+/* Implements msy_store_look(), which gets a row or, if the key is missing, its neighbouring
+ * rows. */
 #include <string.h>
 
 #include "store/store_ops.h"

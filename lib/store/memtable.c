@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the memtable as a multi-version skip list with one writer and lock-free readers.
+ * Entries are allocated from chunks that are freed or recycled together. */
 #include "store/memtable.h"
 
 #include <string.h>
 
 #include "base/buf.h"
 
-/* One entry in four is in the next higher list: enough for some ten million. */
+/* One entry in four is promoted to the next level, so 12 levels suit about ten million entries. */
 enum { MEMTABLE_HEIGHT_MAX = 12 };
 /* Memory is allocated in chunks of this size. A longer entry gets its own chunk. */
 enum { MEMTABLE_CHUNK_BYTES = 64 << 10 };
 
-/* Ordered by table, key, and the newest version first. */
+/* Entries are ordered by table, then key, then version, newest first. */
 struct msy_memtable_entry {
     uint64_t version;
     struct msy_memtable_entry *after; /* The entry written after this one. */
@@ -26,28 +28,28 @@ struct msy_memtable_entry {
 
 struct memtable_chunk {
     struct memtable_chunk *next;
-    size_t size; /* With this head. */
+    size_t size; /* Size including this header. */
     uint8_t bytes[];
 };
 
 struct msy_memtable {
     struct msy_alloc *alloc; /* Borrowed. */
     uint32_t refs;           /* Atomic. */
-    uint32_t height;         /* Height of the highest entry; used by the writer. */
+    uint32_t height;         /* Height of the tallest entry. Writer only. */
     uint64_t random;
-    uint64_t version;                          /* Of the last entry. */
+    uint64_t version;                          /* Version of the last entry written. */
     uint64_t committed;                        /* Atomic. */
     uint64_t bytes;                            /* Bytes of all chunks in use. */
     struct memtable_chunk *chunks;             /* Owned: chunks in use, the newest first. */
-    struct memtable_chunk *spare;              /* Owned: free chunks of the usual size. */
+    struct memtable_chunk *spare;              /* Owned: free chunks of the standard size. */
     size_t used;                               /* Used bytes of the newest chunk. */
     struct msy_memtable_entry *last_committed; /* The last entry before the current transaction. */
     struct msy_memtable_entry *last;
-    struct msy_memtable_entry *head; /* Comes before all entries; has the greatest height. */
+    struct msy_memtable_entry *head; /* Sentinel before all entries, with the maximum height. */
 };
 
-/* A search: the first version of a key up to a snapshot. */
-struct memtable_sought {
+/* A search target: the newest version of a key that is visible in a snapshot. */
+struct memtable_target {
     enum msy_table table;
     meshsync_bytes key;
     uint64_t snapshot;
@@ -79,7 +81,7 @@ static void entry_row(const struct msy_memtable_entry *entry, struct msy_memtabl
                                      .entry = entry};
 }
 
-/* Compares keys in words, because most keys differ in the first two. */
+/* Compares keys eight bytes at a time, because most keys differ within the first 16 bytes. */
 static int entry_compare_key(const struct msy_memtable_entry *entry, enum msy_table table,
                              meshsync_bytes key)
 {
@@ -100,10 +102,10 @@ static int entry_compare_key(const struct msy_memtable_entry *entry, enum msy_ta
 }
 
 static bool entry_is_before(const struct msy_memtable_entry *entry,
-                            const struct memtable_sought *sought)
+                            const struct memtable_target *target)
 {
-    int order = entry_compare_key(entry, sought->table, sought->key);
-    return order < 0 || (order == 0 && entry->version > sought->snapshot);
+    int order = entry_compare_key(entry, target->table, target->key);
+    return order < 0 || (order == 0 && entry->version > target->snapshot);
 }
 
 /* ---- Memory ---- */
@@ -173,7 +175,7 @@ static struct msy_memtable_entry *entry_new(struct msy_memtable *memtable, uint3
     return entry;
 }
 
-/* Prepares an empty table: puts the head into the first chunk, which always has room for it. */
+/* Initializes an empty table by placing the sentinel in the first chunk. */
 static bool memtable_begin(struct msy_memtable *memtable)
 {
     const struct msy_memtable_row none = {.table = MSY_TABLE_META};
@@ -220,7 +222,7 @@ void msy_memtable_give(struct msy_memtable *memtable)
     }
 }
 
-bool msy_memtable_reset(struct msy_memtable *memtable, struct msy_memtable *heir)
+bool msy_memtable_reset(struct msy_memtable *memtable, struct msy_memtable *successor)
 {
     if (__atomic_load_n(&memtable->refs, __ATOMIC_ACQUIRE) != 1) {
         return false;
@@ -230,10 +232,10 @@ bool msy_memtable_reset(struct msy_memtable *memtable, struct msy_memtable *heir
         struct memtable_chunk *chunk = memtable->chunks;
         memtable->chunks = chunk->next;
         if (kept == NULL && chunk->size == MEMTABLE_CHUNK_BYTES) {
-            kept = chunk; /* The table begins again with this chunk. */
+            kept = chunk; /* Keep one chunk for the new sentinel. */
         } else if (chunk->size == MEMTABLE_CHUNK_BYTES) {
-            chunk->next = heir->spare;
-            heir->spare = chunk;
+            chunk->next = successor->spare;
+            successor->spare = chunk;
         } else {
             msy_free(memtable->alloc, chunk, chunk->size);
         }
@@ -262,7 +264,7 @@ uint64_t msy_memtable_committed(const struct msy_memtable *memtable)
 
 /* ---- The writer ---- */
 
-static uint32_t memtable_draw_height(struct msy_memtable *memtable)
+static uint32_t memtable_random_height(struct msy_memtable *memtable)
 {
     uint32_t height = 1;
     memtable->random ^= memtable->random << 13;
@@ -278,22 +280,22 @@ static uint32_t memtable_draw_height(struct msy_memtable *memtable)
 uint8_t *msy_memtable_put(struct msy_memtable *memtable, const struct msy_memtable_row *row)
 {
     struct msy_memtable_entry *before[MEMTABLE_HEIGHT_MAX];
-    uint32_t height = memtable_draw_height(memtable);
+    uint32_t height = memtable_random_height(memtable);
     struct msy_memtable_entry *entry = entry_new(memtable, height, row);
     if (entry == NULL) {
         return NULL;
     }
-    const struct memtable_sought sought = {row->table, row->key, MSY_MEMTABLE_NEWEST};
+    const struct memtable_target target = {row->table, row->key, MSY_MEMTABLE_NEWEST};
     memtable->height = height > memtable->height ? height : memtable->height;
     struct msy_memtable_entry *at = memtable->head;
-    const struct msy_memtable_entry *behind = NULL; /* Known from the lists above to come later. */
+    const struct msy_memtable_entry *bound = NULL; /* Already known to sort after the target. */
     for (uint32_t level = memtable->height; level-- > 0;) {
         struct msy_memtable_entry *next = entry_next(at, level);
-        while (next != behind && entry_is_before(next, &sought)) {
+        while (next != bound && entry_is_before(next, &target)) {
             at = next;
             next = entry_next(at, level);
         }
-        behind = next;
+        bound = next;
         before[level] = at;
     }
     entry->version = ++memtable->version;
@@ -337,46 +339,47 @@ const struct msy_memtable_entry *msy_memtable_written(const struct msy_memtable 
 
 /* ---- Readers ---- */
 
-/* Finds the last entry before the searched place, or the head. *next is the entry after it, or
- * NULL. Reading the link again could give a newer entry, which belongs to no snapshot. */
+/* Returns the last entry before the target, or the sentinel. *next receives the following entry, or
+ * NULL. Callers must not read that link again, because it may by then lead to a newer entry that is
+ * outside their snapshot. */
 static const struct msy_memtable_entry *memtable_split(const struct msy_memtable *memtable,
-                                                       const struct memtable_sought *sought,
+                                                       const struct memtable_target *target,
                                                        const struct msy_memtable_entry **next)
 {
     const struct msy_memtable_entry *at = memtable->head;
-    const struct msy_memtable_entry *behind = NULL; /* Known from the lists above to come later. */
+    const struct msy_memtable_entry *bound = NULL; /* Already known to sort after the target. */
     for (uint32_t level = MEMTABLE_HEIGHT_MAX; level-- > 0;) {
         *next = entry_next(at, level);
-        while (*next != behind && entry_is_before(*next, sought)) {
+        while (*next != bound && entry_is_before(*next, target)) {
             at = *next;
             *next = entry_next(at, level);
         }
-        behind = *next;
+        bound = *next;
     }
     return at;
 }
 
 static const struct msy_memtable_entry *memtable_before(const struct msy_memtable *memtable,
-                                                        const struct memtable_sought *sought)
+                                                        const struct memtable_target *target)
 {
     const struct msy_memtable_entry *next = NULL;
-    return memtable_split(memtable, sought, &next);
+    return memtable_split(memtable, target, &next);
 }
 
-static const struct msy_memtable_entry *memtable_behind(const struct msy_memtable *memtable,
-                                                        const struct memtable_sought *sought)
+static const struct msy_memtable_entry *memtable_after(const struct msy_memtable *memtable,
+                                                       const struct memtable_target *target)
 {
     const struct msy_memtable_entry *next = NULL;
-    (void)memtable_split(memtable, sought, &next);
+    (void)memtable_split(memtable, target, &next);
     return next;
 }
 
-/* Finds the entry for a key in a snapshot. NULL: there is none. */
+/* Returns the entry for a key in a snapshot, or NULL if there is none. */
 static const struct msy_memtable_entry *memtable_look(const struct msy_memtable *memtable,
-                                                      const struct memtable_sought *sought)
+                                                      const struct memtable_target *target)
 {
-    const struct msy_memtable_entry *entry = memtable_behind(memtable, sought);
-    while (entry != NULL && entry_compare_key(entry, sought->table, sought->key) == 0) {
+    const struct msy_memtable_entry *entry = memtable_after(memtable, target);
+    while (entry != NULL && entry_compare_key(entry, target->table, target->key) == 0) {
         if (!entry_is_dead(entry)) {
             return entry;
         }
@@ -388,8 +391,8 @@ static const struct msy_memtable_entry *memtable_look(const struct msy_memtable 
 bool msy_memtable_get(const struct msy_memtable *memtable, uint64_t snapshot, enum msy_table table,
                       meshsync_bytes key, struct msy_memtable_row *row)
 {
-    const struct memtable_sought sought = {table, key, snapshot};
-    const struct msy_memtable_entry *entry = memtable_look(memtable, &sought);
+    const struct memtable_target target = {table, key, snapshot};
+    const struct msy_memtable_entry *entry = memtable_look(memtable, &target);
     if (entry == NULL) {
         return false;
     }
@@ -397,7 +400,7 @@ bool msy_memtable_get(const struct msy_memtable *memtable, uint64_t snapshot, en
     return true;
 }
 
-/* Finds the next key, from this entry on, that has an entry in the snapshot. */
+/* Starting at `entry`, finds the first key that has a version in the snapshot. */
 static const struct msy_memtable_entry *memtable_forward(const struct msy_memtable *memtable,
                                                          const struct msy_memtable_entry *entry,
                                                          enum msy_table table, uint64_t snapshot)
@@ -406,30 +409,30 @@ static const struct msy_memtable_entry *memtable_forward(const struct msy_memtab
         if (entry->version <= snapshot && !entry_is_dead(entry)) {
             return entry;
         }
-        struct memtable_sought sought = {table, {entry_key(entry), entry->key_len}, snapshot};
-        const struct msy_memtable_entry *seen = memtable_look(memtable, &sought);
+        struct memtable_target target = {table, {entry_key(entry), entry->key_len}, snapshot};
+        const struct msy_memtable_entry *seen = memtable_look(memtable, &target);
         if (seen != NULL) {
             return seen;
         }
-        sought.snapshot = 0; /* The place after all versions of the key. */
-        entry = memtable_behind(memtable, &sought);
+        target.snapshot = 0; /* Sorts after all versions of the key. */
+        entry = memtable_after(memtable, &target);
     }
     return NULL;
 }
 
-/* The same backwards; the head is before all keys. */
+/* Like memtable_forward(), but backward. The search stops at the sentinel. */
 static const struct msy_memtable_entry *memtable_backward(const struct msy_memtable *memtable,
                                                           const struct msy_memtable_entry *entry,
                                                           enum msy_table table, uint64_t snapshot)
 {
     while (entry != memtable->head && entry->table == (uint8_t)table) {
-        struct memtable_sought sought = {table, {entry_key(entry), entry->key_len}, snapshot};
-        const struct msy_memtable_entry *seen = memtable_look(memtable, &sought);
+        struct memtable_target target = {table, {entry_key(entry), entry->key_len}, snapshot};
+        const struct msy_memtable_entry *seen = memtable_look(memtable, &target);
         if (seen != NULL) {
             return seen;
         }
-        sought.snapshot = MSY_MEMTABLE_NEWEST; /* The place before all versions of the key. */
-        entry = memtable_before(memtable, &sought);
+        target.snapshot = MSY_MEMTABLE_NEWEST; /* Sorts before all versions of the key. */
+        entry = memtable_before(memtable, &target);
     }
     return NULL;
 }
@@ -438,18 +441,18 @@ bool msy_memtable_find(const struct msy_memtable *memtable, uint64_t snapshot, e
                        enum msy_store_move move, meshsync_bytes key, struct msy_memtable_row *row)
 {
     const meshsync_bytes none = {NULL, 0};
-    struct memtable_sought sought = {table, key, MSY_MEMTABLE_NEWEST};
+    struct memtable_target target = {table, key, MSY_MEMTABLE_NEWEST};
     bool back = move == MSY_MOVE_LAST || move == MSY_MOVE_BEFORE || move == MSY_MOVE_PREV;
     if (move == MSY_MOVE_FIRST) {
-        sought.key = none;
+        target.key = none;
     } else if (move == MSY_MOVE_LAST) { /* Before the first key of the next table. */
-        sought =
-            (struct memtable_sought){(enum msy_table)((int)table + 1), none, MSY_MEMTABLE_NEWEST};
+        target =
+            (struct memtable_target){(enum msy_table)((int)table + 1), none, MSY_MEMTABLE_NEWEST};
     } else if (move == MSY_MOVE_NEXT) {
-        sought.snapshot = 0;
+        target.snapshot = 0;
     }
     const struct msy_memtable_entry *next = NULL;
-    const struct msy_memtable_entry *entry = memtable_split(memtable, &sought, &next);
+    const struct msy_memtable_entry *entry = memtable_split(memtable, &target, &next);
     entry = back ? memtable_backward(memtable, entry, table, snapshot)
                  : memtable_forward(memtable, next, table, snapshot);
     if (entry == NULL) {

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Gives free pages back to the file system, which LMDB never does: a compact copy takes the place
- * of the data file. After a crash the folder has the old file or the new one, with the same rows.
- */
+/* Returns free pages to the file system, which LMDB never does, by replacing the data file with a
+ * compact copy. After a crash the folder has either the old file or the new one, with the same
+ * rows. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -14,7 +13,7 @@
 #include "store/lmdb_check.h"
 #include "store/lmdb_store.h"
 
-/* Address space beyond the file, for what a journal still holds. */
+/* Extra map size, for replaying commits that are still in the journal. */
 #define SHRINK_MAP_MORE_BYTES (UINT64_C(1) << 30)
 
 struct shrink {
@@ -40,10 +39,10 @@ static meshsync_status shrink_bar_readers(const struct shrink *at)
         return errno == 0 ? MESHSYNC_OK : shrink_fail(at->error, "lock " MSY_LMDB_DATA_NAME);
     }
     return msy_fail(at->error, MESHSYNC_E_STORE_LOCKED,
-                    "a program has the store open for reading: close it, and try again");
+                    "a program has the store open for reading: close it and try again");
 }
 
-/* Fills the new file, and reads it back: the old one is about to go. */
+/* Writes the new file and validates it, because the old file is about to be replaced. */
 static meshsync_status shrink_copy(struct shrink *at, int fd)
 {
     msy_disk_in_place(fd);
@@ -54,14 +53,14 @@ static meshsync_status shrink_copy(struct shrink *at, int fd)
     meshsync_status status = msy_store_copy(&at->store->head, fd, at->error);
     if (status == MESHSYNC_E_DISK_FULL) {
         return msy_fail(at->error, status,
-                        "the disk has no room for a copy of the data in use: make room, or "
+                        "not enough disk space for a copy of the data: make room, or "
                         "back up to another disk and restore");
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     return fstat(fd, &at->after) == 0 ? msy_lmdb_check_pages(at->store->alloc, fd, at->error)
-                                      : shrink_fail(at->error, "look at the copy");
+                                      : shrink_fail(at->error, "stat the copy");
 }
 
 static bool shrink_sync_names(const struct shrink *at)
@@ -71,19 +70,20 @@ static bool shrink_sync_names(const struct shrink *at)
 
 static meshsync_status shrink_switch(struct shrink *at)
 {
-    /* The copy counts its commits anew. Beside it a journal of the old file would mean damage. */
+    /* The copy restarts its commit numbers, so the old file's journal would look corrupt. */
     if (msy_journal_remove(&at->store->journal) != MESHSYNC_OK || !shrink_sync_names(at)) {
         return shrink_fail(at->error, "remove the journal");
     }
-    meshsync_status status = shrink_bar_readers(at); /* One of an older version may have come. */
+    meshsync_status status = shrink_bar_readers(at); /* A reader of an earlier release may have
+                                                        appeared. */
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* LMDB's table of readers has the number of the old file's last commit, too. */
+    /* Remove LMDB's reader table too, because it records the old file's last commit number. */
     if (unlinkat(at->folder_fd, "lock.mdb", 0) != 0 ||
         renameat(at->folder_fd, MSY_LMDB_NEW_NAME, at->folder_fd, MSY_LMDB_DATA_NAME) != 0 ||
         !shrink_sync_names(at)) {
-        return shrink_fail(at->error, "put the copy in the place of " MSY_LMDB_DATA_NAME);
+        return shrink_fail(at->error, "rename the copy to " MSY_LMDB_DATA_NAME);
     }
     return MESHSYNC_OK;
 }
@@ -104,7 +104,7 @@ static meshsync_status shrink_run(struct shrink *at)
         status = shrink_switch(at);
     }
     if (status != MESHSYNC_OK) {
-        (void)unlinkat(at->folder_fd, MSY_LMDB_NEW_NAME, 0); /* Or the next opening does. */
+        (void)unlinkat(at->folder_fd, MSY_LMDB_NEW_NAME, 0); /* The next open retries. */
     }
     return status;
 }
@@ -112,7 +112,7 @@ static meshsync_status shrink_run(struct shrink *at)
 static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc, const char *folder)
 {
     struct msy_store *store = NULL;
-    /* Before the opening, which would make a store where there is none. */
+    /* Check before opening, because opening would create a missing store. */
     if (fstatat(at->folder_fd, MSY_LMDB_DATA_NAME, &at->before, AT_SYMLINK_NOFOLLOW) != 0) {
         return shrink_fail(at->error, "look for " MSY_LMDB_DATA_NAME);
     }
@@ -120,7 +120,7 @@ static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc,
         return msy_fail(
             at->error, MESHSYNC_E_UNSUPPORTED,
             MSY_LMDB_DATA_NAME
-            " is a link, and the copy would land on another disk: link the whole folder instead");
+            " is a link, so the copy could be on another disk: link the whole folder instead");
     }
     const struct msy_store_options options = {.alloc = alloc,
                                               .path = folder,
@@ -128,14 +128,14 @@ static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc,
                                                            SHRINK_MAP_MORE_BYTES};
     meshsync_status status = msy_store_open_lmdb(&options, &store, at->error);
     if (status == MESHSYNC_E_STORE_LOCKED) {
-        return msy_fail(at->error, status, "a node runs on %.120s: stop it first", folder);
+        return msy_fail(at->error, status, "a node is running on %.120s: stop it first", folder);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     at->store = (struct journaled_store *)store;
     at->tree = (struct msy_lmdb_store *)at->store->tree;
-    at->tree->unsure = true; /* No replica has checked the log, so the next opening must. */
+    at->tree->unsure = true; /* The log was not verified, so the next open must do that. */
     status = shrink_run(at);
     msy_store_close(store);
     return status;
@@ -151,7 +151,7 @@ meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, ui
         return shrink_fail(error, "open the node's folder");
     }
     meshsync_status status = shrink_folder(&at, alloc, folder);
-    (void)close(at.folder_fd); /* Nothing was written through it. */
+    (void)close(at.folder_fd); /* Nothing was written, so a close error is harmless. */
     if (status == MESHSYNC_OK && at.after.st_size < at.before.st_size) {
         *freed_bytes = (uint64_t)(at.before.st_size - at.after.st_size);
     }

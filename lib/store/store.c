@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The part of the store interface that all implementations share. Validates arguments and cursor
+ * state, adds and verifies value checksums, and caches the store's feature flags. */
 #include "store/store.h"
 
 #include <string.h>
@@ -6,7 +8,7 @@
 #include "base/buf.h"
 #include "store/store_ops.h"
 
-enum { STORE_SEAL_BYTES = 4 };
+enum { STORE_CHECKSUM_BYTES = 4 };
 
 static bool store_table_valid(enum msy_table table)
 {
@@ -20,34 +22,32 @@ static bool store_key_valid(enum msy_table table, meshsync_bytes key)
                                                  : MSY_STORE_KEY_BYTES_MAX);
 }
 
-/*
- * LMDB detects almost no damage of its data, so every value is checked when it is read. Leaves and
- * records of the log have their own checksums. This file adds a CRC32C over key and value to the
- * values of all other tables.
- */
-static bool store_seals(const struct msy_store_txn *txn, enum msy_table table)
+/* LMDB detects almost no corruption, so every value is verified when it is read. Leaves and log
+ * records have their own checksums. For all other tables, this file appends a CRC32C of the key and
+ * value to each value. */
+static bool store_has_checksums(const struct msy_store_txn *txn, enum msy_table table)
 {
     return txn->sealed && table != MSY_TABLE_LOG && table != MSY_TABLE_STATE;
 }
 
-static uint32_t store_seal(meshsync_bytes key, const uint8_t *value, size_t len)
+static uint32_t store_checksum(meshsync_bytes key, const uint8_t *value, size_t len)
 {
     return msy_crc32c(msy_crc32c(0, key.data, key.len), value, len);
 }
 
-/* Checks the checksum and removes it from *value. */
-static meshsync_status store_unseal(meshsync_bytes key, meshsync_bytes *value)
+/* Verifies the checksum and strips it from *value. */
+static meshsync_status store_verify(meshsync_bytes key, meshsync_bytes *value)
 {
-    if (value->len < STORE_SEAL_BYTES) {
+    if (value->len < STORE_CHECKSUM_BYTES) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
-    value->len -= STORE_SEAL_BYTES;
-    return msy_get_be32(value->data + value->len) == store_seal(key, value->data, value->len)
+    value->len -= STORE_CHECKSUM_BYTES;
+    return msy_get_be32(value->data + value->len) == store_checksum(key, value->data, value->len)
                ? MESHSYNC_OK
                : MESHSYNC_E_STORE_CORRUPT;
 }
 
-/* Checks that this call may change this table. */
+/* Checks that the transaction can write and that the key is valid for the table. */
 static meshsync_status store_check_change(const struct msy_store_txn *txn, enum msy_table table,
                                           meshsync_bytes key)
 {
@@ -141,7 +141,8 @@ meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, m
         return txn->failed;
     }
     meshsync_status status = txn->ops->get(txn, table, key, value);
-    return status == MESHSYNC_OK && store_seals(txn, table) ? store_unseal(key, value) : status;
+    return status == MESHSYNC_OK && store_has_checksums(txn, table) ? store_verify(key, value)
+                                                                    : status;
 }
 
 static meshsync_status store_reserve(struct msy_store_txn *txn, enum msy_table table,
@@ -165,15 +166,15 @@ static meshsync_status store_reserve(struct msy_store_txn *txn, enum msy_table t
 meshsync_status msy_store_put(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes value, enum msy_put_mode mode)
 {
-    uint8_t *room = NULL;
-    bool seals = store_seals(txn, table);
-    size_t len = value.len + (seals ? STORE_SEAL_BYTES : 0);
-    meshsync_status status = store_reserve(txn, table, key, len, mode, &room);
+    uint8_t *buffer = NULL;
+    bool checksummed = store_has_checksums(txn, table);
+    size_t len = value.len + (checksummed ? STORE_CHECKSUM_BYTES : 0);
+    meshsync_status status = store_reserve(txn, table, key, len, mode, &buffer);
     if (status == MESHSYNC_OK && value.len > 0) {
-        memcpy(room, value.data, value.len);
+        memcpy(buffer, value.data, value.len);
     }
-    if (status == MESHSYNC_OK && seals) {
-        msy_put_be32(room + value.len, store_seal(key, value.data, value.len));
+    if (status == MESHSYNC_OK && checksummed) {
+        msy_put_be32(buffer + value.len, store_checksum(key, value.data, value.len));
     }
     return status;
 }
@@ -184,8 +185,8 @@ meshsync_status msy_store_reserve(struct msy_store_txn *txn, enum msy_table tabl
 {
     *value = NULL;
     meshsync_status status = store_check_change(txn, table, key);
-    if (status == MESHSYNC_OK && store_seals(txn, table)) {
-        status = MESHSYNC_E_INVALID; /* The checksum needs the value. */
+    if (status == MESHSYNC_OK && store_has_checksums(txn, table)) {
+        status = MESHSYNC_E_INVALID; /* The checksum cannot be computed without the value. */
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -246,12 +247,12 @@ static meshsync_status iter_move(struct msy_store_iter *iter, enum msy_store_mov
     iter->changes_count = iter->txn->changes_count;
     meshsync_status status = iter->ops->move(iter, move, key, found_key, value);
     iter->place = status == MESHSYNC_OK ? MSY_PLACE_ENTRY : MSY_PLACE_END;
-    return status == MESHSYNC_OK && store_seals(iter->txn, iter->table)
-               ? store_unseal(*found_key, value)
+    return status == MESHSYNC_OK && store_has_checksums(iter->txn, iter->table)
+               ? store_verify(*found_key, value)
                : status;
 }
 
-/* Steps from the cursor's place. A new cursor begins at the matching end of the table. */
+/* Steps from the cursor's position. A new cursor starts at the corresponding end of the table. */
 static meshsync_status iter_step(struct msy_store_iter *iter, enum msy_store_move step,
                                  enum msy_store_move start, meshsync_bytes *key,
                                  meshsync_bytes *value)
@@ -262,7 +263,7 @@ static meshsync_status iter_step(struct msy_store_iter *iter, enum msy_store_mov
     switch (iter->place) {
     case MSY_PLACE_NONE: return iter_move(iter, start, none, key, value);
     case MSY_PLACE_ENTRY:
-        /* The entry may have moved or be deleted, so the user must seek again. */
+        /* The entry may have been moved or deleted, so the caller must seek again. */
         if (iter->changes_count != iter->txn->changes_count) {
             return MESHSYNC_E_STATE;
         }
@@ -319,8 +320,8 @@ bool msy_store_each(struct msy_store_each *row)
     return false;
 }
 
-/* Looks whether a row of the meta table is there and, unless bits is 0, has one of these bits. Only
- * the writing process can keep the answer. Other processes must look in each snapshot. */
+/* Checks whether a META row exists and, unless `bits` is 0, has one of those bits set. Only the
+ * writing process can cache the result. Other processes must check in each snapshot. */
 static bool store_has(struct msy_store_txn *txn, const char *name, uint32_t bits, uint32_t *has,
                       _Atomic uint32_t *known)
 {
@@ -334,7 +335,7 @@ static bool store_has(struct msy_store_txn *txn, const char *name, uint32_t bits
     const bool there = status == MESHSYNC_OK &&
                        (bits == 0 || (value.len == 4 && (msy_get_be32(value.data) & bits) != 0));
     *has = there ? MSY_HAS_SOME : MSY_HAS_NONE;
-    /* An old snapshot must not replace newer knowledge. */
+    /* An old snapshot must not overwrite a newer cached result. */
     uint32_t unknown = MSY_HAS_UNKNOWN;
     (void)atomic_compare_exchange_strong(known, &unknown, *has);
     return there;
@@ -449,7 +450,7 @@ meshsync_status msy_store_share(struct msy_store_txn *txn, struct msy_store_txn 
     struct msy_store_txn *made = NULL;
     meshsync_status status = txn->ops->share(txn, &made);
     if (status == MESHSYNC_OK) {
-        *made = *txn; /* What both have in common. */
+        *made = *txn; /* Copy the common header. */
         *out = made;
     }
     return status;

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The store: named ordered tables of bytes under one writer and many snapshot readers. Two
- * implementations pass the same suite (tests/conform): LMDB, and memory for the simulator.
+ * Module header of the store: ordered key-value tables with one writer and many snapshot readers.
+ * There are two implementations, LMDB and an in-memory store for the simulator. Both pass the same
+ * suite (tests/conform).
  *
- * One write transaction at a time, begun and ended on one thread. Any number of read transactions,
- * each used by one thread at a time. Bytes that get and cursors return are valid until the
- * transaction ends; in a write transaction until its next put or del.
+ * Only one write transaction can be open at a time, and it must begin and end on the same thread.
+ * Any number of read transactions can be open, each used by one thread at a time. Bytes returned by
+ * gets and cursors are valid until the transaction ends, or in a write transaction until its next
+ * put or delete.
  */
 #ifndef MSY_STORE_STORE_H
 #define MSY_STORE_STORE_H
@@ -16,47 +18,47 @@
 
 #include "base/alloc.h"
 
-/* The format of the tables (docs/internals/storage.md), and rows of MSY_TABLE_META that the store
- * itself reads. */
+/* Format versions of the tables (docs/internals/storage.md), and the keys of MSY_TABLE_META that
+ * the store itself reads. */
 enum {
-    MSY_SCHEMA_VERSION = 4,    /* Of new stores. */
-    MSY_SCHEMA_VERSION_MAX = 5 /* Of stores that need more; see log/excluded.h. */
+    MSY_SCHEMA_VERSION = 4,    /* Format of new stores. */
+    MSY_SCHEMA_VERSION_MAX = 5 /* Format of stores that use newer features; see log/excluded.h. */
 };
 #define MSY_META_FORMAT "format" /* be32 */
 #define MSY_META_NEEDS "needs"   /* be32: enum msy_need, in log/excluded.h. */
-#define MSY_META_FORKS "forks"   /* be64: branches found; see log/forks.c. */
-#define MSY_META_TIMED "timed"   /* u8 1: some values have a due time; see log/ttl_queue.h. */
+#define MSY_META_FORKS "forks"   /* be64: number of forks found; see log/forks.c. */
+#define MSY_META_TIMED "timed"   /* u8 1: some values have an expiry time; see log/ttl_queue.h. */
 enum { MSY_META_NEEDS_FORGOTTEN = 1, MSY_META_NEEDS_HOLES = 2 };
 
-/* Part of the disk format: only append. META, SPACES, CLOCK, HEADS, DIGEST and RECENT are the small
- * tables, which share pages. */
+/* The table numbers are part of the disk format, so add new tables only at the end. META, SPACES,
+ * CLOCK, HEADS, DIGEST and RECENT are the small tables, which share pages. */
 enum msy_table {
     MSY_TABLE_META = 0,     /* name -> value */
     MSY_TABLE_SPACES = 1,   /* space number -> descriptor */
-    MSY_TABLE_NAMES = 2,    /* names of collections to numbers and back */
+    MSY_TABLE_NAMES = 2,    /* collection names and auxiliary rows; see log/schema.h */
     MSY_TABLE_LOG = 3,      /* LSN -> record */
     MSY_TABLE_BY_ACTOR = 4, /* (space, actor, seq, hash prefix) -> LSN */
     MSY_TABLE_STATE = 5,    /* (space, collection, path) -> leaf */
     MSY_TABLE_CLOCK = 6,    /* (space, actor) -> tip */
     MSY_TABLE_HEADS = 7,    /* (space, actor) -> head that no other change builds on */
-    MSY_TABLE_KILLS = 8,    /* kills whose dot has not arrived */
+    MSY_TABLE_KILLS = 8,    /* superseded dots whose change has not arrived yet */
     MSY_TABLE_DIGEST = 9,   /* (space, collection) -> sum over the live dots */
-    MSY_TABLE_PEERS = 10,   /* notes about peers: addresses, last vectors */
-    MSY_TABLE_RECENT = 11,  /* Of format 3: the newest of BY_ACTOR */
+    MSY_TABLE_PEERS = 10,   /* (space, device) -> vectors last shared with the peer */
+    MSY_TABLE_RECENT = 11,  /* format 3 only: the newest rows of BY_ACTOR */
     MSY_TABLE_COUNT = 12
 };
 
-/* Most damaged records of the log that the store remembers. */
+/* Maximum number of corrupt log records that the store tracks. */
 #define MSY_STORE_DAMAGED_MAX 16u
 
 enum msy_txn_mode { MSY_TXN_READ = 0, MSY_TXN_WRITE = 1 };
 enum msy_put_mode {
     MSY_PUT_ANY = 0,
-    MSY_PUT_APPEND = 1 /* The key is greater than all in the table, else E_INVALID; not in small
+    MSY_PUT_APPEND = 1 /* The key must be the table's greatest, else E_INVALID. Not for small
                           tables. */
 };
 
-struct msy_store;      /* Opaque: an implementation. */
+struct msy_store;      /* Opaque. */
 struct msy_store_txn;  /* Opaque. */
 struct msy_store_iter; /* Opaque. */
 
@@ -65,111 +67,117 @@ struct msy_store_stats {
     uint64_t used_bytes; /* Pages in use, in bytes. */
     uint64_t bytes_max;  /* Limit that the writer enforces. */
     uint64_t entries[MSY_TABLE_COUNT];
-    uint64_t readers_count; /* Reader slots in use, those kept for reuse included. */
+    uint64_t readers_count; /* Reader slots in use, including those kept for reuse. */
     uint64_t last_txn_id;
-    bool room_only; /* Asked for by msy_store_get_room(). */
+    bool room_only; /* Set by msy_store_get_room(), to skip counting entries. */
 };
 
 struct msy_store_options {
     struct msy_alloc *alloc;
-    const char *path;     /* Folder, made when missing (mode 0700) unless read_only. */
+    const char *path;     /* Folder. Created with mode 0700 if missing, unless read_only. */
     uint64_t map_bytes;   /* Address space to reserve. */
-    uint64_t bytes_max;   /* Limit of used pages. From 95 % puts give E_STORE_FULL; deletes work. */
+    uint64_t bytes_max;   /* Size limit. From 95% on, puts return E_STORE_FULL but deletes work. */
     uint32_t readers_max; /* Reader slots. */
-    /* Number of small commits before the store creates a journal. Creating it takes as long as some
-     * commits, so a process that writes only once is faster without. */
+    /* Number of small commits before the store creates a journal. Creating it takes as long as
+     * several commits, so a process that writes only once is faster without one. */
     uint32_t direct_count;
     bool read_only;
 };
 
-/* Version of LMDB. */
+/* Gets the version of the LMDB library. */
 void msy_store_library(int *major, int *minor, int *patch);
 
-/* Opens a store on disk. E_STORE_LOCKED when another writer has it open, in this process or
- * another: writers hold an advisory lock on a file beside the data. Stores for reading can be open
- * beside it, and beside each other. E_STORE_CORRUPT when the files are not a store of this
- * library. */
+/*
+ * Opens a store on disk. Returns E_STORE_LOCKED if another writer, in this or another process, has
+ * it open; writers hold an advisory lock on a file next to the data. Any number of read-only stores
+ * can be open alongside the writer. Returns E_STORE_CORRUPT if the files are not a valid store.
+ */
 meshsync_status msy_store_open_lmdb(const struct msy_store_options *options,
                                     struct msy_store **store, meshsync_error *error);
-/* Makes the file of a store as small as the pages in use. E_STORE_LOCKED while a writer or a
- * reader has the store open. */
+/* Shrinks a store's file to the pages in use. Returns E_STORE_LOCKED if a writer or a reader has
+ * the store open. */
 meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, uint64_t *freed_bytes,
                                  meshsync_error *error);
 /* Opens a store in memory, for the simulator. The store survives a simulated crash, which aborts an
  * uncommitted transaction. */
 meshsync_status msy_store_open_memory(struct msy_alloc *alloc, struct msy_store **store,
                                       meshsync_error *error);
-/* True if the store was not closed properly the last time, or its file has changed since. */
+/* True if the store was not closed cleanly, or if its file has changed since it was closed. */
 bool msy_store_is_suspect(const struct msy_store *store);
-/* Closes a store. All transactions must have ended. NULL is allowed. */
+/* Closes a store. All transactions must have ended. Accepts NULL. */
 void msy_store_close(struct msy_store *store);
 
-/* Begins a transaction. E_BUSY: another write transaction is open. E_READ_ONLY: a write transaction
- * in a store opened for reading.
- * */
+/* Begins a transaction. For a write transaction, returns E_BUSY if another one is open, and
+ * E_READ_ONLY if the store is read-only. */
 meshsync_status msy_store_begin(struct msy_store *store, enum msy_txn_mode mode,
                                 struct msy_store_txn **txn);
-/* Commits and ends a transaction, whatever the result is. The changes are durable when this returns
- * MESHSYNC_OK. */
+/* Commits a transaction. The transaction ends even on failure. The changes are durable when this
+ * returns MESHSYNC_OK. */
 meshsync_status msy_store_commit(struct msy_store_txn *txn);
-/* NULL allowed. */
+/* Aborts a transaction. Accepts NULL. */
 void msy_store_abort(struct msy_store_txn *txn);
 
-/* Lets later puts of a write transaction also use the last 5 % of the limit. For changes that
- * remove more than they add, so that a full store can be emptied. */
+/* Lets the transaction's later puts use the reserve, which is the last 5% of the size limit. Meant
+ * for transactions that remove more than they add, so that a full store can be emptied. */
 void msy_store_use_reserve(struct msy_store_txn *txn);
-/* About how many bytes a write transaction that uses the reserve can add, so that half of the
- * reserve is left. */
+/* Estimates how many bytes a transaction that uses the reserve can add while leaving half of the
+ * reserve free. */
 uint64_t msy_store_spare(struct msy_store_txn *txn);
-/* Tells that a write transaction will change many rows that lie close together. They then go to
- * their place at once, which costs less for each, and leaves no work for the commits of others. */
+/* Hints that a write transaction will change many adjacent rows. They are then written directly to
+ * the B-tree, which is cheaper per row and leaves no flush work for later commits. */
 void msy_store_expect_many(struct msy_store_txn *txn);
 
-/* Gets a value. E_NOT_FOUND when the key does not exist. Damage never gives E_NOT_FOUND. */
+/* Gets a value. Returns E_NOT_FOUND if the key does not exist. Corruption is never reported as
+ * E_NOT_FOUND. */
 meshsync_status msy_store_get(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes *value);
 
-/* The rows beside a key that does not exist; key.data NULL: there is none. */
+/* A row next to a missing key. key.data is NULL if there is no such row. */
 struct msy_store_row {
     meshsync_bytes key, value;
 };
 struct msy_store_beside {
-    struct msy_store_row before, behind; /* On disk, where keys can be damaged. */
-    /* The first row from the key on that was written or deleted in memory only. */
+    struct msy_store_row before, behind; /* Neighbours on disk, where keys can be corrupt. */
+    /* The first row at or after the key that was written or deleted only in the memtable. */
     struct msy_store_row newer;
 };
-/* Like msy_store_get(), but E_NOT_FOUND comes with the rows beside the key, at hardly any cost. For
- * the tables log and state, else E_INVALID. */
+/* Like msy_store_get(), but on E_NOT_FOUND also gets the rows next to the key, at almost no extra
+ * cost. Returns E_INVALID for tables other than LOG and STATE. */
 meshsync_status msy_store_look(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                                meshsync_bytes *value, struct msy_store_beside *beside);
 
-/* Puts a row. Keys have 1 to 511 bytes, in small tables at most 500, in BY_ACTOR at most 490.
- * Values have up to 16 MiB, and must not point into data of this transaction. E_STORE_FULL leaves
- * the transaction unchanged: it may still delete and commit. After a failure that breaks the
- * transaction, all its later calls return the same error, and so does its commit, which changes
- * nothing. */
+/*
+ * Puts a row. Keys have 1 to 511 bytes, but at most 500 in small tables and 490 in BY_ACTOR. Values
+ * have up to 16 MiB and must not point into this transaction's data.
+ *
+ * E_STORE_FULL leaves the transaction unchanged, so it can still delete and commit. After a failure
+ * that breaks the transaction, all later calls return the same error. That includes the commit,
+ * which then writes nothing.
+ */
 meshsync_status msy_store_put(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key,
                               meshsync_bytes value, enum msy_put_mode mode);
-/* Puts a row with room for value_len bytes, which the caller must fill before the next call. Only
- * for the tables log and state, whose values have their own checksum; else E_INVALID. */
+/* Puts a row with an uninitialized value of value_len bytes, which the caller must fill before the
+ * next call. Only for the LOG and STATE tables, whose values have their own checksums; other tables
+ * return E_INVALID. */
 meshsync_status msy_store_reserve(struct msy_store_txn *txn, enum msy_table table,
                                   meshsync_bytes key, size_t value_len, enum msy_put_mode mode,
                                   uint8_t **value);
-/* Deletes a row. E_NOT_FOUND when it does not exist. */
+/* Deletes a row. Returns E_NOT_FOUND if it does not exist. */
 meshsync_status msy_store_del(struct msy_store_txn *txn, enum msy_table table, meshsync_bytes key);
 
-/* Opens a cursor. Close it before its transaction ends. After a put or del in a write transaction,
- * seek again before the next step, or the step returns E_STATE. Key and value of seeks and steps
- * point into the store. After the last entry a seek or step returns E_END, and so do all further
- * steps until the next seek. The first step of a new cursor begins at the matching end of the
- * table. */
+/*
+ * Opens a cursor, which must be closed before its transaction ends. The keys and values that it
+ * returns point into the store. The first step of a new cursor starts at the corresponding end of
+ * the table. Past the last entry a seek or step returns E_END, as do all further steps until the
+ * next seek. After a put or delete, seek again before stepping, or the step returns E_STATE.
+ */
 meshsync_status msy_store_iter_open(struct msy_store_txn *txn, enum msy_table table,
                                     struct msy_store_iter **iter);
 void msy_store_iter_close(struct msy_store_iter *iter);
-/* Goes to the first entry with a key >= key. An empty key means the beginning of the table. */
+/* Moves to the first entry at or after `key`. An empty key means the start of the table. */
 meshsync_status msy_store_seek(struct msy_store_iter *iter, meshsync_bytes key,
                                meshsync_bytes *found_key, meshsync_bytes *value);
-/* Goes to the last entry with a key < key. An empty key means the end of the table. */
+/* Moves to the last entry before `key`. An empty key means the end of the table. */
 meshsync_status msy_store_seek_before(struct msy_store_iter *iter, meshsync_bytes key,
                                       meshsync_bytes *found_key, meshsync_bytes *value);
 meshsync_status msy_store_next(struct msy_store_iter *iter, meshsync_bytes *key,
@@ -177,127 +185,136 @@ meshsync_status msy_store_next(struct msy_store_iter *iter, meshsync_bytes *key,
 meshsync_status msy_store_prev(struct msy_store_iter *iter, meshsync_bytes *key,
                                meshsync_bytes *value);
 
-/* A scan of the rows whose keys begin with a prefix. Set the first members, zero the others. */
+/* A scan of the rows whose keys start with a prefix. Set txn, table, prefix and optionally `from`,
+ * and zero the other members. */
 struct msy_store_each {
     struct msy_store_txn *txn;
     enum msy_table table;
     meshsync_bytes prefix;     /* Borrowed until the scan ends. */
-    meshsync_bytes from;       /* The first key that counts, borrowed too; empty: the prefix. */
-    meshsync_bytes key, value; /* The row. */
-    meshsync_status status;    /* Set by the loop: another status than OK ends the scan. */
+    meshsync_bytes from;       /* First key to visit, or empty to start at the prefix. Borrowed. */
+    meshsync_bytes key, value; /* The current row. */
+    meshsync_status status;    /* Set by the loop body. Any status but OK ends the scan. */
     struct msy_store_iter *iter;
 };
 /*
- * Goes to the next row:
+ * Advances a scan to its next row. Typical use:
  *
  *     while (msy_store_each(&row)) {
  *         row.status = use(row.key, row.value);
  *     }
  *     return row.status;
  *
- * The loop must run until this is false, which closes the cursor: no break, no return. E_END in
- * status ends the scan as the last row does, which leaves OK.
+ * Do not leave the loop with break or return, because the call that returns false closes the
+ * cursor. To stop early, set row.status to E_END, which is then reset to OK.
  */
 bool msy_store_each(struct msy_store_each *row);
 
 meshsync_status msy_store_get_stats(struct msy_store *store, struct msy_store_stats *stats);
-/* The same without `entries`, which take a look at each row that waits in memory. */
+/* Like msy_store_get_stats(), but without valid `entries`. Counting them visits every row of the
+ * memtable. */
 meshsync_status msy_store_get_room(struct msy_store *store, struct msy_store_stats *stats);
-/* Writes a consistent and compact copy of the whole store to an open file, while writers continue.
- * E_UNSUPPORTED for a store in memory, E_READ_ONLY for one opened for reading. E_STORE_CORRUPT: a
- * page is damaged. */
+/* Writes a consistent, compact copy of the store to an open file while writers continue. Returns
+ * E_UNSUPPORTED for an in-memory store, E_READ_ONLY for a read-only store, and E_STORE_CORRUPT if a
+ * page is corrupt. */
 meshsync_status msy_store_copy(struct msy_store *store, int fd, meshsync_error *error);
-/* Frees the reader slots of dead processes. *freed is their number. */
+/* Frees the reader slots of dead processes, and sets *freed to the number of slots freed. */
 meshsync_status msy_store_sweep_readers(struct msy_store *store, uint32_t *freed);
 
-/* Gets the part of a read transaction that reads the disk, where data can be damaged. It ends with
- * txn. */
+/* Returns the part of a read transaction that reads only from disk, where data can be corrupt. It
+ * is valid until txn ends. */
 struct msy_store_txn *msy_store_on_disk(struct msy_store_txn *txn);
 
-/* Begins another read transaction that sees exactly what txn sees, for another thread. No other
- * thread may use txn meanwhile. It may end before or after txn. E_UNSUPPORTED: a store in memory,
- * and one whose pages are larger than those of this machine. */
+/*
+ * Begins another read transaction on the same snapshot as txn, for use by another thread. No other
+ * thread may use txn during the call. The two transactions may end in either order. Returns
+ * E_UNSUPPORTED for an in-memory store, or if the store's pages are larger than the system's.
+ */
 meshsync_status msy_store_share(struct msy_store_txn *txn, struct msy_store_txn **out);
-/* True if a read transaction sees all commits. False also where that is not known. */
+/* True if a read transaction sees all commits. Returns false if the store cannot tell. */
 bool msy_store_is_newest(struct msy_store_txn *txn);
 
-/* Writes data that is only in memory to its place in the store, so that reads become faster. Call
- * this when no writes have come for a while. */
+/* Flushes the memtable to the B-tree, which speeds up reads. Call this when there have been no
+ * writes for a while. */
 meshsync_status msy_store_rest(struct msy_store *store);
 
-/* Notes that the log's record at lsn is damaged if status is E_STORE_CORRUPT, and returns status.
- * Any thread. If the list is full, the next reader of the record notes it. */
+/* If status is E_STORE_CORRUPT, adds the log record at lsn to the list of corrupt records. Returns
+ * status. Safe on any thread. If the list is full, the record is added when it is next read. */
 meshsync_status msy_store_suspect(struct msy_store_txn *txn, uint64_t lsn, meshsync_status status);
-/* Gets the damaged records and returns their number. Any thread. */
+/* Gets the LSNs of the corrupt records and returns their number. Safe on any thread. */
 uint32_t msy_store_damaged(struct msy_store *store, uint64_t lsns[MSY_STORE_DAMAGED_MAX]);
 bool msy_store_is_damaged(struct msy_store *store, uint64_t lsn);
-/* Bytes of the log's record at lsn, with the CRC32C that they must have. */
+/* Part of the log record at lsn, with its expected CRC32C. */
 struct msy_store_part {
     uint64_t lsn;
     meshsync_bytes bytes;
     uint32_t crc;
 };
-/* True if the checksum is right. That of a large part on disk is computed when the part is first
- * read since the store was opened, and then at one read in 64. */
+/* True if the part's checksum is valid. For a large part on disk, the checksum is computed on the
+ * first read after the store is opened, and then on one read in 64. */
 bool msy_store_is_sound(struct msy_store_txn *txn, const struct msy_store_part *part);
-/* Removes a record from the list, because it was repaired or is not damaged. */
+/* Removes a record from the list of corrupt records, because it was repaired or proved intact. */
 void msy_store_mended(struct msy_store *store, uint64_t lsn);
 
-/* True if the store has forked actors (log/history.h). The store is read only once for this. */
+/* True if the store has forked actors (log/history.h). This flag and the next three are cached
+ * after the first read. */
 bool msy_store_forked(struct msy_store_txn *txn);
-/* Call this when a write transaction is about to write the first fork. */
+/* Sets the flag. Call this before a write transaction writes the first fork. */
 void msy_store_set_forked(struct msy_store_txn *txn);
 
-/* The same for changes that do not count (log/excluded.h). */
+/* Get and set the flag for excluded changes (log/excluded.h). */
 bool msy_store_holed(struct msy_store_txn *txn);
 void msy_store_set_holed(struct msy_store_txn *txn);
 
-/* The same for values with a due time (log/ttl_queue.h). */
+/* Get and set the flag for values with an expiry time (log/ttl_queue.h). */
 bool msy_store_timed(struct msy_store_txn *txn);
 void msy_store_set_timed(struct msy_store_txn *txn);
-/* As far as the writing process has learned. */
+/* Returns the writing process's cached msy_store_timed() flag, without a transaction. */
 bool msy_store_known_timed(struct msy_store *store);
 
-/* The same for changes of which only the name is left (log/compact_watermark.h). */
+/* Get and set the flag for compacted changes (log/compact_watermark.h). */
 bool msy_store_forgot(struct msy_store_txn *txn);
 void msy_store_set_forgot(struct msy_store_txn *txn);
 
-/* Looks up all four, so that the writing process has their answers, and none can fail unseen. */
+/* Reads all four flags into the writing process's cache, so that a read error cannot go unnoticed
+ * later. */
 meshsync_status msy_store_learn(struct msy_store_txn *txn);
-/* Grows with each write transaction that forgets something; also when that is aborted. */
+/* Returns a counter that increases with every write transaction that compacts, even an aborted
+ * one. */
 uint64_t msy_store_forgets(const struct msy_store *store);
 
-/* Notes that the state of a space may differ from its log. The writer then compares them. Any
- * thread. Only one space is noted at a time; others are noted when the doubt comes up again. */
+/* Flags a space whose state may differ from its log, so that the writer verifies it. Safe on any
+ * thread. Only one space is flagged at a time; another is flagged when its problem is next
+ * detected. */
 void msy_store_doubt(struct msy_store *store, uint32_t space);
-/* The same for the space of a leaf, if status is E_STORE_CORRUPT. Returns status. */
+/* If status is E_STORE_CORRUPT, flags the space that a leaf's key belongs to. Returns status. */
 meshsync_status msy_store_doubt_leaf(struct msy_store_txn *txn, meshsync_bytes key,
                                      meshsync_status status);
-/* Gets the noted space; 0: none. */
+/* Returns the flagged space, or 0 if there is none. */
 uint32_t msy_store_doubted(struct msy_store *store);
 void msy_store_doubt_ends(struct msy_store *store, uint32_t space);
-/* Is the space the noted one? */
+/* True if this space is flagged. */
 bool msy_store_doubts(const struct msy_store_txn *txn, uint32_t space);
 
 /* Faults that a memory store can simulate. */
 enum msy_store_fault {
     MSY_STORE_FAULT_NONE = 0,
-    MSY_STORE_FAULT_FULL = 1,      /* Puts give E_STORE_FULL. */
-    MSY_STORE_FAULT_COMMIT_IO = 2, /* Commits give E_IO and change nothing. */
+    MSY_STORE_FAULT_FULL = 1,      /* Puts return E_STORE_FULL. */
+    MSY_STORE_FAULT_COMMIT_IO = 2, /* Commits return E_IO and change nothing. */
 };
 void msy_store_memory_fault(struct msy_store *store, enum msy_store_fault fault);
-/* For tests: simulates the end of the process at one of the next actions that change data,
- * including the commit. This action and all later ones return E_IO. 0: never. */
+/* For tests: simulates a crash at the given number of write operations from now, counting commits.
+ * That operation and all later ones return E_IO. 0 disables the crash. */
 void msy_store_memory_fail_at(struct msy_store *store, uint64_t actions);
-/* True if this action was reached. */
+/* True if the simulated crash has happened. */
 bool msy_store_memory_failed(struct msy_store *store);
-/* Memory store only: delays the next commit, as if the disk was still syncing. The commit is
- * invisible, and no other can follow, until msy_store_memory_land() completes it, or it is lost
- * with the process. */
+/* Memory store only: delays the next commit, as if the disk were still syncing. The commit stays
+ * invisible and blocks further writes until msy_store_memory_land() completes it or
+ * msy_store_memory_lose() discards it. */
 void msy_store_memory_hold(struct msy_store *store);
 void msy_store_memory_land(struct msy_store *store);
 void msy_store_memory_lose(struct msy_store *store);
-/* Makes a second memory store with the content of the last commit, as a clone or a backup. */
+/* Creates a second memory store with the content of the last commit, to simulate a clone or a
+ * backup. */
 meshsync_status msy_store_memory_clone(struct msy_store *store, struct msy_store **clone);
 
 #endif

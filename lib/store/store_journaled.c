@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Transactions, flushing and crash recovery of the journaled store (design: store/journaled.h). */
 #include "store/journaled.h"
 
 #include <errno.h>
@@ -11,23 +12,23 @@
 #include "store/lmdb_store.h"
 #include "store/write_back.h"
 
-/* Most memory for changes that the tree does not have yet. */
+/* Maximum size of the memtable. */
 enum { JOURNALED_BYTES_MAX = 16 << 20 };
-/* How many times more room a small row may need in the tree than in memory: each row may change or
- * split another page, and the pages that the last commit replaced are not free yet. */
+/* Worst-case ratio of the space that a small row needs in the B-tree to its size in the memtable.
+ * Each row may change or split a different page, and the pages that the last commit replaced are
+ * not free yet. */
 enum { JOURNALED_ROOM_SHARE = 256 };
-/* Deleted rows stay in memory, and cursors must skip them. After this many skips the memory is
- * written to the tree, which removes them. */
-enum { JOURNALED_GONE_MAX = 1 << 16 };
-/* Larger transactions go directly to the tree, where their pages are close together. */
+/* The memtable is flushed after cursors have skipped this many of its deleted rows. */
+enum { JOURNALED_SKIPS_MAX = 1 << 16 };
+/* Larger transactions go directly to the B-tree, where their pages are close together. */
 enum { JOURNALED_LARGE_BYTES = MSY_JOURNAL_RECORD_BYTES_MAX / 2 };
-/* With this many bytes creating a journal is worth it, even after few commits. */
+/* A commit of this size creates the journal even among the first direct_count commits. */
 enum { JOURNALED_FILE_BYTES = 16 << 10 };
-/* With less room than this each change goes to the tree, which can report that it is full. */
+/* With a smaller memtable budget, writes go straight to the B-tree, which detects a full store. */
 enum { JOURNALED_ROOM_BYTES_MIN = 128 << 10 };
-/* Room on disk is reserved for what is in memory, in steps of so many bytes, and so many times as
- * much as it takes there: else the tree could not take it when others fill the disk. */
-enum { JOURNALED_ASIDE_BYTES = 512 << 10, JOURNALED_ASIDE_SHARE = 3 };
+/* Step size and multiplier for reserving disk space for the memtable. Without the reservation, a
+ * flush could fail after other programs fill the disk. */
+enum { JOURNALED_RESERVE_BYTES = 512 << 10, JOURNALED_RESERVE_SHARE = 3 };
 
 static struct journaled_store *journaled_store(struct msy_store *store)
 {
@@ -39,14 +40,13 @@ static struct journaled_txn *journaled_txn(struct msy_store_txn *txn)
     return (struct journaled_txn *)txn;
 }
 
-/* ---- From memory into the tree ---- */
+/* ---- Flushing the memtable to the B-tree ---- */
 
-/* Begins a write transaction of the tree, and writes all rows of the memory into it, committed or
- * not. */
+/* Begins a B-tree write transaction and writes all memtable rows into it, committed or not. */
 static meshsync_status write_back_begin(struct journaled_store *store, struct msy_store_txn **out)
 {
     struct msy_store_txn *tree = NULL;
-    /* Allocate the new table first, so that replacing the old one cannot fail. */
+    /* Allocate the new memtable first, so that replacing the old one cannot fail. */
     if (store->spare == NULL) {
         store->spare = msy_memtable_new(store->alloc);
     }
@@ -66,8 +66,9 @@ static meshsync_status write_back_begin(struct journaled_store *store, struct ms
     return MESHSYNC_OK;
 }
 
-/* Replaces the memory after the tree has all of it, and `bytes` bytes besides. New readers then
- * need only the tree. E_IO: the disk failed afterwards. */
+/* Replaces the memtable once the B-tree has committed its rows, plus `bytes` bytes written
+ * directly. New readers then need only the B-tree. Returns E_IO if the disk failed after that
+ * commit. */
 static meshsync_status write_back_end(struct journaled_store *store, uint64_t bytes)
 {
     bytes += msy_memtable_bytes(store->memtable);
@@ -85,7 +86,7 @@ static meshsync_status write_back_end(struct journaled_store *store, uint64_t by
     return bytes >= JOURNALED_LARGE_BYTES ? msy_write_back_settle(store->tree) : MESHSYNC_OK;
 }
 
-static meshsync_status journaled_pour(struct journaled_store *store)
+static meshsync_status journaled_flush(struct journaled_store *store)
 {
     struct msy_store_txn *tree = NULL;
     if (msy_memtable_committed(store->memtable) == 0) {
@@ -98,8 +99,8 @@ static meshsync_status journaled_pour(struct journaled_store *store)
     if (status == MESHSYNC_OK) {
         status = write_back_end(store, 0);
     }
-    /* The next opening may find this commit in the tree, and would then ignore a journal that
-     * continues from the commit before. So nothing more is written to the journal. */
+    /* After E_IO the next open may find this commit in the B-tree, and would then ignore a journal
+     * that extends the previous commit. So stop writing to the journal. */
     store->distrusted = store->distrusted || status == MESHSYNC_E_IO;
     return status;
 }
@@ -121,8 +122,8 @@ static struct journaled_txn *journaled_take_reader(struct journaled_store *store
     return txn;
 }
 
-/* Ends a reader and keeps its object for reuse. NULL is allowed. */
-static void journaled_rest_reader(struct journaled_store *store, struct journaled_txn *txn)
+/* Ends a reader and keeps its object for reuse. txn may be NULL. */
+static void journaled_release_reader(struct journaled_store *store, struct journaled_txn *txn)
 {
     (void)pthread_mutex_lock(&store->lock);
     store->readers_count--;
@@ -133,8 +134,8 @@ static void journaled_rest_reader(struct journaled_store *store, struct journale
     (void)pthread_mutex_unlock(&store->lock);
 }
 
-/* Begins a snapshot. The tree's snapshot is enough if the tree has a newer commit than the memory's
- * base, or if the memory is empty. */
+/* Begins a snapshot. A B-tree snapshot alone suffices if the memtable is empty, or if the B-tree
+ * has a newer commit than the memtable's base. */
 static meshsync_status journaled_begin_read(struct journaled_store *store,
                                             struct msy_store_txn **out)
 {
@@ -158,7 +159,7 @@ static meshsync_status journaled_begin_read(struct journaled_store *store,
         return MESHSYNC_OK;
     }
     msy_memtable_give(memtable);
-    journaled_rest_reader(store, txn);
+    journaled_release_reader(store, txn);
     if (status != MESHSYNC_OK) {
         msy_store_abort(tree);
         return status;
@@ -174,14 +175,15 @@ static void journaled_end_read(struct journaled_txn *txn)
     if (txn->iters_open == 0) {
         msy_store_abort(txn->tree);
         msy_memtable_give(txn->memtable);
-        journaled_rest_reader(txn->store, txn);
+        journaled_release_reader(txn->store, txn);
     }
 }
 
 /* ---- Writers ---- */
 
-/* Writes the memory and the transaction to the tree. The transaction continues there. */
-static meshsync_status writer_go_on(struct journaled_txn *txn)
+/* Spills the memtable, including this transaction's rows, to a B-tree transaction. The transaction
+ * then continues there. */
+static meshsync_status writer_spill(struct journaled_txn *txn)
 {
     struct msy_store_txn *tree = NULL;
     meshsync_status status = write_back_begin(txn->store, &tree);
@@ -195,8 +197,8 @@ static meshsync_status writer_go_on(struct journaled_txn *txn)
     return MESHSYNC_OK;
 }
 
-/* Bytes that memory may take before the tree's room is checked again. */
-static uint64_t writer_room(struct msy_store_txn *tree)
+/* Returns the size that the memtable may reach before the B-tree's free space is checked again. */
+static uint64_t writer_budget(struct msy_store_txn *tree)
 {
     uint64_t room = msy_lmdb_room(tree) / JOURNALED_ROOM_SHARE;
     return room < JOURNALED_BYTES_MAX ? room : JOURNALED_BYTES_MAX;
@@ -208,25 +210,25 @@ static meshsync_status writer_start(struct journaled_store *store, struct journa
     meshsync_status status = store->distrusted ? MESHSYNC_E_IO : MESHSYNC_OK;
     if (status == MESHSYNC_OK && !empty &&
         (msy_memtable_bytes(store->memtable) >= store->room_bytes ||
-         __atomic_load_n(&store->gone_count, __ATOMIC_RELAXED) >= JOURNALED_GONE_MAX)) {
-        status = journaled_pour(store);
+         __atomic_load_n(&store->gone_count, __ATOMIC_RELAXED) >= JOURNALED_SKIPS_MAX)) {
+        status = journaled_flush(store);
         empty = true;
     }
     if (status == MESHSYNC_OK) {
         status = msy_store_begin(store->tree, MSY_TXN_READ, &txn->tree);
     }
-    bool crowded = status == MESHSYNC_E_RESOURCE; /* By readers; the tree's writer needs no slot. */
-    if (status != MESHSYNC_OK && !crowded) {
+    bool no_slot = status == MESHSYNC_E_RESOURCE; /* No reader slot; a writer needs none. */
+    if (status != MESHSYNC_OK && !no_slot) {
         return status;
     }
-    if (empty && !crowded) {
-        store->room_bytes = writer_room(txn->tree);
+    if (empty && !no_slot) {
+        store->room_bytes = writer_budget(txn->tree);
     }
     txn->memtable = store->memtable;
     txn->snapshot = MSY_MEMTABLE_NEWEST;
     status = MESHSYNC_OK;
-    if (crowded || store->large || store->room_bytes < JOURNALED_ROOM_BYTES_MIN) {
-        status = writer_go_on(txn);
+    if (no_slot || store->large || store->room_bytes < JOURNALED_ROOM_BYTES_MIN) {
+        status = writer_spill(txn);
         if (status != MESHSYNC_OK) {
             msy_store_abort(txn->tree);
         }
@@ -253,7 +255,7 @@ static meshsync_status journaled_begin_write(struct journaled_store *store,
         return MESHSYNC_E_BUSY;
     }
     struct journaled_txn *txn = &store->writer;
-    (void)pthread_mutex_lock(&store->turn); /* A copy of the store holds this lock for a moment. */
+    (void)pthread_mutex_lock(&store->turn); /* journaled_copy() holds this lock briefly. */
     txn->store = store;
     txn->tree = NULL;
     txn->before = NULL;
@@ -268,14 +270,15 @@ static meshsync_status journaled_begin_write(struct journaled_store *store,
     return MESHSYNC_OK;
 }
 
-/* Drops the rows of an aborted transaction. They stay in memory until it is replaced, unless it has
- * no other rows and no readers; then it is emptied now. The lock keeps new readers away. */
-static void writer_forget(struct journaled_store *store)
+/* Discards the rows of an aborted transaction. They use memory until the memtable is replaced. A
+ * memtable without committed rows or readers is emptied right away, under the lock to exclude new
+ * readers. */
+static void writer_discard(struct journaled_store *store)
 {
     msy_memtable_abort(store->memtable);
     if (msy_memtable_committed(store->memtable) == 0) {
         (void)pthread_mutex_lock(&store->lock);
-        (void)msy_memtable_reset(store->memtable, store->memtable); /* Or the next time. */
+        (void)msy_memtable_reset(store->memtable, store->memtable); /* Retried next time. */
         (void)pthread_mutex_unlock(&store->lock);
     }
 }
@@ -288,7 +291,7 @@ static void writer_end(struct journaled_txn *txn)
     writer_stop(txn->store);
 }
 
-/* Writes the transaction to the journal. E_RESOURCE: it must go to the tree instead. */
+/* Writes the transaction to the journal. Returns E_RESOURCE if it must go to the B-tree instead. */
 static meshsync_status writer_journal(struct journaled_txn *txn)
 {
     struct journaled_store *store = txn->store;
@@ -324,18 +327,19 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
     return msy_journal_write(&store->journal);
 }
 
-/* Makes the transaction visible after the journal has it. */
-static void writer_keep(struct journaled_store *store)
+/* Makes the transaction visible once it is in the journal. */
+static void writer_publish(struct journaled_store *store)
 {
     msy_memtable_commit(store->memtable);
-    /* Other processes read the tree, and read the journal only once, after taking their lock. So
-     * while such a lock exists, each commit must reach the tree before it is answered. */
+    /* Other processes read the journal only once, after taking their lock, and then see only the
+     * B-tree. While such a lock exists, each commit must reach the B-tree before it is
+     * acknowledged. */
     if (msy_lmdb_is_watched(store->tree)) {
-        (void)journaled_pour(store); /* The data is safe; the next commit tries again. */
+        (void)journaled_flush(store); /* The commit is durable; the next one retries. */
     }
 }
 
-/* Does the disk have room for all that is in memory? */
+/* True if there is enough disk space to flush the memtable. */
 static bool writer_has_disk(struct journaled_txn *txn)
 {
     struct journaled_store *store = txn->store;
@@ -343,8 +347,8 @@ static bool writer_has_disk(struct journaled_txn *txn)
     if (bytes <= store->aside_bytes) {
         return true;
     }
-    bytes += JOURNALED_ASIDE_BYTES;
-    bool fits = msy_lmdb_has_disk(txn->tree, JOURNALED_ASIDE_SHARE * bytes);
+    bytes += JOURNALED_RESERVE_BYTES;
+    bool fits = msy_lmdb_has_disk(txn->tree, JOURNALED_RESERVE_SHARE * bytes);
     store->aside_bytes = fits ? bytes : store->aside_bytes;
     return fits;
 }
@@ -354,12 +358,12 @@ static meshsync_status writer_commit(struct journaled_txn *txn)
     struct journaled_store *store = txn->store;
     bool in_tree = txn->memtable == NULL;
     if (!in_tree && !txn->head.uses_reserve && !writer_has_disk(txn)) {
-        writer_forget(store);
+        writer_discard(store);
         return MESHSYNC_E_DISK_FULL;
     }
     meshsync_status status = in_tree ? MESHSYNC_E_RESOURCE : writer_journal(txn);
     if (status == MESHSYNC_OK) {
-        writer_keep(store);
+        writer_publish(store);
         return MESHSYNC_OK;
     }
     if (status == MESHSYNC_E_RESOURCE && !in_tree && !txn->head.uses_reserve &&
@@ -367,7 +371,7 @@ static meshsync_status writer_commit(struct journaled_txn *txn)
         status = MESHSYNC_E_DISK_FULL;
     }
     if (status == MESHSYNC_E_RESOURCE) {
-        status = in_tree ? MESHSYNC_OK : writer_go_on(txn);
+        status = in_tree ? MESHSYNC_OK : writer_spill(txn);
     }
     if (status == MESHSYNC_OK) {
         status = msy_store_commit(txn->tree);
@@ -378,7 +382,7 @@ static meshsync_status writer_commit(struct journaled_txn *txn)
             store->distrusted = true;
         }
     } else {
-        writer_forget(store);
+        writer_discard(store);
         store->distrusted = store->distrusted || status == MESHSYNC_E_IO;
     }
     return status;
@@ -408,7 +412,7 @@ static void journaled_abort(struct msy_store_txn *base)
         journaled_end_read(txn);
         return;
     }
-    writer_forget(txn->store);
+    writer_discard(txn->store);
     writer_end(txn);
 }
 
@@ -450,15 +454,15 @@ static meshsync_status writer_check_append(struct journaled_txn *txn, enum msy_t
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* True if the transaction still fits into memory. */
+/* True if the transaction still fits in the memtable. */
 static bool writer_fits(const struct journaled_txn *txn)
 {
     return !txn->head.large && txn->bytes < JOURNALED_LARGE_BYTES &&
            msy_memtable_bytes(txn->memtable) <= txn->store->room_bytes;
 }
 
-/* A change to the tree, as its own transaction tells of it. */
-static meshsync_status writer_told(struct journaled_txn *txn, meshsync_status status)
+/* Propagates a failure of the B-tree transaction to this transaction. Returns status. */
+static meshsync_status writer_propagate(struct journaled_txn *txn, meshsync_status status)
 {
     txn->head.failed = txn->tree->failed;
     return status;
@@ -481,13 +485,14 @@ static meshsync_status journaled_reserve(struct msy_store_txn *base, enum msy_ta
         }
     }
     if (txn->memtable != NULL) {
-        status = writer_go_on(txn);
+        status = writer_spill(txn);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     txn->tree->uses_reserve = base->uses_reserve;
-    return writer_told(txn, txn->tree->ops->reserve(txn->tree, table, key, value_len, mode, value));
+    return writer_propagate(txn,
+                            txn->tree->ops->reserve(txn->tree, table, key, value_len, mode, value));
 }
 
 static meshsync_status journaled_del(struct msy_store_txn *base, enum msy_table table,
@@ -506,16 +511,17 @@ static meshsync_status journaled_del(struct msy_store_txn *base, enum msy_table 
             txn->bytes += key.len;
             return MESHSYNC_OK;
         }
-        status = writer_go_on(txn);
+        status = writer_spill(txn);
     }
     txn->bytes += key.len;
-    return status != MESHSYNC_OK ? status
-                                 : writer_told(txn, txn->tree->ops->del(txn->tree, table, key));
+    return status != MESHSYNC_OK
+               ? status
+               : writer_propagate(txn, txn->tree->ops->del(txn->tree, table, key));
 }
 
 /* ---- The store as a whole ---- */
 
-/* Adds the entries in memory to the tree's counts, and subtracts deleted ones. */
+/* Adjusts the B-tree's entry count for the rows that the memtable adds and deletes. */
 static meshsync_status journaled_count(struct journaled_txn *txn, enum msy_table table,
                                        uint64_t *entries)
 {
@@ -542,7 +548,7 @@ static meshsync_status journaled_get_stats(struct msy_store *base, struct msy_st
     if (status != MESHSYNC_OK) {
         return status;
     }
-    /* The snapshot may be one of the tree only. */
+    /* The snapshot may be a plain B-tree snapshot. */
     struct journaled_txn *txn = snapshot->ops == base->ops ? journaled_txn(snapshot) : NULL;
     const bool counts = txn != NULL && !stats->room_only;
     status = msy_lmdb_snapshot_stats(txn != NULL ? txn->tree : snapshot, stats);
@@ -561,11 +567,11 @@ static meshsync_status journaled_copy(struct msy_store *base, int fd, meshsync_e
 {
     struct journaled_store *store = journaled_store(base);
     if (base->read_only) {
-        /* The tree may lack commits, and a store opened for reading cannot write them. */
+        /* The B-tree may lack commits, and a read-only store cannot flush them. */
         return msy_fail(error, MESHSYNC_E_READ_ONLY, "%s", meshsync_strerror(MESHSYNC_E_READ_ONLY));
     }
-    (void)pthread_mutex_lock(&store->turn); /* Only the tree is copied. */
-    meshsync_status status = journaled_pour(store);
+    (void)pthread_mutex_lock(&store->turn); /* Only the B-tree is copied, so flush first. */
+    meshsync_status status = journaled_flush(store);
     (void)pthread_mutex_unlock(&store->turn);
     return status == MESHSYNC_OK ? msy_store_copy(store->tree, fd, error)
                                  : msy_fail(error, status, "%s", meshsync_strerror(status));
@@ -576,8 +582,8 @@ static meshsync_status journaled_sweep_readers(struct msy_store *base, uint32_t 
     return msy_store_sweep_readers(journaled_store(base)->tree, freed);
 }
 
-/* Gets the number of the tree's last commit. */
-static meshsync_status journaled_look(struct journaled_store *store, uint64_t *commit)
+/* Gets the number of the B-tree's last commit. */
+static meshsync_status journaled_last_commit(struct journaled_store *store, uint64_t *commit)
 {
     struct msy_store_txn *tree = NULL;
     meshsync_status status = msy_store_begin(store->tree, MSY_TXN_READ, &tree);
@@ -588,12 +594,12 @@ static meshsync_status journaled_look(struct journaled_store *store, uint64_t *c
     return status;
 }
 
-/* Frees room on disk that is only needed for more writes. */
+/* Truncates the journal file while the store is idle. */
 static void rest_journal(struct journaled_store *store)
 {
     uint64_t commit = 0;
     if (store->journal.file_bytes > MSY_JOURNAL_BYTES_KEPT && !store->distrusted &&
-        journaled_look(store, &commit) == MESHSYNC_OK) {
+        journaled_last_commit(store, &commit) == MESHSYNC_OK) {
         msy_journal_shrink(&store->journal, msy_lmdb_mark(store->tree, commit));
     }
 }
@@ -605,8 +611,8 @@ static meshsync_status journaled_rest(struct msy_store *base)
         return MESHSYNC_OK;
     }
     (void)pthread_mutex_lock(&store->turn);
-    meshsync_status status = journaled_pour(store);
-    msy_memtable_give(store->spare); /* Memory only needed for more writes. */
+    meshsync_status status = journaled_flush(store);
+    msy_memtable_give(store->spare); /* Free memory that is needed only for writing. */
     store->spare = NULL;
     msy_memtable_trim(store->memtable);
     msy_journal_trim(&store->journal);
@@ -642,8 +648,8 @@ static void journaled_close(struct msy_store *base)
     if (store->readers_count != 0 || store->writing) {
         return; /* A caller may still use it. */
     }
-    /* If this fails, the next opening finds the journal. */
-    if (!base->read_only && !store->distrusted && journaled_pour(store) == MESHSYNC_OK) {
+    /* If the flush fails, the next open replays the journal. */
+    if (!base->read_only && !store->distrusted && journaled_flush(store) == MESHSYNC_OK) {
         (void)msy_journal_remove(&store->journal);
     }
     journaled_free(store);
@@ -680,8 +686,8 @@ static const struct msy_store_ops journaled_ops = {
 
 /* ---- Opening ---- */
 
-/* How often the map may double: enough to grow from the smallest map beyond the need of any
- * journal. */
+/* Maximum number of times to double the map. This is enough for any journal, even from the smallest
+ * map. */
 enum { OPEN_WIDENS_MAX = 16 };
 
 static meshsync_status open_row(void *user, const struct msy_memtable_row *row)
@@ -717,26 +723,26 @@ static meshsync_status open_init(struct journaled_store *store, struct msy_alloc
     return MESHSYNC_OK;
 }
 
-/* Reads the journal's records since the tree's last commit into memory. */
+/* Replays into the memtable the journal records that follow the B-tree's last commit. */
 static meshsync_status open_read(struct journaled_store *store, meshsync_error *error)
 {
     uint64_t count = 0;
     uint64_t now = 0;
-    meshsync_status status = journaled_look(store, &store->base);
+    meshsync_status status = journaled_last_commit(store, &store->base);
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "%s", meshsync_strerror(status));
     }
     uint64_t mark = msy_lmdb_mark(store->tree, store->base);
-    status = mark == 0 ? msy_fail(error, MESHSYNC_E_IO, "the last commit's page cannot be read")
+    status = mark == 0 ? msy_fail(error, MESHSYNC_E_IO, "cannot read the last commit's page")
                        : msy_journal_read(store->alloc, store->journal.folder_fd, mark, open_row,
                                           store->memtable, &count, error);
     if (status == MESHSYNC_OK && count > 0) {
         msy_memtable_commit(store->memtable);
     }
-    /* A writer may have overwritten the journal while this was reading it. The tree has these
-     * commits then. */
+    /* A writer may have overwritten the journal during the read. The B-tree then has those
+     * commits. */
     if (status != MESHSYNC_OK && store->head.read_only &&
-        journaled_look(store, &now) == MESHSYNC_OK && now != store->base) {
+        journaled_last_commit(store, &now) == MESHSYNC_OK && now != store->base) {
         msy_memtable_abort(store->memtable);
         return MESHSYNC_OK;
     }
@@ -753,16 +759,16 @@ static meshsync_status open_journal(struct journaled_store *store, meshsync_erro
     if (status != MESHSYNC_OK || store->head.read_only) {
         return status;
     }
-    status = journaled_pour(store);
-    /* The store accepted these commits before, but now the map may be smaller or have fewer free
-     * pages. So widen it. */
+    status = journaled_flush(store);
+    /* These commits were acknowledged, but the map may now be smaller or have fewer free pages.
+     * Grow it until they fit. */
     for (int i = 0;
          i < OPEN_WIDENS_MAX && status == MESHSYNC_E_STORE_FULL && msy_lmdb_widen(store->tree);
          i++) {
-        status = journaled_pour(store);
+        status = journaled_flush(store);
     }
-    /* With a full disk, acknowledged commits stay readable from memory. They go to the tree before
-     * all other data when there is room again. */
+    /* If the disk is full, acknowledged commits stay readable from the memtable. They are flushed
+     * before any other data once there is space. */
     return status == MESHSYNC_OK || status == MESHSYNC_E_DISK_FULL
                ? MESHSYNC_OK
                : msy_fail(error, status, "applying the journal: %s", meshsync_strerror(status));
@@ -778,7 +784,7 @@ meshsync_status msy_store_open_journaled(struct msy_store *tree,
         store == NULL ? MESHSYNC_E_NO_MEMORY : open_init(store, alloc, tree, folder_fd);
     if (status != MESHSYNC_OK) {
         msy_free(alloc, store, sizeof *store);
-        (void)close(folder_fd); /* Nothing was written through it. */
+        (void)close(folder_fd); /* Nothing was written, so a close error is harmless. */
         msy_store_close(tree);
         return msy_fail(error, status, "%s", meshsync_strerror(status));
     }

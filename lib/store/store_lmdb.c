@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the store operations on LMDB: transactions, gets, puts, cursors and the size limit. */
 #include "store/lmdb_store.h"
 
 #include <errno.h>
@@ -14,10 +15,11 @@
 #include "store/lmdb_page.h"
 #include "store/lmdb_rows.h"
 
-/* Room that a small entry may need: the node's head, its offset in the page, and half-empty
- * pages. */
+/* For estimating the space a small entry needs: its node header and offset, and a factor for
+ * half-empty pages. */
 enum { LMDB_ENTRY_HEAD_BYTES = 16, LMDB_ENTRY_SPREAD = 2 };
-/* Attempts to begin a reader. Each fails only if two commits happen meanwhile. */
+/* Maximum attempts to begin a read transaction. An attempt fails only if other commits
+ * intervene. */
 enum { LMDB_RENEWS_MAX = 64 };
 
 static struct msy_lmdb_store *lmdb_store(struct msy_store *store)
@@ -50,7 +52,8 @@ static meshsync_bytes lmdb_bytes(const MDB_val *val)
     return (meshsync_bytes){val->mv_data, val->mv_size};
 }
 
-/* Finds LMDB's table for a key, and the key's form there. bytes: room for this form. */
+/* Returns the LMDB table that holds a key, and sets *place to the key's stored form. `bytes` is the
+ * buffer for that form. */
 static MDB_dbi lmdb_place(const struct msy_lmdb_store *store, enum msy_table table,
                           meshsync_bytes key, uint8_t bytes[MSY_ROW_KEY_BYTES_MAX], MDB_val *place)
 {
@@ -67,7 +70,8 @@ static bool lmdb_broken(struct msy_lmdb_store *store)
     return __atomic_load_n(&store->broken, __ATOMIC_ACQUIRE);
 }
 
-/* Converts the result of a guarded call, and notes failures that make the transaction unusable. */
+/* Converts the result of a guarded call, and records failures that make the transaction
+ * unusable. */
 static meshsync_status lmdb_result(struct msy_lmdb_txn *txn, int result)
 {
     meshsync_status status = msy_lmdb_status(result);
@@ -83,9 +87,9 @@ static meshsync_status lmdb_result(struct msy_lmdb_txn *txn, int result)
     return status;
 }
 
-/* Subtracts a put from the estimated room, and counts the used pages again when the estimate is
- * used up. The estimate is never too low by more than a few pages. */
-static meshsync_status lmdb_take_room(struct msy_lmdb_txn *txn, size_t key_len, size_t value_len)
+/* Charges a put against the estimated free space, and recounts the used pages when the estimate
+ * runs out. A put's cost is never underestimated by more than a few pages. */
+static meshsync_status lmdb_charge_space(struct msy_lmdb_txn *txn, size_t key_len, size_t value_len)
 {
     struct msy_lmdb_store *store = txn->store;
     uint64_t entry = (uint64_t)key_len + value_len + LMDB_ENTRY_HEAD_BYTES;
@@ -138,7 +142,7 @@ static void lmdb_empty_reader(struct msy_lmdb_txn *txn)
     for (unsigned i = 0; i < MSY_TABLE_COUNT; i++) {
         lmdb_free_iters(txn->store->alloc, &txn->idle[i]);
     }
-    mdb_txn_abort(txn->txn); /* NULL allowed. */
+    mdb_txn_abort(txn->txn); /* Accepts NULL. */
     txn->txn = NULL;
 }
 
@@ -148,9 +152,9 @@ static void lmdb_free_reader(struct msy_lmdb_txn *txn)
     msy_free(txn->store->alloc, txn, sizeof *txn);
 }
 
-/* Adopts the larger map of another process's writer. LMDB then replaces its map, so no other thread
- * may be reading. */
-static int lmdb_map_again(struct msy_lmdb_store *store)
+/* Grows the map after a writer in another process has outgrown it. LMDB replaces the map, so no
+ * other thread may be reading. */
+static int lmdb_remap(struct msy_lmdb_store *store)
 {
     int result = MDB_MAP_RESIZED;
     (void)pthread_mutex_lock(&store->lock);
@@ -176,12 +180,14 @@ static int lmdb_renew(struct msy_lmdb_txn *txn)
                             : mdb_txn_begin(env, NULL, MDB_RDONLY, &txn->txn);
 }
 
-/* Checks that a snapshot is consistent. LMDB's reader notes the number n of the last commit, and
- * then copies the tables' roots from that commit's page, which commit n + 2 overwrites. After a
- * delay in between, the copied roots may be newer than n, and the thread's next snapshot could be
- * older than this one. So a start is valid only if commit n + 2 does not exist after the copy.
- * Commit n + 1 may exist. */
-static bool lmdb_is_whole(struct msy_lmdb_txn *txn)
+/*
+ * Checks that a new snapshot is consistent. An LMDB reader records the number n of the last commit,
+ * and then copies the table roots from that commit's root page, which commit n + 2 overwrites. If
+ * the reader is delayed between the two steps, the roots may be newer than n, and the thread's next
+ * snapshot could be older than this one. The snapshot is therefore valid only if commit n + 2 does
+ * not exist after the copy. Commit n + 1 may exist.
+ */
+static bool lmdb_is_consistent(struct msy_lmdb_txn *txn)
 {
     MDB_envinfo info;
     return txn->store->shows ? msy_lmdb_show(txn)
@@ -189,7 +195,7 @@ static bool lmdb_is_whole(struct msy_lmdb_txn *txn)
                                    info.me_last_txnid <= mdb_txn_id(txn->txn) + 1;
 }
 
-static int lmdb_renew_whole(struct msy_lmdb_txn *txn)
+static int lmdb_renew_consistent(struct msy_lmdb_txn *txn)
 {
     for (unsigned tries = 0; tries < LMDB_RENEWS_MAX; tries++) {
         int result = lmdb_renew(txn);
@@ -197,7 +203,7 @@ static int lmdb_renew_whole(struct msy_lmdb_txn *txn)
             return result;
         }
         result = msy_tree_begin(txn);
-        if (lmdb_is_whole(txn)) {
+        if (lmdb_is_consistent(txn)) {
             if (result != MDB_SUCCESS && txn->store->shows) {
                 msy_lmdb_hide(txn);
             }
@@ -208,18 +214,19 @@ static int lmdb_renew_whole(struct msy_lmdb_txn *txn)
     return EAGAIN;
 }
 
-/* Begins or renews a read transaction. Tries again after removing an obstacle. */
+/* Begins or renews a read transaction. Retries once after freeing dead reader slots, growing the
+ * map, or opening the fallback environment. */
 static int lmdb_start_reader(struct msy_lmdb_txn *txn)
 {
     MDB_env *env = txn->store->env;
     int result = MDB_SUCCESS;
     for (unsigned tries = 0; tries < 2; tries++) {
-        result = lmdb_renew_whole(txn);
+        result = lmdb_renew_consistent(txn);
         if (result == MDB_READERS_FULL) {
             int dead = 0;
             (void)mdb_reader_check(env, &dead); /* If it fails, the slots stay full. */
         } else if (result == MDB_MAP_RESIZED) {
-            int mapped = lmdb_map_again(txn->store);
+            int mapped = lmdb_remap(txn->store);
             if (mapped != MDB_SUCCESS) {
                 return mapped;
             }
@@ -230,7 +237,7 @@ static int lmdb_start_reader(struct msy_lmdb_txn *txn)
     return result;
 }
 
-/* Keeps a read transaction for reuse, or frees it if there are enough. */
+/* Keeps a read transaction for reuse, or frees it if the idle list is full. */
 static void lmdb_release_reader(struct msy_lmdb_txn *txn, bool reusable)
 {
     struct msy_lmdb_store *store = txn->store;
@@ -248,7 +255,7 @@ static void lmdb_release_reader(struct msy_lmdb_txn *txn, bool reusable)
     }
 }
 
-/* Takes an idle read transaction, or NULL, and counts it as active. */
+/* Counts a new active reader, and returns an idle read transaction for it or NULL. */
 static struct msy_lmdb_txn *lmdb_take_reader(struct msy_lmdb_store *store, bool *unmapped)
 {
     (void)pthread_mutex_lock(&store->lock);
@@ -307,7 +314,7 @@ static meshsync_status lmdb_begin_write(struct msy_lmdb_store *store, struct msy
     if (lmdb_broken(store)) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
-    /* Check for another writer here. LMDB would wait for it, and for ever if it is this thread. */
+    /* Check for another writer first. LMDB would wait for it, and deadlock if it is this thread. */
     (void)pthread_mutex_lock(&store->lock);
     bool busy = store->writing;
     store->writing = true;
@@ -360,7 +367,7 @@ static void lmdb_end_read(struct msy_lmdb_txn *txn)
         txn = pin;
     }
     if (__atomic_sub_fetch(&txn->users, 1, __ATOMIC_ACQ_REL) > 0) {
-        return; /* The last one ends it. */
+        return; /* The last user ends the shared transaction. */
     }
     if (txn->store->shows) {
         msy_lmdb_hide(txn);
@@ -373,8 +380,8 @@ static void lmdb_end_read(struct msy_lmdb_txn *txn)
     }
 }
 
-/* Closes a writer's cursors before the transaction ends, because LMDB would free them. Their
- * objects stay for reuse. */
+/* Closes a writer's cursors before the transaction ends, because LMDB would free them. The iterator
+ * objects are kept for reuse. */
 static void lmdb_close_writer_iters(struct msy_lmdb_txn *txn)
 {
     MSY_ASSERT(txn->iters_open == 0);
@@ -425,15 +432,14 @@ static meshsync_status lmdb_commit(struct msy_store_txn *base)
         msy_lmdb_root_put_back(&kept);
         result = msy_lmdb_root_why(&kept, result);
         if (result != MSY_LMDB_ASSERTED && msy_lmdb_root_failed(txn->store)) {
-            /* LMDB takes no more commits now, whatever the reason was, so the journal may not go on
-             * either. */
+            /* LMDB now refuses all commits, whatever the cause, so the journal must stop too. */
             __atomic_store_n(&txn->store->unsure, true, __ATOMIC_RELEASE);
             result = EIO;
         } else if (result != MSY_LMDB_ASSERTED) {
             result = msy_lmdb_disk_why(txn->store, result);
         }
-        /* After a disk error the system's cache may differ from the disk, so no new commit may
-         * build on it. Only the next opening finds out the result of this commit. */
+        /* After a disk error the page cache may differ from the disk, so no new commit may build on
+         * it. The outcome of this commit is known only after the next open. */
         txn->store->distrusted = txn->store->distrusted || msy_lmdb_status(result) == MESHSYNC_E_IO;
     }
     if (result == EIO || result == MDB_PANIC) {
@@ -443,9 +449,9 @@ static meshsync_status lmdb_commit(struct msy_store_txn *base)
     return msy_lmdb_status(result);
 }
 
-/* Checks, for a writer, the pages that LMDB will read for this key. */
-static int lmdb_vouch(struct msy_lmdb_txn *txn, enum msy_table table, const MDB_val *key,
-                      bool beside)
+/* Validates, for a writer, the pages that LMDB will read for this key. */
+static int lmdb_validate(struct msy_lmdb_txn *txn, enum msy_table table, const MDB_val *key,
+                         bool beside)
 {
     return msy_tree_vouch(
         txn, msy_lmdb_is_row(txn->store, table) ? MSY_TABLE_COUNT : (unsigned)table, key, beside);
@@ -464,7 +470,7 @@ static meshsync_status lmdb_get(struct msy_store_txn *base, enum msy_table table
         result = msy_tree_find(txn, place == MSY_LMDB_MAIN ? MSY_TABLE_COUNT : (unsigned)table,
                                &key_val, &value_val);
     } else {
-        result = base->mode == MSY_TXN_WRITE ? lmdb_vouch(txn, table, &key_val, false) : result;
+        result = base->mode == MSY_TXN_WRITE ? lmdb_validate(txn, table, &key_val, false) : result;
         result =
             result == MDB_SUCCESS ? msy_lmdb_get(txn->txn, place, &key_val, &value_val) : result;
     }
@@ -484,7 +490,7 @@ static meshsync_status lmdb_reserve(struct msy_store_txn *base, enum msy_table t
                                     uint8_t **value)
 {
     struct msy_lmdb_txn *txn = lmdb_txn(base);
-    meshsync_status status = lmdb_take_room(txn, key.len, value_len);
+    meshsync_status status = lmdb_charge_space(txn, key.len, value_len);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -492,7 +498,7 @@ static meshsync_status lmdb_reserve(struct msy_store_txn *base, enum msy_table t
     MDB_val key_val;
     MDB_val value_val = {value_len, NULL};
     MDB_dbi place = lmdb_place(txn->store, table, key, bytes, &key_val);
-    int result = lmdb_vouch(txn, table, &key_val, false);
+    int result = lmdb_validate(txn, table, &key_val, false);
     if (result == MDB_SUCCESS) {
         result = msy_lmdb_put(txn->txn, place, &key_val, &value_val, lmdb_flags(mode));
     }
@@ -507,7 +513,7 @@ meshsync_status msy_lmdb_put_next(struct msy_store_iter *iter, meshsync_bytes ke
 {
     MDB_val key_val = lmdb_val(key);
     MDB_val value_val = {value_len, NULL};
-    int result = lmdb_vouch(lmdb_txn(iter->txn), iter->table, &key_val, false);
+    int result = lmdb_validate(lmdb_txn(iter->txn), iter->table, &key_val, false);
     if (result == MDB_SUCCESS) {
         result =
             msy_lmdb_cursor_put(lmdb_iter(iter)->cursor, &key_val, &value_val, lmdb_flags(mode));
@@ -525,7 +531,7 @@ static meshsync_status lmdb_del(struct msy_store_txn *base, enum msy_table table
     uint8_t bytes[MSY_ROW_KEY_BYTES_MAX];
     MDB_val key_val;
     MDB_dbi place = lmdb_place(txn->store, table, key, bytes, &key_val);
-    int result = lmdb_vouch(txn, table, &key_val, true);
+    int result = lmdb_validate(txn, table, &key_val, true);
     return lmdb_result(txn,
                        result == MDB_SUCCESS ? msy_lmdb_del(txn->txn, place, &key_val) : result);
 }
@@ -536,7 +542,7 @@ meshsync_status msy_lmdb_remove(struct msy_store_txn *base, enum msy_table table
     return lmdb_result(txn, msy_lmdb_drop(txn->txn, txn->store->tables[table]));
 }
 
-/* Gets an object for a cursor: a spare one, or a new one. */
+/* Returns a spare iterator object, or allocates one. */
 static struct msy_lmdb_iter *lmdb_new_iter(struct msy_lmdb_txn *txn)
 {
     struct msy_lmdb_iter *iter = txn->spare;
@@ -547,7 +553,7 @@ static struct msy_lmdb_iter *lmdb_new_iter(struct msy_lmdb_txn *txn)
     return msy_new(txn->store->alloc, sizeof *iter);
 }
 
-/* Puts a new or an idle cursor before the first entry. */
+/* Positions a new or idle cursor before the first entry. */
 static int lmdb_iter_begin(struct msy_lmdb_txn *txn, enum msy_table table,
                            struct msy_lmdb_iter *iter)
 {
@@ -560,8 +566,8 @@ static int lmdb_iter_begin(struct msy_lmdb_txn *txn, enum msy_table table,
         return msy_tree_enter(txn, row ? MSY_TABLE_COUNT : table, &iter->way);
     }
     if (iter->cursor != NULL) {
-        /* A reader's cursor belongs to an earlier snapshot and must be renewed; a writer's belongs
-         * to this transaction. */
+        /* A reader's cursor belongs to an earlier snapshot and must be renewed. A writer's cursor
+         * already belongs to this transaction. */
         return txn->head.mode == MSY_TXN_READ ? msy_lmdb_cursor_renew(txn->txn, iter->cursor)
                                               : MDB_SUCCESS;
     }
@@ -628,12 +634,12 @@ static int lmdb_cursor_move(struct msy_lmdb_iter *iter, enum msy_store_move move
     return EINVAL;
 }
 
-/* Checks, for a writer, the pages that LMDB's cursor will read for this move and a step in either
- * direction. */
-static int lmdb_vouch_move(const struct msy_store_iter *base, enum msy_store_move move,
-                           meshsync_bytes key)
+/* Validates, for a writer, the pages that LMDB's cursor will read for this move and one step in
+ * either direction. */
+static int lmdb_validate_move(const struct msy_store_iter *base, enum msy_store_move move,
+                              meshsync_bytes key)
 {
-    uint8_t behind[MSY_ROW_KEY_BYTES_MAX];
+    uint8_t max_key[MSY_ROW_KEY_BYTES_MAX];
     struct msy_lmdb_txn *txn = lmdb_txn(base->txn);
     uint8_t bytes[MSY_ROW_KEY_BYTES_MAX];
     MDB_val place;
@@ -641,11 +647,11 @@ static int lmdb_vouch_move(const struct msy_store_iter *base, enum msy_store_mov
         return MDB_SUCCESS;
     }
     if (move == MSY_MOVE_FIRST || move == MSY_MOVE_LAST) {
-        memset(behind, 0xff, sizeof behind);
-        key = (meshsync_bytes){behind, move == MSY_MOVE_FIRST ? 0 : sizeof behind};
+        memset(max_key, 0xff, sizeof max_key);
+        key = (meshsync_bytes){max_key, move == MSY_MOVE_FIRST ? 0 : sizeof max_key};
     }
     (void)lmdb_place(txn->store, base->table, key, bytes, &place);
-    return lmdb_vouch(txn, base->table, &place, true);
+    return lmdb_validate(txn, base->table, &place, true);
 }
 
 static meshsync_status lmdb_move(struct msy_store_iter *base, enum msy_store_move move,
@@ -662,7 +668,7 @@ static meshsync_status lmdb_move(struct msy_store_iter *base, enum msy_store_mov
     bool row = msy_lmdb_is_row(store, base->table);
     int result = msy_lmdb_follow(iter, store->page_bytes, move);
     if (result == MDB_SUCCESS) {
-        result = lmdb_vouch_move(base, move, key);
+        result = lmdb_validate_move(base, move, key);
     }
     if (result == MDB_SUCCESS) {
         result = row ? msy_row_move(iter, base->table, move, &key_val, &value_val)
@@ -671,7 +677,7 @@ static meshsync_status lmdb_move(struct msy_store_iter *base, enum msy_store_mov
     if (result == MDB_SUCCESS) {
         *found_key = lmdb_bytes(&key_val);
         *value = lmdb_bytes(&value_val);
-        result = lmdb_vouch_move(base, MSY_MOVE_AT_LEAST, *found_key);
+        result = lmdb_validate_move(base, MSY_MOVE_AT_LEAST, *found_key);
         if (!row && move == MSY_MOVE_NEXT && base->txn->mode == MSY_TXN_READ && store->aligned) {
             msy_lmdb_settle(iter, store->page_bytes, found_key->data);
         }
@@ -701,8 +707,8 @@ static meshsync_status lmdb_sweep_readers(struct msy_store *base, uint32_t *free
     return msy_lmdb_status(result);
 }
 
-/* Opens the file again, to write the note about it after LMDB has closed it. -1: no note is
- * needed. */
+/* Duplicates the data file's descriptor, so that the clean-shutdown marker can be computed after
+ * LMDB closes the file. Returns -1 if no marker should be written. */
 static int lmdb_keep_file(struct msy_lmdb_store *store)
 {
     int fd = -1;
@@ -721,7 +727,7 @@ static void lmdb_mark(struct msy_lmdb_store *store, int fd)
         msy_lmdb_mark_write(store->lock_fd, &file);
     }
     if (fd >= 0) {
-        (void)close(fd); /* Nothing was written through it. */
+        (void)close(fd); /* Nothing was written, so a close error is harmless. */
     }
 }
 
@@ -731,8 +737,8 @@ void msy_lmdb_close(struct msy_store *base)
     msy_lmdb_keep_none(store);
     MSY_ASSERT(store->active_count == 0 && !store->writing);
     if (store->active_count != 0 || store->writing || lmdb_broken(store)) {
-        /* Somebody may still use it, or it was left in the middle of a write. A writer keeps its
-         * lock: this process never opens the folder for writing again. */
+        /* The store is still in use or was interrupted mid-write, so leak it. A writer keeps its
+         * lock, so this process can never open the folder for writing again. */
         return;
     }
     while (store->idle != NULL) {
@@ -743,7 +749,7 @@ void msy_lmdb_close(struct msy_store *base)
     lmdb_free_iters(store->alloc, &store->writer.spare);
     if (store->env != NULL) {
         int fd = lmdb_keep_file(store);
-        mdb_env_close(store->again); /* NULL allowed. */
+        mdb_env_close(store->again); /* Accepts NULL. */
         mdb_env_close(store->env);
         lmdb_mark(store, fd);
     }
@@ -751,7 +757,7 @@ void msy_lmdb_close(struct msy_store *base)
     msy_lmdb_sound_free(store);
     msy_inherit_close(store->readers_fd);
     msy_inherit_close(store->shows ? store->data_fd : -1);
-    msy_inherit_close(store->lock_fd); /* Last: now another writer may come. */
+    msy_inherit_close(store->lock_fd); /* Close last, because this admits another writer. */
     (void)pthread_mutex_destroy(&store->lock);
     msy_free(store->alloc, store, sizeof *store);
 }

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* An in-memory store for the simulator and tests, with fault injection. Each commit is a version
+ * with one immutable treap per table. A snapshot shares the version's treaps, and the writer copies
+ * the nodes that it changes. A clone starts by sharing the treaps of another store. */
 #include "store/store_ops.h"
 
 #include <pthread.h>
@@ -7,44 +10,39 @@
 #include "base/error.h"
 #include "store/treap.h"
 
-/*
- * Each commit is a version with one immutable tree for each table. A snapshot shares the version's
- * trees. The writer copies the nodes that it changes. A clone begins with the trees of another
- * store.
- */
 struct memory_version {
     struct msy_treap tables[MSY_TABLE_COUNT];
 };
 
 struct memory_iter {
     struct msy_store_iter head;
-    meshsync_bytes key; /* Where it is; lent by the transaction's tree. */
+    meshsync_bytes key; /* Current key; borrowed from the transaction's tree. */
     struct memory_iter *next;
 };
 
 struct memory_txn {
     struct msy_store_txn head;
-    struct memory_store *store;    /* Borrowed: outlives it. */
-    struct memory_version version; /* Owned: a share of each tree. */
-    struct memory_iter *idle;      /* Owned: closed by their users. */
+    struct memory_store *store;    /* Borrowed; outlives the transaction. */
+    struct memory_version version; /* Owned. A reference to each tree. */
+    struct memory_iter *idle;      /* Owned. Closed cursors, kept for reuse. */
     uint32_t iters_open;
-    struct memory_txn *next; /* In the store's idle list. */
+    struct memory_txn *next; /* Next in the store's idle list. */
 };
 
 struct memory_store {
     struct msy_store head;
     struct msy_alloc *alloc; /* Borrowed. */
-    pthread_mutex_t lock;    /* Guards the rest but the writer's trees. */
+    pthread_mutex_t lock;    /* Guards the members below, but not the writer's trees. */
     struct memory_version committed;
-    struct memory_version landing; /* Committed but still invisible, while `lands` is true. */
-    bool holds;                    /* The next commit will be delayed like this. */
+    struct memory_version landing; /* The delayed commit, while `lands` is true. */
+    bool holds;                    /* The next commit will be delayed. */
     bool lands;
-    struct memory_txn *idle; /* Owned: ended transactions, for reuse. */
+    struct memory_txn *idle; /* Owned. Finished transactions, kept for reuse. */
     uint32_t readers_count;
     bool writing;
     uint64_t last_txn_id;
     enum msy_store_fault fault;
-    uint64_t fail_at; /* Actions of the writer until all fail; 0: never. */
+    uint64_t fail_at; /* Write operations until the simulated crash, or 0 for none. */
     bool failed;
     struct msy_treap_pool pool; /* Spare nodes for the writer's next change. */
 };
@@ -147,8 +145,8 @@ static void memory_abort(struct msy_store_txn *base)
     memory_end(memory_txn(base));
 }
 
-/* Counts an action that changes data. False when the simulated process ends at this action. */
-static bool memory_acts(struct memory_store *store)
+/* Counts a write operation. Returns false once the simulated crash has happened. */
+static bool memory_count_write(struct memory_store *store)
 {
     (void)pthread_mutex_lock(&store->lock);
     if (store->fail_at > 0) {
@@ -166,7 +164,7 @@ static meshsync_status memory_commit(struct msy_store_txn *base)
     struct memory_store *store = txn->store;
     meshsync_status status = MESHSYNC_OK;
     if (base->mode == MSY_TXN_WRITE) {
-        bool acts = memory_acts(store);
+        bool acts = memory_count_write(store);
         (void)pthread_mutex_lock(&store->lock);
         if (store->fault == MSY_STORE_FAULT_COMMIT_IO || !acts) {
             status = MESHSYNC_E_IO;
@@ -175,7 +173,7 @@ static meshsync_status memory_commit(struct msy_store_txn *base)
             memset(&txn->version, 0, sizeof txn->version);
             store->lands = true;
         } else {
-            /* The old version goes with the transaction. */
+            /* Ending the transaction releases the old version. */
             struct memory_version old = store->committed;
             store->committed = txn->version;
             txn->version = old;
@@ -210,10 +208,10 @@ static meshsync_status memory_reserve(struct msy_store_txn *base, enum msy_table
 {
     struct memory_txn *txn = memory_txn(base);
     struct msy_treap *tree = &txn->version.tables[table];
-    if (!memory_acts(txn->store)) {
+    if (!memory_count_write(txn->store)) {
         return MESHSYNC_E_IO;
     }
-    /* The reserve of a real store is what this fault leaves. */
+    /* As in a real store, a transaction that uses the reserve can still write. */
     if (memory_fault(txn->store) == MSY_STORE_FAULT_FULL && !base->uses_reserve) {
         return MESHSYNC_E_STORE_FULL;
     }
@@ -233,7 +231,7 @@ static meshsync_status memory_del(struct msy_store_txn *base, enum msy_table tab
                                   meshsync_bytes key)
 {
     struct memory_txn *txn = memory_txn(base);
-    if (!memory_acts(txn->store)) {
+    if (!memory_count_write(txn->store)) {
         return MESHSYNC_E_IO;
     }
     return msy_treap_del(&txn->version.tables[table], &txn->store->pool, key);
@@ -243,7 +241,7 @@ static meshsync_status memory_iter_open(struct msy_store_txn *base, enum msy_tab
                                         struct msy_store_iter **out)
 {
     struct memory_txn *txn = memory_txn(base);
-    (void)table; /* Kept in the cursor's head. */
+    (void)table; /* store.c records it in the cursor's head. */
     struct memory_iter *iter = txn->idle;
     if (iter != NULL) {
         txn->idle = iter->next;
@@ -305,7 +303,7 @@ static meshsync_status memory_copy(struct msy_store *base, int fd, meshsync_erro
 static meshsync_status memory_sweep_readers(struct msy_store *base, uint32_t *freed)
 {
     (void)base;
-    *freed = 0; /* Readers live in this process and end with it. */
+    *freed = 0; /* All readers are in this process, so none can be dead. */
     return MESHSYNC_OK;
 }
 
@@ -315,7 +313,7 @@ static void memory_close(struct msy_store *base)
     struct msy_alloc *alloc = store->alloc;
     MSY_ASSERT(store->readers_count == 0 && !store->writing);
     if (store->readers_count != 0 || store->writing) {
-        return; /* Somebody may still use it. */
+        return; /* The store is still in use, so leak it. */
     }
     version_drop(&store->committed, alloc);
     version_drop(&store->landing, alloc);
@@ -415,8 +413,8 @@ void msy_store_memory_hold(struct msy_store *base)
     }
 }
 
-/* Ends a delayed commit: makes it visible, or drops it if lost. */
-static void memory_ends(struct msy_store *base, bool lost)
+/* Ends a delayed commit. Makes it visible, or discards it if `lost` is set. */
+static void memory_end_delay(struct msy_store *base, bool lost)
 {
     struct memory_store *store = memory_store(base);
     MSY_ASSERT(base->ops == &memory_ops);
@@ -440,12 +438,12 @@ static void memory_ends(struct msy_store *base, bool lost)
 
 void msy_store_memory_land(struct msy_store *base)
 {
-    memory_ends(base, false);
+    memory_end_delay(base, false);
 }
 
 void msy_store_memory_lose(struct msy_store *base)
 {
-    memory_ends(base, true);
+    memory_end_delay(base, true);
     atomic_store(&base->forked, MSY_HAS_UNKNOWN);
     atomic_store(&base->holed, MSY_HAS_UNKNOWN);
 }

@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the persistent (copy-on-write) treap. Nodes are reference-counted, and no operation
+ * uses recursion. */
 #include "store/treap.h"
 
 #include <string.h>
 
-/* Part of a key that its node holds, enough to distinguish most keys without reading them. Those of
- * nearly all tables begin with four bytes that are the same in all of a space. */
+/* Each node caches a prefix of its key, the hint, which decides most comparisons without reading
+ * the entry. In nearly all tables the first four bytes are the same for a whole space. */
 enum { HINT_HEAD_BYTES = 4, HINT_BYTES = 12 };
 struct treap_hint {
-    uint32_t head; /* Big endian, zeros where the key ends. */
+    uint32_t head; /* Big-endian, zero-padded if the key is shorter. */
     uint64_t tail;
 };
 
-/* One key with its value: shared by the copies of its node. */
+/* A key and its value, shared by all copies of a node. */
 struct treap_entry {
     uint32_t refs; /* Atomic. */
     uint64_t priority;
@@ -20,16 +22,16 @@ struct treap_entry {
     uint8_t bytes[]; /* Key, then value. */
 };
 
-/* Higher priorities are nearer to the root; equal ones may stand either way. */
+/* Nodes with higher priority are nearer the root. Equal priorities may be in either order. */
 struct msy_treap_node {
     uint32_t refs; /* Atomic. */
     union {
-        struct treap_entry *entry;   /* A share. */
-        struct msy_treap_node *next; /* In a list of nodes that are spare or to be freed. */
+        struct treap_entry *entry;   /* Counted reference. */
+        struct msy_treap_node *next; /* Link in a list of spare or dead nodes. */
     } as;
     struct msy_treap_node *left;
     struct msy_treap_node *right;
-    struct treap_hint hint; /* Of the entry's key. */
+    struct treap_hint hint; /* Prefix of the entry's key. */
 };
 
 static struct treap_hint treap_hint(meshsync_bytes key)
@@ -64,16 +66,16 @@ static void refs_take(uint32_t *refs)
     (void)__atomic_fetch_add(refs, 1, __ATOMIC_RELAXED);
 }
 
-/* True for the last reference. The changes of other threads are then visible here. */
+/* Releases a reference. Returns true if it was the last; other threads' writes are then visible. */
 /* NOLINTNEXTLINE(readability-non-const-parameter): the atomic call writes through it. */
-static bool refs_give(uint32_t *refs)
+static bool refs_release(uint32_t *refs)
 {
     return __atomic_fetch_sub(refs, 1, __ATOMIC_ACQ_REL) == 1;
 }
 
-static void entry_give(struct treap_entry *entry, struct msy_alloc *alloc)
+static void entry_release(struct treap_entry *entry, struct msy_alloc *alloc)
 {
-    if (refs_give(&entry->refs)) {
+    if (refs_release(&entry->refs)) {
         msy_free(alloc, entry, entry_size(entry));
     }
 }
@@ -86,7 +88,7 @@ static struct msy_treap_node *node_share(struct msy_treap_node *node)
     return node;
 }
 
-/* The bits of a key, well mixed: FNV-1a, then the finish of splitmix64. */
+/* Hashes a key with FNV-1a, followed by the splitmix64 finalizer. */
 static uint64_t treap_priority(meshsync_bytes key)
 {
     uint64_t hash = UINT64_C(0xCBF29CE484222325);
@@ -129,7 +131,7 @@ static meshsync_status pool_fill(struct msy_treap_pool *pool, size_t count)
     return MESHSYNC_OK;
 }
 
-/* Takes a spare node. Only within a change, after pool_fill(). */
+/* Takes a spare node. pool_fill() must have been called for the current change. */
 static struct msy_treap_node *pool_take(struct msy_treap_pool *pool)
 {
     struct msy_treap_node *node = pool->spare;
@@ -145,30 +147,30 @@ struct msy_treap msy_treap_share(const struct msy_treap *treap)
     return *treap;
 }
 
-/* Puts a node without references on the list. Its children must still be released. */
-static void node_bury(struct msy_treap_node *node, struct msy_treap_node **dead,
-                      struct msy_alloc *alloc)
+/* Adds an unreferenced node to the dead list. Its children must still be released. */
+static void node_retire(struct msy_treap_node *node, struct msy_treap_node **dead,
+                        struct msy_alloc *alloc)
 {
-    entry_give(node->as.entry, alloc);
+    entry_release(node->as.entry, alloc);
     node->as.next = *dead;
     *dead = node;
 }
 
 /* Releases a reference to a tree. Uses a list of dead nodes instead of recursion. */
-static void node_give(struct msy_treap_node *node, struct msy_alloc *alloc)
+static void node_release(struct msy_treap_node *node, struct msy_alloc *alloc)
 {
     struct msy_treap_node *dead = NULL;
-    if (node != NULL && refs_give(&node->refs)) {
-        node_bury(node, &dead, alloc);
+    if (node != NULL && refs_release(&node->refs)) {
+        node_retire(node, &dead, alloc);
     }
     while (dead != NULL) {
         struct msy_treap_node *at = dead;
         dead = at->as.next;
-        if (at->left != NULL && refs_give(&at->left->refs)) {
-            node_bury(at->left, &dead, alloc);
+        if (at->left != NULL && refs_release(&at->left->refs)) {
+            node_retire(at->left, &dead, alloc);
         }
-        if (at->right != NULL && refs_give(&at->right->refs)) {
-            node_bury(at->right, &dead, alloc);
+        if (at->right != NULL && refs_release(&at->right->refs)) {
+            node_retire(at->right, &dead, alloc);
         }
         msy_free(alloc, at, sizeof *at);
     }
@@ -176,39 +178,39 @@ static void node_give(struct msy_treap_node *node, struct msy_alloc *alloc)
 
 void msy_treap_drop(struct msy_treap *treap, struct msy_alloc *alloc)
 {
-    node_give(treap->root, alloc);
+    node_release(treap->root, alloc);
     memset(treap, 0, sizeof *treap);
 }
 
-/* A searched key, in the form that nodes are compared with. */
-struct treap_sought {
+/* A search key with its precomputed hint. */
+struct treap_target {
     meshsync_bytes key;
     struct treap_hint hint;
 };
 
-static struct treap_sought treap_seek(meshsync_bytes key)
+static struct treap_target treap_seek(meshsync_bytes key)
 {
-    return (struct treap_sought){key, treap_hint(key)};
+    return (struct treap_target){key, treap_hint(key)};
 }
 
-/* Bytes that differ order hints as they order keys; zeros after a key's end come before all. */
-static int node_compare(const struct msy_treap_node *node, const struct treap_sought *sought)
+/* Hints that differ compare like their keys, because zero padding sorts before every other byte. */
+static int node_compare(const struct msy_treap_node *node, const struct treap_target *target)
 {
-    if (node->hint.head != sought->hint.head) {
-        return node->hint.head < sought->hint.head ? -1 : 1;
+    if (node->hint.head != target->hint.head) {
+        return node->hint.head < target->hint.head ? -1 : 1;
     }
-    if (node->hint.tail != sought->hint.tail) {
-        return node->hint.tail < sought->hint.tail ? -1 : 1;
+    if (node->hint.tail != target->hint.tail) {
+        return node->hint.tail < target->hint.tail ? -1 : 1;
     }
-    return msy_bytes_compare(entry_key(node->as.entry), sought->key);
+    return msy_bytes_compare(entry_key(node->as.entry), target->key);
 }
 
 static struct msy_treap_node *treap_lookup(const struct msy_treap *treap, meshsync_bytes key)
 {
-    const struct treap_sought sought = treap_seek(key);
+    const struct treap_target target = treap_seek(key);
     struct msy_treap_node *node = treap->root;
     while (node != NULL) {
-        int order = node_compare(node, &sought);
+        int order = node_compare(node, &target);
         if (order == 0) {
             return node;
         }
@@ -227,17 +229,17 @@ bool msy_treap_get(const struct msy_treap *treap, meshsync_bytes key, meshsync_b
     return true;
 }
 
-/* True if the searched entry may be to the left of this node. */
+/* True if the search continues in this node's left subtree. */
 static bool move_goes_left(enum msy_store_move move, const struct msy_treap_node *node,
-                           const struct treap_sought *sought)
+                           const struct treap_target *target)
 {
     switch (move) {
     case MSY_MOVE_FIRST: return true;
     case MSY_MOVE_LAST: return false;
-    case MSY_MOVE_AT_LEAST: return node_compare(node, sought) >= 0;
-    case MSY_MOVE_NEXT: return node_compare(node, sought) > 0;
+    case MSY_MOVE_AT_LEAST: return node_compare(node, target) >= 0;
+    case MSY_MOVE_NEXT: return node_compare(node, target) > 0;
     case MSY_MOVE_BEFORE:
-    case MSY_MOVE_PREV: return node_compare(node, sought) >= 0;
+    case MSY_MOVE_PREV: return node_compare(node, target) >= 0;
     }
     return false;
 }
@@ -250,14 +252,14 @@ static bool move_is_forward(enum msy_store_move move)
 bool msy_treap_find(const struct msy_treap *treap, enum msy_store_move move, meshsync_bytes key,
                     meshsync_bytes *found_key, meshsync_bytes *value)
 {
-    const struct treap_sought sought = treap_seek(key);
+    const struct treap_target target = treap_seek(key);
     bool forward = move_is_forward(move);
     const struct msy_treap_node *best = NULL;
     const struct msy_treap_node *node = treap->root;
     while (node != NULL) {
-        bool left = move_goes_left(move, node, &sought);
+        bool left = move_goes_left(move, node, &target);
         if (left == forward) {
-            best = node; /* A match; there may be a nearer one. */
+            best = node; /* A candidate; a nearer one may follow. */
         }
         node = left ? node->left : node->right;
     }
@@ -284,19 +286,19 @@ static struct msy_treap_node *node_own(struct msy_treap_node **slot, struct msy_
     copy->right = node_share(node->right);
     copy->hint = node->hint;
     *slot = copy;
-    node_give(node, pool->alloc);
+    node_release(node, pool->alloc);
     return copy;
 }
 
-/* Counts the nodes on the path to the place of key. *found: the key exists. */
+/* Counts the nodes on the search path for a key. Sets *found if the key exists. */
 static size_t treap_path_count(const struct msy_treap *treap, meshsync_bytes key, bool *found)
 {
-    const struct treap_sought sought = treap_seek(key);
+    const struct treap_target target = treap_seek(key);
     size_t count = 0;
     const struct msy_treap_node *node = treap->root;
     *found = false;
     while (node != NULL) {
-        int order = node_compare(node, &sought);
+        int order = node_compare(node, &target);
         count++;
         *found = *found || order == 0;
         node = order > 0 ? node->left : node->right;
@@ -308,10 +310,10 @@ static size_t treap_path_count(const struct msy_treap *treap, meshsync_bytes key
 static struct msy_treap_node **treap_own_path(struct msy_treap *treap, struct msy_treap_pool *pool,
                                               meshsync_bytes key)
 {
-    const struct treap_sought sought = treap_seek(key);
+    const struct treap_target target = treap_seek(key);
     struct msy_treap_node **slot = &treap->root;
     while (*slot != NULL) {
-        int order = node_compare(*slot, &sought);
+        int order = node_compare(*slot, &target);
         if (order == 0) {
             break;
         }
@@ -321,26 +323,27 @@ static struct msy_treap_node **treap_own_path(struct msy_treap *treap, struct ms
     return slot;
 }
 
-/* Inserts a new node at the place for its priority, and splits the tree there around it. */
+/* Inserts a new node at the depth given by its priority, and splits the subtree there by its
+ * key. */
 static void treap_insert(struct msy_treap *treap, struct msy_treap_pool *pool,
                          struct treap_entry *entry)
 {
-    const struct treap_sought sought = treap_seek(entry_key(entry));
+    const struct treap_target target = treap_seek(entry_key(entry));
     struct msy_treap_node **slot = &treap->root;
     while (*slot != NULL && (*slot)->as.entry->priority >= entry->priority) {
         struct msy_treap_node *node = node_own(slot, pool);
-        slot = node_compare(node, &sought) > 0 ? &node->left : &node->right;
+        slot = node_compare(node, &target) > 0 ? &node->left : &node->right;
     }
     struct msy_treap_node *rest = *slot;
     struct msy_treap_node *made = pool_take(pool);
     made->as.entry = entry;
-    made->hint = sought.hint;
+    made->hint = target.hint;
     *slot = made;
     struct msy_treap_node **less = &made->left;
     struct msy_treap_node **more = &made->right;
     while (rest != NULL) {
         struct msy_treap_node *node = node_own(&rest, pool);
-        if (node_compare(node, &sought) < 0) {
+        if (node_compare(node, &target) < 0) {
             *less = node;
             less = &node->right;
             rest = node->right;
@@ -354,7 +357,7 @@ static void treap_insert(struct msy_treap *treap, struct msy_treap_pool *pool,
     *more = NULL;
 }
 
-/* Replaces the entry with the same key. False: there is none. */
+/* Replaces the entry with the same key. Returns false if there is none. */
 static bool treap_replace(struct msy_treap *treap, struct msy_treap_pool *pool,
                           struct treap_entry *entry)
 {
@@ -365,7 +368,7 @@ static bool treap_replace(struct msy_treap *treap, struct msy_treap_pool *pool,
     struct msy_treap_node *node = node_own(slot, pool);
     treap->bytes -= node->as.entry->value_len;
     treap->bytes += entry->value_len;
-    entry_give(node->as.entry, pool->alloc);
+    entry_release(node->as.entry, pool->alloc);
     node->as.entry = entry;
     return true;
 }
@@ -459,6 +462,6 @@ meshsync_status msy_treap_del(struct msy_treap *treap, struct msy_treap_pool *po
         (void)node_share(more);
     }
     treap_join(slot, pool, less, more);
-    node_give(gone, pool->alloc);
+    node_release(gone, pool->alloc);
     return MESHSYNC_OK;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An ordered map of bytes with cheap snapshots: a treap whose nodes are shared and have reference
- * counts. To change a map, its writer copies the shared nodes on the path to the change. A key's
- * priority is a hash of the key, so the shape of a map depends only on its content.
+ * An ordered map of byte strings with cheap snapshots, implemented as a treap of shared,
+ * reference-counted nodes. A writer copies the shared nodes on the path to the key that it changes.
+ * A key's priority is its hash, so the shape of a map depends only on its content.
  *
  * Any thread may share or drop a map. Only one thread may change it.
  */
@@ -17,7 +17,7 @@ struct msy_treap_node; /* Opaque. */
 struct msy_treap {
     struct msy_treap_node *root; /* A counted reference; NULL when the map is empty. */
     uint64_t entries_count;
-    uint64_t bytes; /* Of all keys and values. */
+    uint64_t bytes; /* Total size of all keys and values. */
 };
 
 /* Spare nodes. A change fills the pool before it begins, so that it cannot fail halfway. */
@@ -30,19 +30,19 @@ struct msy_treap_pool {
 void msy_treap_pool_init(struct msy_treap_pool *pool, struct msy_alloc *alloc);
 void msy_treap_pool_fini(struct msy_treap_pool *pool);
 
-/* Makes another map with the same content. Drop it too. */
+/* Returns a snapshot of a map, which must also be released with msy_treap_drop(). */
 struct msy_treap msy_treap_share(const struct msy_treap *treap);
 void msy_treap_drop(struct msy_treap *treap, struct msy_alloc *alloc);
 
 bool msy_treap_get(const struct msy_treap *treap, meshsync_bytes key, meshsync_bytes *value);
-/* Finds the entry to which a move from key leads. */
+/* Finds the entry that a cursor move from `key` reaches. */
 bool msy_treap_find(const struct msy_treap *treap, enum msy_store_move move, meshsync_bytes key,
                     meshsync_bytes *found_key, meshsync_bytes *value);
-/* Puts an entry with room for value_len bytes; it replaces an old one. E_NO_MEMORY changes
- * nothing. */
+/* Inserts or replaces an entry, and sets *value to its value buffer of value_len bytes. The map is
+ * unchanged on E_NO_MEMORY. */
 meshsync_status msy_treap_put(struct msy_treap *treap, struct msy_treap_pool *pool,
                               meshsync_bytes key, size_t value_len, uint8_t **value);
-/* Deletes an entry. E_NOT_FOUND and E_NO_MEMORY change nothing. */
+/* Deletes an entry. The map is unchanged on E_NOT_FOUND and E_NO_MEMORY. */
 meshsync_status msy_treap_del(struct msy_treap *treap, struct msy_treap_pool *pool,
                               meshsync_bytes key);
 

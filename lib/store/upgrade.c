@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Converts stores of formats 1 to 3 to the current format. Adds checksums, moves the small tables
+ * into the main tree, and merges the RECENT table into BY_ACTOR. */
 #include "store/upgrade.h"
 #include "base/buf.h"
 
@@ -16,7 +18,8 @@ enum {
     SEAL_BYTES = 4
 };
 
-/* The upgrade works on the raw values, because the store is not marked as sealed yet. */
+/* The upgrade sees raw values, because the store's checksum handling is turned off while it
+ * runs. */
 struct upgrade {
     struct msy_lmdb_store *store;
     struct msy_store_txn *txn;
@@ -25,7 +28,7 @@ struct upgrade {
     bool seal; /* The store has format 1, without checksums. */
 };
 
-static meshsync_status upgrade_seal(struct upgrade *at)
+static meshsync_status upgrade_add_checksum(struct upgrade *at)
 {
     uint32_t crc = msy_crc32c(0, at->key.data, at->key.len);
     return msy_buf_append_be32(&at->value, msy_crc32c(crc, at->value.data, at->value.len));
@@ -60,7 +63,7 @@ static bool upgrade_is_format(const struct upgrade *at, enum msy_table table)
            msy_bytes_equal(msy_buf_bytes(&at->key), msy_key_name(MSY_META_FORMAT));
 }
 
-/* Writes the current entry to its place in this format. */
+/* Writes the current entry where the current format stores it. */
 static meshsync_status upgrade_put(struct upgrade *at, enum msy_table table)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -70,7 +73,7 @@ static meshsync_status upgrade_put(struct upgrade *at, enum msy_table table)
         at->value.len = FORMAT_BYTES;
     }
     if (at->seal || format) {
-        status = upgrade_seal(at);
+        status = upgrade_add_checksum(at);
     }
     if (status == MESHSYNC_OK) {
         at->store->apart = false;
@@ -87,7 +90,7 @@ static meshsync_status upgrade_table(struct upgrade *at, enum msy_table table)
     meshsync_status status = upgrade_find(at, table);
     while (status == MESHSYNC_OK) {
         status = upgrade_put(at, table);
-        if (status == MESHSYNC_OK) { /* The next possible key. */
+        if (status == MESHSYNC_OK) { /* Advance to the smallest greater key. */
             status = at->key.len < MSY_STORE_KEY_BYTES_MAX ? msy_buf_append_u8(&at->key, 0)
                                                            : MESHSYNC_E_END;
         }
@@ -112,7 +115,7 @@ static meshsync_status upgrade_all(struct msy_lmdb_store *store, struct msy_allo
     store->bytes_max = UINT64_MAX;
     for (int i = 0; i < MSY_TABLE_COUNT && status == MESHSYNC_OK; i++) {
         enum msy_table table = (enum msy_table)i;
-        bool has_own = table == MSY_TABLE_LOG || table == MSY_TABLE_STATE; /* Checksums. */
+        bool has_own = table == MSY_TABLE_LOG || table == MSY_TABLE_STATE; /* Own checksums. */
         if (table != MSY_TABLE_RECENT && (msy_table_is_small(table) || (seal && !has_own))) {
             status = upgrade_table(&at, table);
         }
@@ -129,7 +132,7 @@ static meshsync_status upgrade_all(struct msy_lmdb_store *store, struct msy_allo
     return status;
 }
 
-/* Moves the first row of RECENT to BY_ACTOR. E_END: there is none. */
+/* Moves the first row of RECENT to BY_ACTOR. Returns E_END if RECENT is empty. */
 static meshsync_status upgrade_recent(struct msy_store_txn *txn)
 {
     uint8_t name[MSY_STORE_SMALL_KEY_BYTES_MAX];
@@ -158,8 +161,9 @@ static meshsync_status upgrade_recent(struct msy_store_txn *txn)
                                  : status;
 }
 
-/* Format 3 has no journal, and a small table for the newest rows of BY_ACTOR. */
-static meshsync_status upgrade_last(struct msy_lmdb_store *store)
+/* Upgrades format 3, which has no journal and keeps the newest rows of BY_ACTOR in a small
+ * table. */
+static meshsync_status upgrade_format_3(struct msy_lmdb_store *store)
 {
     struct msy_store_txn *txn = NULL;
     uint8_t number[FORMAT_BYTES];
@@ -216,7 +220,7 @@ meshsync_status msy_lmdb_upgrade(struct msy_lmdb_store *store, struct msy_alloc 
         status = upgrade_all(store, alloc, len == FORMAT_BYTES);
         store->head.sealed = status == MESHSYNC_OK;
     } else if (version == FORMAT_WITHOUT_JOURNAL) {
-        status = store->head.read_only ? MESHSYNC_E_READ_ONLY : upgrade_last(store);
+        status = store->head.read_only ? MESHSYNC_E_READ_ONLY : upgrade_format_3(store);
     }
     return status;
 }

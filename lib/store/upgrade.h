@@ -5,11 +5,14 @@
 
 #include "store/lmdb_store.h"
 
-/* Finds the format of a store and upgrades it, in one transaction that takes effect completely or
- * not at all. Call this once, before any other function. Formats 1 and 2 have separate trees for
- * the small tables; a store opened for reading is not upgraded, and is read as it is. Format 1 has
- * no checksums in the small tables. Format 3 must be upgraded before it can be read: E_READ_ONLY if
- * the store is opened for reading. */
+/*
+ * Detects the format of a store and upgrades it in one atomic transaction. Call this once, before
+ * any other use of the store.
+ *
+ * Formats 1 and 2 have separate trees for the small tables, and format 1 has no checksums in them.
+ * A read-only store in these formats is read without an upgrade. Format 3 cannot be read without an
+ * upgrade, so a read-only store returns E_READ_ONLY.
+ */
 meshsync_status msy_lmdb_upgrade(struct msy_lmdb_store *store, struct msy_alloc *alloc);
 
 #endif

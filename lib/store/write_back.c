@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Flushes the rows of a memtable to the LMDB B-tree, table by table and in key order. */
 #include "store/write_back.h"
 #include "base/buf.h"
 
@@ -6,7 +7,7 @@
 
 #include "store/lmdb_store.h"
 
-/* Makes room for a row in the tree. iter is a cursor of its table, or NULL. */
+/* Reserves space for a row in the B-tree. iter is a cursor on the row's table, or NULL. */
 static meshsync_status write_back_reserve(struct msy_store_txn *tree, struct msy_store_iter *iter,
                                           const struct msy_memtable_row *row,
                                           enum msy_put_mode mode, uint8_t **value)
@@ -23,7 +24,7 @@ static meshsync_status write_back_put(struct msy_store_txn *tree, struct msy_sto
     uint8_t *value = NULL;
     enum msy_put_mode mode = row->append ? MSY_PUT_APPEND : MSY_PUT_ANY;
     meshsync_status status = write_back_reserve(tree, iter, row, mode, &value);
-    if (status == MESHSYNC_E_INVALID) { /* Greater keys were put and removed meanwhile. */
+    if (status == MESHSYNC_E_INVALID) { /* The tree has greater keys, which the memtable deletes. */
         status = write_back_reserve(tree, iter, row, MSY_PUT_ANY, &value);
     }
     if (status == MESHSYNC_OK && row->value.len > 0) {
@@ -36,7 +37,7 @@ static meshsync_status write_back_del(struct msy_store_txn *tree,
                                       const struct msy_memtable_row *row)
 {
     meshsync_status status = tree->ops->del(tree, row->table, row->key);
-    /* The row was put after the base. */
+    /* The row may have existed only in the memtable. */
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
@@ -52,7 +53,7 @@ static meshsync_status write_back_table(const struct msy_memtable *memtable, enu
         status = msy_store_iter_open(tree, table, &iter);
     }
     while (found && status == MESHSYNC_OK) {
-        /* After a removal LMDB must search for the next place again. */
+        /* A delete invalidates the cursor's position, so continue without the cursor. */
         if (row.del && iter != NULL) {
             msy_store_iter_close(iter);
             iter = NULL;
@@ -70,7 +71,7 @@ meshsync_status msy_write_back(const struct msy_memtable *memtable, struct msy_s
 {
     struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)tree;
     meshsync_status status = MESHSYNC_OK;
-    /* No limit here: there was room when these commits were accepted. */
+    /* Ignore the size limit, because there was space when these commits were accepted. */
     txn->room_bytes = UINT64_MAX;
     for (int i = 0; i < MSY_TABLE_COUNT && status == MESHSYNC_OK; i++) {
         status = write_back_table(memtable, (enum msy_table)i, tree);

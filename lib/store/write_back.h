@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes the newest commits from memory into the tree. */
+/* Flushes the newest commits from the memtable to the B-tree. */
 #ifndef MSY_STORE_WRITE_BACK_H
 #define MSY_STORE_WRITE_BACK_H
 
 #include "store/memtable.h"
 #include "store/store.h"
 
-/* Writes all rows in memory, committed or not, into a write transaction of the LMDB store. After an
+/* Writes all memtable rows, committed or not, into a write transaction of the LMDB store. After an
  * error the transaction is unusable. */
 meshsync_status msy_write_back(const struct msy_memtable *memtable, struct msy_store_txn *tree);
 
-/* Makes a small commit after a large one, so that the file grows less. LMDB reuses the pages that a
- * commit freed only from the second commit after it. With a small commit in between, the next large
- * one can reuse them. The commit writes an existing row again. Returns E_IO if the disk failed;
- * other errors do not matter. */
+/* Makes a small commit after a large one, to limit file growth. LMDB can reuse the pages that a
+ * commit freed only two commits later, so the extra commit lets the next large one reuse them. It
+ * rewrites an existing row. Returns E_IO if the disk failed, and ignores other errors. */
 meshsync_status msy_write_back_settle(struct msy_store *store);
 
 #endif
