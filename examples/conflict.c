@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Two nodes write the same key while they cannot reach each other. Once they meet, both values are
- * there: the program finds the conflict, shows who wrote what, and resolves it for both nodes.
+ * Demonstrates conflict resolution. Two offline nodes write the same key. After they sync, the
+ * program finds the conflict, prints each value with its author, and resolves it for both nodes.
  */
 #include <meshsync/meshsync.h>
 #include <stdio.h>
@@ -10,7 +10,7 @@
 
 enum { TEXT_BYTES_MAX = 200, WAIT_MS = 10000 };
 
-/* Says what failed and ends the program: this is an example. */
+/* Prints the error and exits if a call failed. A real application would handle the error. */
 static void check(meshsync_status status, const char *what, const meshsync_error *error)
 {
     if (status != MESHSYNC_OK) {
@@ -30,11 +30,11 @@ static meshsync_node *open_node(const char *path)
     return node;
 }
 
-/* Both have the space, and neither is on the network. */
-static void write_apart(meshsync_node *nodes[2], meshsync_space *spaces[2])
+/* Shares a space between the nodes, then writes one key on both while they are offline. */
+static void write_offline(meshsync_node *nodes[2], meshsync_space *spaces[2])
 {
     static const char *const wishes[] = {"soup", "pizza"};
-    static char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX]; /* Large for a stack. */
+    static char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX]; /* Too large for the stack. */
     meshsync_error error = {.status = MESHSYNC_OK};
     check(meshsync_space_create(nodes[0], "home", &spaces[0], &error), "create", &error);
     check(meshsync_space_invite(spaces[0], 0, ticket, &error), "invite", &error);
@@ -49,8 +49,8 @@ static void write_apart(meshsync_node *nodes[2], meshsync_space *spaces[2])
     }
 }
 
-/* Returns when each has what the other had. */
-static void meet(meshsync_node *nodes[2], meshsync_space *spaces[2])
+/* Connects the nodes and waits until each has received the other's changes. */
+static void sync_nodes(meshsync_node *nodes[2], meshsync_space *spaces[2])
 {
     char address[MESHSYNC_ADDRESS_BYTES_MAX];
     meshsync_token versions[2];
@@ -66,7 +66,7 @@ static void meet(meshsync_node *nodes[2], meshsync_space *spaces[2])
     }
 }
 
-/* Shows all values of the entry that the scan returned last, and joins their texts. */
+/* Prints the siblings of the entry that the scan last returned, and concatenates them in joined. */
 static void show(meshsync_snapshot *snapshot, const char *collection, const char *key, char *joined)
 {
     meshsync_sibling sibling;
@@ -86,7 +86,7 @@ static void show(meshsync_snapshot *snapshot, const char *collection, const char
 }
 
 /* [resolve] */
-/* Resolves all conflicts between registers of a space. Returns how many there were. */
+/* Resolves all register conflicts in a space. Returns the number of conflicts. */
 static int resolve(meshsync_space *space)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -103,14 +103,14 @@ static int resolve(meshsync_space *space)
         uint8_t key[MESHSYNC_PATH_BYTES_MAX + 1];
         char joined[TEXT_BYTES_MAX] = "";
         size_t key_len = 0;
-        /* What a scan returns is lent until the next call, so copy the names first. */
+        /* Scan results are valid only until the next call, so copy the collection name and key. */
         (void)snprintf(collection, sizeof collection, "%s", meshsync_scan_collection(scan));
         check(meshsync_entry_part(entry.key, 0, key, &key_len), "key", &error);
         key[key_len] = '\0';
         show(snapshot, collection, (const char *)key, joined);
 
-        /* The context names the values that were seen. Only these are replaced: what somebody
-         * else writes meanwhile stays, and is a new conflict. */
+        /* The context identifies the values that were read, and the put replaces only those values.
+         * A concurrent write is kept and forms a new conflict. */
         const meshsync_bytes part = {key, key_len};
         const meshsync_path path = {&part, 1};
         check(meshsync_get(snapshot, collection, &path, &entry, &error), "get", &error);
@@ -119,7 +119,7 @@ static int resolve(meshsync_space *space)
         check(meshsync_txn_put(txn, collection, &path, &value, &seen, &error), "put", &error);
         count += 1;
     }
-    meshsync_snapshot_close(snapshot); /* And the scan with it. */
+    meshsync_snapshot_close(snapshot); /* Also closes the scan. */
     check(meshsync_txn_commit(txn, NULL, NULL, &error), "commit", &error);
     return count;
 }
@@ -132,14 +132,14 @@ int main(int argc, char **argv)
     meshsync_token version;
     meshsync_error error = {.status = MESHSYNC_OK};
     if (argc != 3) {
-        fprintf(stderr, "usage: conflict FOLDER FOLDER (two new ones)\n");
+        fprintf(stderr, "usage: conflict FOLDER FOLDER (both must be new)\n");
         return 2;
     }
     for (int i = 0; i < 2; i++) {
         nodes[i] = open_node(argv[i + 1]);
     }
-    write_apart(nodes, spaces);
-    meet(nodes, spaces);
+    write_offline(nodes, spaces);
+    sync_nodes(nodes, spaces);
     printf("resolved at the first node: %d\n", resolve(spaces[0]));
     check(meshsync_space_version(spaces[0], &version, &error), "version", &error);
     check(meshsync_wait(spaces[1], &version, 0, WAIT_MS, &error), "wait", &error);

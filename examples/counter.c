@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A transaction of several writes: it adds to two counters and a set at once, reads its own writes
- * before they are committed, and then the result.
+ * Demonstrates a transaction that updates two counters and a set atomically. The program reads the
+ * counters inside the transaction and again after the commit.
  */
 #include <inttypes.h>
 #include <meshsync/meshsync.h>
@@ -25,7 +25,7 @@ static meshsync_status open_space(meshsync_node *node, meshsync_space **space,
     return status;
 }
 
-/* Five apples come, two pears go, and both kinds of fruit were seen: all of it or nothing. */
+/* Adds five apples, subtracts two pears, and records both kinds of fruit in a set. */
 static meshsync_status fill(meshsync_txn *txn, meshsync_error *error)
 {
     const meshsync_bytes fruit = meshsync_bytes_of("fruit");
@@ -68,7 +68,8 @@ static meshsync_status run(meshsync_space *space, meshsync_error *error)
         status = fill(txn, error);
     }
     if (status == MESHSYNC_OK) {
-        status = meshsync_txn_snapshot(txn, &snapshot, error); /* Belongs to the transaction. */
+        /* The transaction owns this snapshot and closes it. */
+        status = meshsync_txn_snapshot(txn, &snapshot, error);
     }
     if (status == MESHSYNC_OK) {
         status = show(snapshot, "in the transaction", error);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A node on a foreign loop, here epoll: one descriptor, one time-out and one call to process what
- * is due. Events come through a queue with a descriptor of its own, so no callback is needed.
+ * Runs a node on the application's epoll loop. The loop polls the node's descriptor with the node's
+ * timeout and then calls meshsync_node_process(). Events arrive through a queue that has its own
+ * descriptor, so the program needs no callbacks.
  */
 #include <meshsync/loop.h>
 #include <meshsync/meshsync.h>
@@ -9,7 +10,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-enum { LOOP_TURNS_MAX = 1000 };
+enum { LOOP_ITERATIONS_MAX = 1000 };
 
 static meshsync_status prepare(meshsync_node *node, meshsync_space **space, meshsync_queue **queue,
                                meshsync_error *error)
@@ -48,8 +49,8 @@ static int poller_open(const meshsync_node *node, const meshsync_queue *queue)
     return poller;
 }
 
-/* Takes what is in the queue. Returns 1 once a put was seen. */
-static int take_events(meshsync_queue *queue)
+/* Reads queued events. Returns 1 at the first put event, or 0 if the queue has none. */
+static int read_events(meshsync_queue *queue)
 {
     meshsync_event event = {.size = sizeof event};
     meshsync_error error;
@@ -63,18 +64,18 @@ static int take_events(meshsync_queue *queue)
     return 0;
 }
 
-static int turn(meshsync_node *node, meshsync_queue *queue)
+static int run_loop(meshsync_node *node, meshsync_queue *queue)
 {
     int poller = poller_open(node, queue);
     int seen = 0;
-    for (int i = 0; poller >= 0 && i < LOOP_TURNS_MAX && !seen; i++) {
+    for (int i = 0; poller >= 0 && i < LOOP_ITERATIONS_MAX && !seen; i++) {
         struct epoll_event events[4];
         int timeout_ms = meshsync_node_timeout_ms(node);
         if (epoll_wait(poller, events, 4, timeout_ms) < 0 ||
             meshsync_node_process(node) != MESHSYNC_OK) {
             break;
         }
-        seen = take_events(queue);
+        seen = read_events(queue);
     }
     if (poller >= 0) {
         (void)close(poller);
@@ -89,7 +90,7 @@ int main(int argc, char **argv)
     meshsync_space *space = NULL;
     meshsync_queue *queue = NULL;
     meshsync_error error = {.status = MESHSYNC_OK};
-    const meshsync_value value = meshsync_value_string("turned by epoll");
+    const meshsync_value value = meshsync_value_string("driven by epoll");
     int seen = 0;
     meshsync_options_init(&options, sizeof options);
     options.path = argc > 1 ? argv[1] : "epoll-loop-data";
@@ -102,7 +103,7 @@ int main(int argc, char **argv)
         status = meshsync_put(space, "notes", meshsync_bytes_of("loop"), &value, NULL, &error);
     }
     if (status == MESHSYNC_OK) {
-        seen = turn(node, queue);
+        seen = run_loop(node, queue);
     } else {
         fprintf(stderr, "epoll_loop: %s: %s\n", meshsync_strerror(status), error.message);
     }

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The frame of an application: it opens its node, makes or joins a shared space, tells what changed
- * since its last run, also what other devices wrote, and adds a task.
- * docs/tutorial/first-application.md explains each part. */
+/*
+ * A skeleton application with a shared task list. It opens a node, creates or joins a space, prints
+ * the tasks added since its last run, and adds a task.
+ * docs/tutorial/first-application.md explains each part.
+ */
 #include <inttypes.h>
 #include <meshsync/meshsync.h>
 #include <stdio.h>
@@ -9,7 +11,7 @@
 enum { JOIN_MS = 10000 };
 
 /* [space] */
-/* The space that all devices share: found, joined with a ticket, or created by the first device. */
+/* Opens the shared space. On the first run, joins it with the ticket or else creates it. */
 static meshsync_status open_shared(meshsync_node *node, const char *ticket, meshsync_space **space,
                                    meshsync_error *error)
 {
@@ -31,7 +33,7 @@ static meshsync_status open_shared(meshsync_node *node, const char *ticket, mesh
 /* [space end] */
 
 /* [own] */
-/* A space that nobody is invited to: what only this device needs. */
+/* Opens a private space for this device's own state. No other device is invited to it. */
 static meshsync_status open_own(meshsync_node *node, meshsync_space **space, meshsync_error *error)
 {
     meshsync_status status = meshsync_space_find(node, "this device", space, error);
@@ -52,7 +54,7 @@ static meshsync_status load_cursor(meshsync_space *own, meshsync_cursor *cursor,
     char text[2 * MESHSYNC_CURSOR_BYTES_MAX];
     meshsync_snapshot *snapshot = NULL;
     meshsync_entry entry;
-    *cursor = (meshsync_cursor){.len = 0}; /* The beginning. */
+    *cursor = (meshsync_cursor){.len = 0}; /* An empty cursor starts at the first change. */
     meshsync_status status = meshsync_snapshot_open(own, &snapshot, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -78,7 +80,7 @@ static meshsync_status save_cursor(meshsync_space *own, const meshsync_cursor *c
 /* [own end] */
 
 /* [catch_up] */
-/* Handles what changed since the last run, each change once, whoever wrote it. */
+/* Prints the tasks that any device has written since the last run. */
 static meshsync_status catch_up(meshsync_space *shared, meshsync_space *own, meshsync_error *error)
 {
     meshsync_feed_options options = {.size = sizeof options, .collection = "tasks"};
@@ -97,7 +99,7 @@ static meshsync_status catch_up(meshsync_space *shared, meshsync_space *own, mes
         }
     }
     meshsync_feed_close(feed);
-    /* There is nothing more for now. */
+    /* A timeout means that the feed has no more events for now. */
     return status == MESHSYNC_E_TIMEOUT ? save_cursor(own, &options.from, error) : status;
 }
 /* [catch_up end] */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The smallest useful program: open a node, make a space and a collection, put a value, read it
- * back. Run it twice: the data is still there.
+ * A minimal program: opens a node, creates a space and a collection, writes a value and reads it
+ * back. The data persists in the directory hello-data.
  */
 #include <meshsync/meshsync.h>
 #include <stdio.h>
@@ -20,7 +20,7 @@ int main(void)
     options.path = "hello-data";
 
     /* [hello] */
-    /* Every call returns 0 when it went well. */
+    /* Each call returns 0 on success. */
     int failed = meshsync_node_open(&options, &node, &error) ||
                  (meshsync_space_find(node, "home", &space, &error) &&
                   meshsync_space_create(node, "home", &space, &error)) ||

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The smallest useful program: open a node, put a value into a table, read it back. Run it twice:
-the data is still there."""
+"""A minimal program: opens a node, writes a value to a table and reads it back. The data persists
+in the directory hello-data."""
 
 # [hello]
 import meshsync as ms

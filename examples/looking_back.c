@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Says why a price is changed, reads the table as it was before, asks who changed what, and what
- * is different now.
+ * Demonstrates history. The program changes a price and records the reason. It then reads the
+ * earlier version, lists the key's history, compares the two versions and undoes the change.
  */
 #include <meshsync/meshsync.h>
 #include <stdio.h>
@@ -36,19 +36,19 @@ static int change(meshsync_space *space, const meshsync_path *path, meshsync_err
     return meshsync_txn_commit(txn, NULL, NULL, error) == MESHSYNC_OK ? 0 : failed("commit", error);
 }
 
-static int look(meshsync_space *space, const meshsync_path *path, const meshsync_token *before,
-                meshsync_error *error)
+static int read_at(meshsync_space *space, const meshsync_path *path, const meshsync_token *before,
+                   meshsync_error *error)
 {
     meshsync_entry entry;
     /* [at] */
-    /* A time such as "2026-07-01T12:00Z" is a version, too. */
+    /* The version can also be a time, such as "2026-07-01T12:00Z". */
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
     meshsync_snapshot *snapshot = NULL;
     meshsync_token_format(before, version);
     if (meshsync_snapshot_open_at(space, version, &snapshot, error) != MESHSYNC_OK ||
         meshsync_get(snapshot, "prices", path, &entry, error) != MESHSYNC_OK) {
         meshsync_snapshot_close(snapshot);
-        return failed("reading back", error);
+        return failed("reading an earlier version", error);
     }
     printf("it was %lld\n", (long long)entry.value.integer);
     meshsync_snapshot_close(snapshot);
@@ -56,7 +56,7 @@ static int look(meshsync_space *space, const meshsync_path *path, const meshsync
     return 0;
 }
 
-static int tell(meshsync_space *space, const meshsync_path *path, meshsync_error *error)
+static int print_history(meshsync_space *space, const meshsync_path *path, meshsync_error *error)
 {
     /* [history] */
     meshsync_history *history = NULL;
@@ -91,7 +91,7 @@ static int compare(meshsync_space *space, const meshsync_token *before, meshsync
     return 0;
 }
 
-static int take_back(meshsync_space *space, const meshsync_token *before, meshsync_error *error)
+static int undo_to(meshsync_space *space, const meshsync_token *before, meshsync_error *error)
 {
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
     meshsync_token_format(before, version);
@@ -126,10 +126,10 @@ int main(void)
                                           NULL, 0, &error) ||
                meshsync_put(space, "prices", key, &value, &before, &error);
     code = code != 0 ? failed("opening", &error) : change(space, &path, &error);
-    code = code != 0 ? code : look(space, &path, &before, &error);
-    code = code != 0 ? code : tell(space, &path, &error);
+    code = code != 0 ? code : read_at(space, &path, &before, &error);
+    code = code != 0 ? code : print_history(space, &path, &error);
     code = code != 0 ? code : compare(space, &before, &error);
-    code = code != 0 ? code : take_back(space, &before, &error);
+    code = code != 0 ? code : undo_to(space, &before, &error);
     meshsync_node_close(node);
     return code;
 }

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Notes in C++: writes, a transaction, a loop over keys, and a conflict that is found and resolved.
- * With exceptions, value() throws what went wrong.
+ * Demonstrates the C++ API: single writes, a transaction, a prefix scan and conflict resolution.
+ * value() throws meshsync::failure if a call failed.
  */
 #include <iostream>
 
 #include <meshsync/meshsync.hpp>
 
-/* Of values that were written concurrently, the longest is kept. */
+/* Resolves each conflict by keeping the longest of the concurrent values. */
 static void resolve(meshsync::space home)
 {
     /* [conflicts] */
@@ -18,7 +18,7 @@ static void resolve(meshsync::space home)
             auto text = meshsync::value_view(sibling.value).as<std::string>().value_or("");
             longest = text.size() > longest.size() ? text : longest;
         }
-        /* Replaces what was seen here, and nothing that has come since. */
+        /* Replaces only the values in this snapshot, not values that arrived later. */
         home.put(conflict.collection(), conflict.where(), longest,
                  meshsync::with_context(conflict.context()))
             .value();
@@ -36,7 +36,7 @@ int main(int argc, char **argv)
         home.ensure("notes").value();
         home.put("notes", "todo/1", "water the plants").value();
 
-        auto txn = home.begin().value(); /* All of it, or without commit() nothing. */
+        auto txn = home.begin().value(); /* Aborted unless commit() is called. */
         txn.put("notes", "todo/2", "feed the cat").put("notes", "done", 17);
         txn.commit().value();
 

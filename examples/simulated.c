@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Five nodes on virtual time. Two that cannot talk to each other write one key in the same moment;
- * soon both values are at every node. The same seed gives the same run, byte for byte.
- * Build it with: cc simulated.c $(pkg-config --cflags --libs meshsync-sim)
+ * Simulates five nodes in virtual time. Two nodes with no link between them write the same key
+ * concurrently, and both values reach every node. The same seed reproduces the run exactly.
+ * Build with: cc simulated.c $(pkg-config --cflags --libs meshsync-sim)
  */
 #include <meshsync/sim.h>
 #include <meshsync/write.h>
@@ -25,11 +25,11 @@ int main(void)
     options.seed = 42;
     options.nodes_count = 5;
     int failed = meshsync_sim_new(&options, &sim, &error) ||
-                 meshsync_sim_begin(sim, &notes, 1, &error) || /* One space, everybody in it. */
+                 meshsync_sim_begin(sim, &notes, 1, &error) || /* All nodes share one space. */
                  meshsync_sim_cut(sim, (meshsync_sim_pair){0, 3}) ||
                  meshsync_sim_put(sim, 0, "notes", "key", &one) ||
                  meshsync_sim_put(sim, 3, "notes", "key", &two) || meshsync_sim_run_for(sim, 500) ||
-                 meshsync_sim_settle(sim, 60000, &error) || /* All is well: all must be equal. */
+                 meshsync_sim_settle(sim, 60000, &error) || /* Heals, checks convergence. */
                  meshsync_sim_get(sim, 1, "notes", &(meshsync_path){&key, 1}, &entry);
     /* [simulated end] */
 
@@ -39,7 +39,7 @@ int main(void)
     failed = failed || meshsync_sim_node(sim, 3, &node, &error) ||
              meshsync_space_find(node, "sim", &space, &error) ||
              meshsync_put(space, "notes", meshsync_bytes_of("three"), &two, NULL, &error) ||
-             meshsync_sim_run_for(sim, 500); /* The others get it. */
+             meshsync_sim_run_for(sim, 500); /* Replicates the write to the other nodes. */
     /* [own end] */
     if (failed) {
         fprintf(stderr, "simulated: %s\n", error.message);

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Two nodes in one process replicate over loopback: one founds a space and invites, the other
- * joins by the ticket, and a write at the first is waited for at the second.
+ * Replicates between two nodes in one process over loopback. The first node creates a space and a
+ * ticket. The second node joins with the ticket and waits for a write from the first.
  */
 #include <meshsync/meshsync.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Says what failed and ends the program: this is an example. */
+/* Prints the error and exits if a call failed. A real application would handle the error. */
 static void check(meshsync_status status, const char *what, const meshsync_error *error)
 {
     if (status != MESHSYNC_OK) {
@@ -29,12 +29,12 @@ static meshsync_node *start(const char *path)
     return node;
 }
 
-/* A new space at one node, joined by the other. */
+/* Creates a space on the first node and joins it from the second. */
 static void share(meshsync_node *first, meshsync_node *second, meshsync_space *spaces[2])
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    static char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX]; /* Large for a stack. */
-    /* The ticket names the address that the first node listens on. */
+    static char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX]; /* Too large for the stack. */
+    /* Listen first, so that the ticket includes the first node's address. */
     check(meshsync_node_listen(first, "127.0.0.1:0", NULL, &error), "listen", &error);
     check(meshsync_space_create(first, "shared", &spaces[0], &error), "create", &error);
     check(meshsync_collection_create(spaces[0], "notes", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL,
@@ -54,7 +54,7 @@ static void write_and_read(meshsync_space *spaces[2])
     meshsync_snapshot *snapshot = NULL;
     meshsync_entry entry;
     check(meshsync_put(spaces[0], "notes", key, &value, &token, &error), "put", &error);
-    /* The token names this version at every node. */
+    /* The version token is valid on every node, so the second node can wait for it. */
     check(meshsync_wait(spaces[1], &token, 0, 10000, &error), "wait", &error);
     check(meshsync_snapshot_open(spaces[1], &snapshot, &error), "snapshot", &error);
     check(meshsync_get(snapshot, "notes", &path, &entry, &error), "get", &error);
@@ -66,7 +66,7 @@ static void write_and_read(meshsync_space *spaces[2])
 int main(int argc, char **argv)
 {
     if (argc != 3) {
-        fprintf(stderr, "usage: two_nodes FOLDER FOLDER (two new ones)\n");
+        fprintf(stderr, "usage: two_nodes FOLDER FOLDER (both must be new)\n");
         return 2;
     }
     meshsync_node *first = start(argv[1]);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A node on a libuv loop of the program's own: its network and its callbacks run there, between
- * the program's other handles. A put without waiting, seen by a watch; then everything is closed.
+ * Runs a node on the application's libuv loop, which then handles the node's network I/O and
+ * callbacks. The program commits asynchronously, sees the write in a watch, and closes the node.
  */
 #include <meshsync/loop.h>
 #include <meshsync/meshsync.h>
@@ -18,7 +18,7 @@ struct app {
 static void on_closed(void *user)
 {
     struct app *app = user;
-    app->node = NULL; /* The loop ends by itself: no handle of the node is left on it. */
+    app->node = NULL; /* The node has no handles left on the loop, so uv_run() returns. */
 }
 
 static void on_event(void *user, meshsync_node *node, const meshsync_event *event)
@@ -69,7 +69,7 @@ static void on_committed(void *user, meshsync_status status, const meshsync_toke
 static meshsync_status put_without_waiting(meshsync_space *space, meshsync_error *error)
 {
     const meshsync_bytes key = meshsync_bytes_of("loop");
-    const meshsync_value value = meshsync_value_string("turned by the program");
+    const meshsync_value value = meshsync_value_string("driven by the program");
     meshsync_txn *txn = NULL;
     meshsync_status status = meshsync_txn_begin(space, &txn, error);
     if (status == MESHSYNC_OK) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names the data of now, goes on writing, and reads by the name what it was; then rolls out the
- * next version by an alias.
+ * Demonstrates tags and aliases. The program tags the current data version, writes again, and reads
+ * the tagged version. It then rolls out the next version by moving an alias.
  */
 #include <meshsync/meshsync.h>
 #include <stdio.h>
@@ -21,7 +21,7 @@ static int put(meshsync_space *space, int64_t price, meshsync_error *error)
                : failed("put", error);
 }
 
-static int name(meshsync_space *space, const char *tag, meshsync_error *error)
+static int release(meshsync_space *space, const char *tag, meshsync_error *error)
 {
     /* [tag] */
     if (meshsync_tag_create(space, tag, NULL, "for the forecast", NULL, error) != MESHSYNC_OK ||
@@ -32,7 +32,7 @@ static int name(meshsync_space *space, const char *tag, meshsync_error *error)
     return 0;
 }
 
-static int look(meshsync_space *space, const char *version, meshsync_error *error)
+static int read_at(meshsync_space *space, const char *version, meshsync_error *error)
 {
     const meshsync_bytes key = meshsync_bytes_of("bread");
     const meshsync_path path = {&key, 1};
@@ -61,12 +61,12 @@ int main(void)
                meshsync_collection_create(space, "prices", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW,
                                           NULL, 0, &error);
     code = code != 0 ? failed("opening", &error) : put(space, 12, &error);
-    code = code != 0 ? code : name(space, "v1", &error);
+    code = code != 0 ? code : release(space, "v1", &error);
     code = code != 0 ? code : put(space, 13, &error);
-    code = code != 0 ? code : look(space, "prod", &error);
-    code = code != 0 ? code : name(space, "v2", &error);
-    code = code != 0 ? code : look(space, "prod", &error);
-    code = code != 0 ? code : look(space, "v1", &error);
+    code = code != 0 ? code : read_at(space, "prod", &error);
+    code = code != 0 ? code : release(space, "v2", &error);
+    code = code != 0 ? code : read_at(space, "prod", &error);
+    code = code != 0 ? code : read_at(space, "v1", &error);
     meshsync_node_close(node);
     return code;
 }

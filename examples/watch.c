@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The change feed as a callback: every write of a space is told in causal order, whoever made it.
- * Here a few are made by the program itself.
+ * Receives the change feed through a callback. A watch reports the local and remote writes to a
+ * space in causal order. In this example all writes are local.
  */
 #include <meshsync/meshsync.h>
 #include <stdatomic.h>
@@ -21,7 +21,7 @@ static void on_event(void *user, meshsync_node *node, const meshsync_event *even
     (void)node;
     if (event->type != MESHSYNC_EVENT_PUT ||
         meshsync_entry_part(event->key, 0, key, &len) != MESHSYNC_OK) {
-        return; /* Types that one does not know are skipped. */
+        return; /* Skip other event types, including those that later releases add. */
     }
     printf("%s/%.*s = %.*s\n", event->collection, (int)len, (const char *)key,
            (int)event->value.bytes.len, (const char *)event->value.bytes.data);
