@@ -1,70 +1,43 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Allocating wrappers around libsodium's codec for base64url without padding. The codec does not
+ * need sodium_init(). */
+#include <sodium.h>
 #include <stdlib.h>
 
 #include "values/values.h"
 
-static const char base64_letters[] =
-    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+enum { BASE64_VARIANT = sodium_base64_VARIANT_URLSAFE_NO_PADDING };
 
 char *base64_text(const void *data, size_t len)
 {
-    const uint8_t *in = data;
-    char *text = malloc(len / 3 * 4 + 5);
-    if (text == NULL) {
-        return NULL;
-    }
-    char *at = text;
-    uint32_t bits = 0;
-    unsigned held = 0;
-    for (size_t i = 0; i < len; i++) {
-        bits = bits << 8 | in[i];
-        held += 8;
-        while (held >= 6) {
-            held -= 6;
-            *at++ = base64_letters[bits >> held & 63u];
-        }
-    }
-    if (held > 0) {
-        *at++ = base64_letters[bits << (6 - held) & 63u];
-    }
-    *at = '\0';
-    return text;
+    const size_t size = sodium_base64_encoded_len(len, BASE64_VARIANT);
+    char *text = malloc(size);
+    return text != NULL ? sodium_bin2base64(text, size, data, len, BASE64_VARIANT) : NULL;
 }
 
-static int base64_bits(char letter)
+/* libsodium 1.0.18 decodes bytes above 0x7f as valid digits, so they must be rejected first. */
+static bool base64_is_ascii(const char *text, size_t len)
 {
-    for (int i = 0; i < 64; i++) {
-        if (base64_letters[i] == letter) {
-            return i;
+    for (size_t i = 0; i < len; i++) {
+        if ((uint8_t)text[i] > 0x7f) {
+            return false;
         }
     }
-    return -1;
+    return true;
 }
 
 bool base64_parse(const char *text, size_t text_len, uint8_t **data, size_t *len)
 {
+    const size_t size = text_len / 4 * 3 + 4;
     *len = 0;
-    *data = malloc(text_len / 4 * 3 + 4);
-    if (*data == NULL) {
-        return false;
+    *data = malloc(size);
+    /* With no characters to ignore and no end pointer, libsodium rejects white space, padding,
+     * trailing text and nonzero trailing bits. So each byte string has exactly one encoding. */
+    if (*data != NULL && base64_is_ascii(text, text_len) &&
+        sodium_base642bin(*data, size, text, text_len, NULL, len, NULL, BASE64_VARIANT) == 0) {
+        return true;
     }
-    uint32_t bits = 0;
-    unsigned held = 0;
-    bool good = text_len % 4 != 1;
-    for (size_t i = 0; i < text_len && good; i++) {
-        int value = base64_bits(text[i]);
-        good = value >= 0;
-        bits = (bits << 6 | (uint32_t)(value & 63)) & 0xffffffu;
-        held += 6;
-        if (held >= 8) {
-            held -= 8;
-            (*data)[(*len)++] = (uint8_t)(bits >> held & 0xffu);
-        }
-    }
-    if (!good || (bits & ((1u << held) - 1)) != 0) {
-        free(*data); /* Also when two texts would stand for the same bytes. */
-        *data = NULL;
-        return false;
-    }
-    return true;
+    free(*data);
+    *data = NULL;
+    return false;
 }
