@@ -248,6 +248,8 @@ int cli_error_token(struct cli_context *ctx, meshsync_status status, const char 
                     const meshsync_token *token);
 int cli_usage(struct cli_context *ctx, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Reports that memory ran out, and returns the exit code. */
+int no_memory(struct cli_context *ctx);
 
 /* warn.c: one line on standard error, {"warning":{"message":...}} with --json. */
 void cli_warn(struct cli_context *ctx, const char *format, ...)

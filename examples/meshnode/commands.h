@@ -11,6 +11,8 @@ int cmd_id(struct cli_context *ctx, int argc, char **argv);
 int cmd_version(struct cli_context *ctx, int argc, char **argv);
 int cmd_meter(struct cli_context *ctx, int argc, char **argv);
 int cmd_sync(struct cli_context *ctx, int argc, char **argv);
+/* Parses "off", "critical" or "notes". Returns false for any other name. */
+bool metered_by_name(const char *name, meshsync_metered *metered);
 int cmd_nodes(struct cli_context *ctx, int argc, char **argv);
 int cmd_peer_add(struct cli_context *ctx, int argc, char **argv);
 int cmd_peer_remove(struct cli_context *ctx, int argc, char **argv);
@@ -50,9 +52,6 @@ bool cmd_space_compact_reads(const struct cli_args *args);
 int cmd_shrink(struct cli_context *ctx, int argc, char **argv);
 int cmd_erase(struct cli_context *ctx, int argc, char **argv); /* erase.c */
 int cmd_collection(struct cli_context *ctx, int argc, char **argv);
-/* columns.c: refuses the text of --fields where columns_set() would. The collection may be new. */
-int columns_check(struct cli_context *ctx, meshsync_space *space, const char *collection,
-                  const char *text);
 int cmd_digest(struct cli_context *ctx, int argc, char **argv);
 int cmd_verify(struct cli_context *ctx, int argc, char **argv);
 int cmd_wait(struct cli_context *ctx, int argc, char **argv);

@@ -12,7 +12,6 @@
 #include "commands.h"
 #include "creation.h"
 #include "daemon/control.h"
-#include "helpers.h"
 #include "streams.h"
 
 enum {

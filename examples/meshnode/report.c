@@ -151,3 +151,8 @@ int cli_error_open(struct cli_context *ctx, meshsync_status status, const meshsy
     }
     return cli_error(ctx, status, error);
 }
+
+int no_memory(struct cli_context *ctx)
+{
+    return cli_fail(ctx, MESHSYNC_E_NO_MEMORY, "out of memory");
+}

@@ -4,7 +4,10 @@
 #include <strings.h>
 
 #include "commands.h"
-#include "helpers.h"
+#include "commands/access.h"
+#include "lookup.h"
+#include "print.h"
+#include "values/values.h"
 
 static const struct {
     uint64_t action;

@@ -3,8 +3,9 @@
 
 #include "alarms.h"
 #include "commands.h"
-#include "helpers.h"
+#include "lookup.h"
 #include "streams.h"
+#include "values/values.h"
 
 int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
 {
@@ -119,7 +120,7 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
         /* Pending changes are only in memory, which ends with this process if no node runs. */
         io_printf(&ctx->io,
                   ctx->running ? "; %" PRIu64 " depend on changes that are not in this bundle, and "
-                                              "stay pending until the node stops"
+                                 "stay pending until the node stops"
                                : "; %" PRIu64
                                  " were not applied, because they depend on changes that are "
                                  "missing here: apply the earlier bundles, then this one again",

@@ -5,8 +5,13 @@
 #include <string.h>
 
 #include "commands.h"
-#include "helpers.h"
+#include "commands/columns.h"
+#include "commands/policy.h"
+#include "commit.h"
+#include "lookup.h"
+#include "print.h"
 #include "refusals.h"
+#include "values/values.h"
 
 enum { VERIFY_SAY_MS = 5000, CLASH_BYTES = 200 };
 

@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "commands.h"
-#include "helpers.h"
+#include "commands/columns.h"
+#include "print.h"
+#include "values/values.h"
 
 json_t *columns_json(meshsync_space *space, const char *collection)
 {

@@ -4,7 +4,9 @@
 
 #include "commands.h"
 #include "durations.h"
-#include "helpers.h"
+#include "lookup.h"
+#include "print.h"
+#include "values/values.h"
 
 static const char *compact_holder(int32_t held_by)
 {

@@ -2,6 +2,9 @@
 /* What changed between two versions. */
 #include "commands.h"
 #include "commands/reading.h"
+#include "lookup.h"
+#include "print.h"
+#include "values/values.h"
 
 /* Words of enum meshsync_difference_type. */
 static const char *diff_word(int32_t type)

@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "commands.h"
-#include "helpers.h"
+#include "lookup.h"
+#include "print.h"
+#include "values/values.h"
 
 static json_t *erase_json(const meshsync_erase_report *report)
 {

@@ -4,8 +4,12 @@
 #include <string.h>
 
 #include "commands.h"
+#include "commands/access.h"
 #include "commands/open_tickets.h"
-#include "helpers.h"
+#include "input.h"
+#include "lookup.h"
+#include "print.h"
+#include "values/values.h"
 
 enum {
     DECIDE_LEVEL_DEFAULT = 2,      /* Of an administrator, when no other is given. */

@@ -4,26 +4,9 @@
 
 #include "commands.h"
 #include "commands/ops.h"
-#include "helpers.h"
-
-int write_lineage(struct cli_context *ctx, meshsync_txn *txn)
-{
-    const char *inputs[CLI_GIVEN_MAX];
-    meshsync_lineage lineage = {.size = sizeof lineage,
-                                .why = cli_text(&ctx->args, CLI_OPT_WHY),
-                                .job = cli_text(&ctx->args, CLI_OPT_JOB),
-                                .run = cli_text(&ctx->args, CLI_OPT_RUN),
-                                .inputs = inputs};
-    meshsync_error error = {.status = MESHSYNC_OK};
-    for (const char *text = NULL;
-         (text = cli_text_at(&ctx->args, CLI_OPT_INPUT, (int)lineage.inputs_count)) != NULL;) {
-        inputs[lineage.inputs_count++] = text;
-    }
-    meshsync_status status = meshsync_txn_explain(txn, &lineage, &error);
-    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
-}
-
-/* ---- The history of a path ---- */
+#include "lookup.h"
+#include "print.h"
+#include "values/values.h"
 
 struct history_run {
     struct cli_context *ctx;

@@ -7,9 +7,12 @@
 #include <strings.h>
 
 #include "commands.h"
+#include "commands/access.h"
 #include "commands/open_tickets.h"
 #include "durations.h"
-#include "helpers.h"
+#include "lookup.h"
+#include "print.h"
+#include "values/values.h"
 
 /* Prints {"NAME":text}, or the bare text. */
 static int invite_print_text(struct cli_context *ctx, const char *name, const char *text)

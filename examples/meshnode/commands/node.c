@@ -6,8 +6,10 @@
 #include <unistd.h>
 
 #include "commands.h"
-#include "helpers.h"
+#include "lookup.h"
+#include "print.h"
 #include "streams.h"
+#include "values/values.h"
 
 /* {"id", "path"} and one member more. */
 static int node_answer(struct cli_context *ctx, const uint8_t *id, const char *name, json_t *more)

@@ -3,7 +3,8 @@
 #include <string.h>
 
 #include "commands.h"
-#include "helpers.h"
+#include "print.h"
+#include "values/values.h"
 
 static const char *member_state_name(int32_t state)
 {

@@ -8,7 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "helpers.h"
+#include "print.h"
+#include "values/values.h"
 
 enum { TICKETS_SHORT_BYTES = 8, TICKETS_SHORT_TEXT = 2 * TICKETS_SHORT_BYTES + 1 };
 

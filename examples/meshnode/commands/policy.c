@@ -3,8 +3,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "commands/policy.h"
 #include "durations.h"
-#include "helpers.h"
+#include "values/values.h"
 
 enum { GUARD_PERCENT_DEFAULT = 50, GUARD_PERCENT_MAX = 99 };
 

@@ -4,7 +4,11 @@
 #include <string.h>
 
 #include "commands.h"
+#include "commands/columns.h"
 #include "commands/reading.h"
+#include "lookup.h"
+#include "print.h"
+#include "values/values.h"
 
 /* One entry as {"key",["field",]…}, or its value for people. key and fields are already in line. */
 static int read_show(struct reading *reading, json_t *line, const meshsync_entry *entry)

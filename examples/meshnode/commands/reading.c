@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "commands/reading.h"
+#include "lookup.h"
+#include "print.h"
+#include "values/values.h"
 
 #include <stdlib.h>
 #include <string.h>

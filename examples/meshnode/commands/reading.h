@@ -3,7 +3,7 @@
 #ifndef MESHNODE_COMMANDS_READING_H
 #define MESHNODE_COMMANDS_READING_H
 
-#include "helpers.h"
+#include "values/values.h"
 
 /* meshsync_entry.kind. */
 enum entry_kind { ENTRY_VALUE = 0, ENTRY_COUNTER = 1, ENTRY_ELEMENT = 2, ENTRY_CONTAINER = 3 };

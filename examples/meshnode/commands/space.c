@@ -4,7 +4,10 @@
 #include <string.h>
 
 #include "commands.h"
-#include "helpers.h"
+#include "input.h"
+#include "lookup.h"
+#include "print.h"
+#include "values/values.h"
 
 /* A ticket in any encoding, and what may stand around it. */
 enum { SPACE_TICKET_FILE_BYTES_MAX = 4 * MESHSYNC_TICKET_TEXT_BYTES_MAX };

@@ -6,7 +6,9 @@
 #include <unistd.h>
 
 #include "commands.h"
-#include "helpers.h"
+#include "lookup.h"
+#include "print.h"
+#include "values/values.h"
 
 static const char *const peer_states[] = {
     [MESHSYNC_PEER_IDLE] = "idle",         [MESHSYNC_PEER_DIALING] = "dialing",
@@ -241,7 +243,7 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
             if (info.clashes > 0) {
                 io_printf(&ctx->io,
                           "  %" PRIu64 " collections have conflicting types or views; see "
-                                       "'meshnode collection list'\n",
+                          "'meshnode collection list'\n",
                           info.clashes);
             }
         }

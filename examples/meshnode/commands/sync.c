@@ -5,8 +5,9 @@
 
 #include "alarms.h"
 #include "commands.h"
-#include "helpers.h"
+#include "commit.h"
 #include "refusals.h"
+#include "values/values.h"
 
 enum { SYNC_MS_DEFAULT = 30000 };
 

@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "commands.h"
-#include "helpers.h"
+#include "lookup.h"
+#include "print.h"
+#include "values/values.h"
 
 static bool tag_set_text(json_t *line, const char *name, const char *text)
 {

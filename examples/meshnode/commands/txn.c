@@ -3,8 +3,14 @@
 #include <string.h>
 
 #include "commands.h"
+#include "commands/policy.h"
 #include "commands/txn_members.h"
+#include "commit.h"
+#include "input.h"
+#include "lookup.h"
+#include "transfer/lines.h"
 #include "transfer/rows.h"
+#include "values/values.h"
 
 /* What the lines of a transaction did with --ttl and with their own members. */
 struct txn_tally {

@@ -3,7 +3,9 @@
 #include <inttypes.h>
 
 #include "commands.h"
-#include "helpers.h"
+#include "commands/access.h"
+#include "lookup.h"
+#include "values/values.h"
 
 static json_t *undo_json(const meshsync_undo_report *report)
 {

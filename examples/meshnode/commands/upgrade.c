@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "commands.h"
-#include "helpers.h"
+#include "commands/access.h"
+#include "lookup.h"
+#include "values/values.h"
 
 /* The highest version of spaces that a device shares with this node; 0: there is no session. */
 static uint64_t upgrade_knows(meshsync_node *node, const uint8_t *device)

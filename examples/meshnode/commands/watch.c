@@ -4,7 +4,9 @@
 
 #include "commands.h"
 #include "commands/ops.h"
-#include "helpers.h"
+#include "commit.h"
+#include "lookup.h"
+#include "values/values.h"
 
 enum { WATCH_NAMES_MAX = 16 };
 
@@ -105,7 +107,7 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
             }
             uint64_t left_ms = timeout_ms - spent_ms;
             status = meshsync_feed_next(
-                run->feed, left_ms < HELPERS_SLICE_MS ? left_ms : HELPERS_SLICE_MS, &event, &error);
+                run->feed, left_ms < WAIT_SLICE_MS ? left_ms : WAIT_SLICE_MS, &event, &error);
         }
         if (status == MESHSYNC_E_TIMEOUT || (status == MESHSYNC_OK && !watch_is_shown(&event))) {
             continue;

@@ -5,7 +5,11 @@
 #include <string.h>
 
 #include "commands.h"
-#include "helpers.h"
+#include "commands/policy.h"
+#include "commit.h"
+#include "input.h"
+#include "lookup.h"
+#include "values/values.h"
 
 /* What every write has: a space, a transaction, a path, how it is acknowledged. */
 struct write_run {

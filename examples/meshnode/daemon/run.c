@@ -21,7 +21,7 @@
 #include "daemon/opening.h"
 #include "durations.h"
 #include "escape.h"
-#include "helpers.h"
+#include "values/values.h"
 
 enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* So that an export may be slow. */
 enum { RUN_DAY_HOURS = 24 };

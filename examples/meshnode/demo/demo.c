@@ -5,7 +5,7 @@
 
 #include "commands.h"
 #include "demo/demo.h"
-#include "helpers.h"
+#include "values/values.h"
 
 typedef bool (*demo_part_fn)(struct demo *demo);
 

@@ -6,7 +6,9 @@
 
 #include "commands.h"
 #include "commands/reading.h"
+#include "lookup.h"
 #include "transfer/inputs.h"
+#include "values/values.h"
 
 enum { EXPORT_DIGITS_MAX = 15 }; /* Spreadsheets round longer numbers. */
 

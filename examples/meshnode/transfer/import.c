@@ -6,7 +6,13 @@
 #include <strings.h>
 
 #include "commands.h"
+#include "commands/policy.h"
+#include "commit.h"
+#include "input.h"
+#include "lookup.h"
 #include "transfer/import.h"
+#include "transfer/lines.h"
+#include "values/values.h"
 
 enum {
     IMPORT_ROWS_MAX = 1000,         /* Of one transaction. */

@@ -3,8 +3,10 @@
 #ifndef MESHNODE_TRANSFER_IMPORT_H
 #define MESHNODE_TRANSFER_IMPORT_H
 
+#include "commit.h"
 #include "transfer/inputs.h"
 #include "transfer/rows.h"
+#include "values/values.h"
 
 struct import {
     struct cli_context *ctx;

@@ -3,8 +3,9 @@
 #ifndef MESHNODE_TRANSFER_INPUTS_H
 #define MESHNODE_TRANSFER_INPUTS_H
 
-#include "helpers.h"
 #include "transfer/cells.h"
+#include "transfer/encoding.h"
+#include "values/values.h"
 
 /* Bytes of a text, one by one, with the number of the line. */
 struct byte_reader {

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "helpers.h"
 #include "transfer/input_budget.h"
+#include "transfer/lines.h"
 
 enum { LINES_READ_BYTES = 64 * 1024 };
 

@@ -3,8 +3,8 @@
 #ifndef MESHNODE_TRANSFER_ROWS_H
 #define MESHNODE_TRANSFER_ROWS_H
 
-#include "helpers.h"
 #include "transfer/duplicates.h"
+#include "values/values.h"
 
 /* Why a row could not be written. */
 struct row_error {

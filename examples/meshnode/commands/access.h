@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Device lookup and role names, shared by the commands that deal with devices. */
+#ifndef MESHNODE_ACCESS_H
+#define MESHNODE_ACCESS_H
+
+#include "values/values.h"
+
+/* Resolves who, which is a full device ID or a unique ID prefix of a device in the space. Returns
+ * an exit code. */
+int access_who(struct cli_context *ctx, meshsync_space *space, const char *who,
+               uint8_t device[MESHSYNC_NODE_ID_BYTES]);
+/* Prints the device's abbreviated ID, and its name if it has one. */
+void access_print_device(struct cli_context *ctx, const meshsync_access *access);
+/* Returns an array with the names of the permissions in the bit mask, or NULL if out of memory. */
+json_t *json_of_rights(uint64_t rights);
+
+/* Returns the permissions of "reader", "writer" or "member", or 0 for any other name. */
+uint64_t role_by_name(const char *name);
+/* Returns "some rights" if the bit mask does not match a role. */
+const char *role_name(uint64_t rights);
+
+#endif

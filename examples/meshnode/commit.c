@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Commits the transaction of a write command and waits for the acknowledgment that --ack
+ * requests. */
+#include "commit.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "durations.h"
+#include "refusals.h"
+#include "values/values.h"
+
+int read_timeout(struct cli_context *ctx, uint64_t default_ms, uint64_t *timeout_ms)
+{
+    const char *text = cli_text(&ctx->args, CLI_OPT_TIMEOUT);
+    *timeout_ms = default_ms;
+    return text != NULL ? read_seconds(ctx, "--timeout", text, timeout_ms) : CLI_EXIT_DONE;
+}
+
+int read_ack(struct cli_context *ctx, struct write_ack *ack)
+{
+    const char *text = cli_text(&ctx->args, CLI_OPT_ACK);
+    uint64_t peers = 0;
+    *ack = (struct write_ack){.ack = MESHSYNC_ACK_DURABLE};
+    if (text != NULL && strcmp(text, "queued") == 0) {
+        ack->ack = MESHSYNC_ACK_QUEUED;
+    } else if (text != NULL && strcmp(text, "durable") != 0) {
+        if (!parse_u64(text, 1000000, &peers) || peers == 0) {
+            return cli_usage(ctx, "--ack takes queued, durable or a number of peers, not '%s'",
+                             text);
+        }
+        ack->peers = (uint32_t)peers;
+    }
+    if (ack->peers > 0 && !ctx->running) {
+        return cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
+                        "no node is running, so no peer can confirm the write; nothing was "
+                        "written; start 'meshnode run' or omit --ack");
+    }
+    return read_timeout(ctx, 30000, &ack->timeout_ms);
+}
+
+int write_lineage(struct cli_context *ctx, meshsync_txn *txn)
+{
+    const char *inputs[CLI_GIVEN_MAX];
+    meshsync_lineage lineage = {.size = sizeof lineage,
+                                .why = cli_text(&ctx->args, CLI_OPT_WHY),
+                                .job = cli_text(&ctx->args, CLI_OPT_JOB),
+                                .run = cli_text(&ctx->args, CLI_OPT_RUN),
+                                .inputs = inputs};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    for (const char *text = NULL;
+         (text = cli_text_at(&ctx->args, CLI_OPT_INPUT, (int)lineage.inputs_count)) != NULL;) {
+        inputs[lineage.inputs_count++] = text;
+    }
+    meshsync_status status = meshsync_txn_explain(txn, &lineage, &error);
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
+int commit_only(struct cli_context *ctx, meshsync_txn *txn, const struct write_ack *ack,
+                meshsync_token *token)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const meshsync_commit_options options = {.size = sizeof options,
+                                             .ack = ack->ack,
+                                             .mass = cli_given(&ctx->args, CLI_OPT_MASS) ? 1 : 0};
+    meshsync_status status = meshsync_txn_commit(txn, &options, token, &error);
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
+meshsync_status wait_in_slices(struct cli_context *ctx, meshsync_space *space,
+                               const meshsync_token *token, uint32_t peers, uint64_t timeout_ms,
+                               meshsync_error *error)
+{
+    const uint64_t begin_ms = monotonic_ms();
+    for (;;) {
+        uint64_t spent_ms = monotonic_ms() - begin_ms;
+        uint64_t left_ms = timeout_ms > spent_ms ? timeout_ms - spent_ms : 0;
+        uint64_t slice_ms = left_ms < WAIT_SLICE_MS ? left_ms : WAIT_SLICE_MS;
+        meshsync_status status = cli_given(&ctx->args, CLI_OPT_AGREED)
+                                     ? meshsync_wait_agreed(space, token, peers, slice_ms, error)
+                                     : meshsync_wait(space, token, peers, slice_ms, error);
+        if (status != MESHSYNC_E_TIMEOUT || left_ms <= WAIT_SLICE_MS) {
+            return status;
+        }
+        if (!io_alive(&ctx->io)) {
+            return MESHSYNC_E_CANCELLED;
+        }
+    }
+}
+
+int await_peers(struct cli_context *ctx, meshsync_space *space, const struct write_ack *ack,
+                const meshsync_token *token)
+{
+    if (ack->peers == 0) {
+        return CLI_EXIT_DONE;
+    }
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_status status = wait_in_slices(ctx, space, token, ack->peers, ack->timeout_ms, &error);
+    if (status == MESHSYNC_OK) {
+        return CLI_EXIT_DONE;
+    }
+    char text[128];
+    char message[TIMEOUT_MESSAGE_BYTES];
+    (void)snprintf(text, sizeof text,
+                   "written locally, but not confirmed by %u peers in time; use 'meshnode wait' to "
+                   "keep waiting",
+                   ack->peers);
+    return cli_error_token(ctx, status,
+                           status == MESHSYNC_E_TIMEOUT ? explain_timeout(space, text, message)
+                                                        : error.message,
+                           token);
+}
+
+int commit_write(struct cli_context *ctx, meshsync_space *space, meshsync_txn *txn,
+                 const struct write_ack *ack)
+{
+    meshsync_token token = {.len = 0};
+    int code = commit_only(ctx, txn, ack, &token);
+    if (code == CLI_EXIT_DONE) {
+        code = await_peers(ctx, space, ack, &token);
+    }
+    if (code != CLI_EXIT_DONE || !ctx->json) {
+        return code;
+    }
+    json_t *line = json_object();
+    if (!json_put(line, "version", json_of_token(&token))) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}

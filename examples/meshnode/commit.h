@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Commits transactions and waits for peers to acknowledge them. Functions that return int return
+ * CLI_EXIT_DONE, or report the failure and return its exit code. */
+#ifndef MESHNODE_COMMIT_H
+#define MESHNODE_COMMIT_H
+
+#include "cli.h"
+
+/* Longest wait within one library call, so that a shutdown or a lost client is noticed quickly. */
+enum { WAIT_SLICE_MS = 200 };
+
+/* The --ack and --timeout options of a write. */
+struct write_ack {
+    uint32_t peers; /* Number of peers that must confirm the write, or 0. */
+    int32_t ack;    /* MESHSYNC_ACK_DURABLE or MESHSYNC_ACK_QUEUED. */
+    uint64_t timeout_ms;
+};
+int read_ack(struct cli_context *ctx, struct write_ack *ack);
+/* Parses --timeout. If it was not given, *timeout_ms is set to default_ms. */
+int read_timeout(struct cli_context *ctx, uint64_t default_ms, uint64_t *timeout_ms);
+
+/* Records --why, --job, --run and --input in the transaction. */
+int write_lineage(struct cli_context *ctx, meshsync_txn *txn);
+/* Commits without waiting for peers. Always consumes txn. */
+int commit_only(struct cli_context *ctx, meshsync_txn *txn, const struct write_ack *ack,
+                meshsync_token *token);
+/* Waits until ack->peers peers have confirmed the version. */
+int await_peers(struct cli_context *ctx, meshsync_space *space, const struct write_ack *ack,
+                const meshsync_token *token);
+/* Calls commit_only() and await_peers(). With --json, it then prints the new version. */
+int commit_write(struct cli_context *ctx, meshsync_space *space, meshsync_txn *txn,
+                 const struct write_ack *ack);
+/* Waits until this node and the given number of peers have the version. With --agreed, the peers'
+ * digests must also match. Returns MESHSYNC_E_CANCELLED if the client disconnects or the node
+ * stops. */
+meshsync_status wait_in_slices(struct cli_context *ctx, meshsync_space *space,
+                               const meshsync_token *token, uint32_t peers, uint64_t timeout_ms,
+                               meshsync_error *error);
+
+#endif

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads a command's whole input into memory, as bytes or as UTF-8 text. */
+#include "input.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "transfer/encoding.h"
+
+int read_input(struct cli_context *ctx, size_t max, uint8_t **data, size_t *len)
+{
+    size_t cap = 0;
+    *data = NULL;
+    *len = 0;
+    for (;;) {
+        if (*len == cap) {
+            cap = cap == 0 ? 16384 : cap * 2;
+            uint8_t *more = realloc(*data, cap);
+            if (more == NULL) {
+                return no_memory(ctx);
+            }
+            *data = more;
+        }
+        ssize_t n = io_read(&ctx->io, *data + *len, cap - *len);
+        if (n < 0) {
+            return cli_fail(ctx, MESHSYNC_E_IO, "the input could not be read");
+        }
+        if (n == 0) {
+            return CLI_EXIT_DONE;
+        }
+        *len += (size_t)n;
+        if (*len > max) {
+            return cli_fail(ctx, MESHSYNC_E_LIMIT,
+                            "the input is larger than the limit of %zu bytes", max);
+        }
+    }
+}
+
+int read_encoding(struct cli_context *ctx, const char **encoding)
+{
+    *encoding = cli_text(&ctx->args, CLI_OPT_ENCODING);
+    return *encoding == NULL || source_knows(*encoding)
+               ? CLI_EXIT_DONE
+               : cli_usage(
+                     ctx,
+                     "--encoding: unknown encoding '%s'; 'iconv -l' lists the supported encodings",
+                     *encoding);
+}
+
+static ssize_t text_of_memory(void *self, void *data, size_t len)
+{
+    meshsync_bytes *left = self;
+    size_t part = len < left->len ? len : left->len;
+    if (part > 0) {
+        memcpy(data, left->data, part);
+        left->data += part;
+        left->len -= part;
+    }
+    return (ssize_t)part;
+}
+
+/* UTF-8 of what was read whole; text has room for it and a zero. */
+static int text_convert(struct cli_context *ctx, meshsync_bytes bytes, char *text, size_t room,
+                        size_t *len)
+{
+    const struct io_ops ops = {.read = text_of_memory};
+    struct io io = {.ops = &ops, .self = &bytes};
+    struct source source;
+    ssize_t n = 0;
+    source_init(&source, &io, NULL);
+    *len = 0;
+    while ((n = source_read(&source, text + *len, room - *len)) > 0) {
+        *len += (size_t)n;
+    }
+    text[*len] = '\0';
+    int code = n == 0 ? CLI_EXIT_DONE : cli_fail(ctx, MESHSYNC_E_INVALID, "%s", source.wrong);
+    source_fini(&source);
+    return code;
+}
+
+int read_text(struct cli_context *ctx, size_t max, char **text, size_t *len)
+{
+    uint8_t *data = NULL;
+    size_t data_len = 0;
+    *text = NULL;
+    int code = read_input(ctx, max, &data, &data_len);
+    if (code == CLI_EXIT_DONE) {
+        /* UTF-8 needs at most 3 bytes for 2 of UTF-16. */
+        size_t room = data_len + data_len / 2 + 16;
+        *text = malloc(room);
+        code = *text != NULL ? text_convert(ctx, (meshsync_bytes){data, data_len}, *text, room, len)
+                             : no_memory(ctx);
+    }
+    free(data);
+    return code;
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Splits a text input into lines of bounded length. A line may end in LF, CR or CRLF. */
+#ifndef MESHNODE_LINES_H
+#define MESHNODE_LINES_H
+
+#include "transfer/encoding.h"
+
+struct line_reader {
+    struct source source;
+    char *data;      /* Buffered text; owned. */
+    size_t len, cap; /* Length and capacity of data. */
+    size_t at;       /* Offset of the first byte not yet returned. */
+    uint64_t number; /* Number of the last line returned, starting at 1. */
+    uint64_t bytes;  /* Bytes read so far. */
+    bool ended;      /* The end of the input was reached. */
+    bool after_cr;   /* The last line ended in CR, so a following LF must be skipped. */
+};
+enum { LINE_BYTES_MAX = 32 << 20 };
+
+/* See source_init() for the meaning of encoding. */
+void line_reader_init(struct line_reader *reader, struct io *io, const char *encoding);
+void line_reader_fini(struct line_reader *reader);
+/* Returns 1 for a line, 0 at the end of the input, or -1 with a message in *wrong. The line
+ * excludes its terminator and is valid until the next call. */
+int line_reader_next(struct line_reader *reader, char **line, size_t *len, const char **wrong);
+
+#endif
