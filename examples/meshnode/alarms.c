@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Collects the alarms that occur during a command and prints them as warnings. */
 #include "alarms.h"
 
 int alarms_begin(struct cli_context *ctx, meshsync_queue **queue)

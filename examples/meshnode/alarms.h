@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows the alarms that a command causes. Without a running node there is no log to hold them. */
+/* Prints the alarms that a command triggers. Without a running node, no log would record them. */
 #ifndef MESHNODE_ALARMS_H
 #define MESHNODE_ALARMS_H
 
@@ -7,8 +7,8 @@
 
 /* Starts collecting alarms. */
 int alarms_begin(struct cli_context *ctx, meshsync_queue **queue);
-/* Closes the queue, which may be NULL. Unless the command has failed with `code`, prints the alarms
- * as warnings first. Returns code. */
+/* Closes the queue, which may be NULL. If `code` is CLI_EXIT_DONE, first prints the collected
+ * alarms as warnings. Returns `code`. */
 int alarms_end(struct cli_context *ctx, meshsync_queue *queue, int code);
 
 #endif

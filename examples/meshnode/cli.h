@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The commands of meshnode: one table says their names, arguments, options and handlers; parsing,
- * --help and the decision where a command runs all come from it.
- */
+/* Core types of meshnode's command-line framework. One table defines each command's name,
+ * arguments, options and handler. The table drives parsing, --help and the choice of the process in
+ * which a command runs. */
 #ifndef MESHNODE_CLI_H
 #define MESHNODE_CLI_H
 
@@ -10,12 +9,12 @@
 
 #include "io.h"
 
-/* What a process ends with. */
+/* Process exit codes. */
 enum cli_exit {
     CLI_EXIT_DONE = 0,
-    CLI_EXIT_FINDING = 1, /* Not found, differs, not in sync. */
+    CLI_EXIT_FINDING = 1, /* A negative result: not found, different or not in sync. */
     CLI_EXIT_USAGE = 2,
-    CLI_EXIT_UNREACHABLE = 3, /* No node, or a peer does not answer. */
+    CLI_EXIT_UNREACHABLE = 3, /* No node is running, or a peer does not respond. */
     CLI_EXIT_STORE = 4,
     CLI_EXIT_REFUSED = 5
 };
@@ -118,37 +117,37 @@ enum cli_option {
     CLI_OPT_COUNT
 };
 
-/* How long a second writer waits for the first, in ms. */
+/* How long to wait for another process to release the store's writer lock. */
 enum { CLI_BUSY_MS_MAX = 5000 };
 
-/* A set of options. */
+/* A set of options, as a mask of CLI_BIT() values. */
 __extension__ typedef unsigned __int128 cli_options;
 #define CLI_BIT(option) ((cli_options)1 << (option))
 _Static_assert(CLI_OPT_COUNT <= 128, "each option has a bit");
 
 enum cli_flag {
-    CLI_WRITES = 1,    /* Opens the store for writing when no node runs. */
-    CLI_CREATES = 2,   /* Makes the node when there is none. */
-    CLI_LOCAL = 4,     /* Runs here, without a node being opened for it. */
-    CLI_RUNNING = 8,   /* Needs a running node. */
-    CLI_STDIN = 16,    /* Reads standard input, or the file that --file or FILE names. */
-    CLI_ANY_ARGS = 32, /* args_max does not count. */
-    CLI_FILE_0 = 64,   /* The first argument is the name of a file. */
-    CLI_FILE_1 = 128,  /* The second is. */
-    CLI_STAYS = 256,   /* It may go on for as long as somebody likes. */
-    CLI_PRINTS = 512   /* Its output is its result, not a report on what it did. */
+    CLI_WRITES = 1,    /* Opens the store for writing if no node is running. */
+    CLI_CREATES = 2,   /* Creates the node if it does not exist. */
+    CLI_LOCAL = 4,     /* Always runs in the user's process; the dispatcher opens no node. */
+    CLI_RUNNING = 8,   /* Requires a running node. */
+    CLI_STDIN = 16,    /* Reads standard input, or the file given by --file or FILE. */
+    CLI_ANY_ARGS = 32, /* Accepts any number of arguments; args_max is ignored. */
+    CLI_FILE_0 = 64,   /* The first argument is a file name. */
+    CLI_FILE_1 = 128,  /* The second argument is a file name. */
+    CLI_STAYS = 256,   /* May run indefinitely. */
+    CLI_PRINTS = 512   /* Its purpose is its output, so it is useless if the output is lost. */
 };
 
 struct cli_context;
 typedef int (*cli_handler)(struct cli_context *ctx, int argc, char **argv);
 
 struct cli_command {
-    const char *name;      /* One or two words. */
-    const char *arguments; /* As --help shows them. */
+    const char *name;      /* One word, or two for a subcommand. */
+    const char *arguments; /* Argument synopsis for --help. */
     const char *summary;
-    const char *details; /* More lines of --help, or NULL. */
-    cli_options options; /* CLI_BIT() of each; -d, --json and --help go without saying. */
-    uint32_t flags;      /* enum cli_flag. */
+    const char *details; /* Additional --help text, or NULL. */
+    cli_options options; /* Accepted options, in addition to -d, --json and --help. */
+    uint32_t flags;      /* Mask of enum cli_flag. */
     int args_min;
     int args_max;
     cli_handler handler;
@@ -158,92 +157,97 @@ enum { CLI_GIVEN_MAX = 64 };
 
 struct cli_use {
     enum cli_option option;
-    const char *text;  /* Its last argument, or NULL; points into words. */
+    const char *text;  /* The option's last argument, or NULL; points into cli_args.words. */
     const char *other; /* An earlier argument with a different meaning, or NULL. */
 };
 
 /* A parsed command line. */
 struct cli_args {
-    char **argv; /* The words after the command, options taken out; owned. */
+    char **argv; /* Positional arguments; the array is owned. */
     int argc;
     int given_count;
     struct cli_use given[CLI_GIVEN_MAX];
-    cli_options repeated; /* Given again without adding a value. */
-    char *words;          /* Memory of all texts; owned. */
+    cli_options repeated; /* Options that were repeated without adding a value. */
+    char *words;          /* Storage for all argument strings; owned. */
 };
 
-/* One run of a command. */
+/* State of one command invocation. */
 struct cli_context {
     const struct cli_command *command;
     struct cli_args args;
     struct io io;
-    meshsync_node *node;   /* NULL for local commands. */
-    meshsync_space *space; /* The one that the handler has looked up, or NULL. */
-    const char *dir;       /* Data folder. */
-    char *warnings;        /* JSON lines that wait for the outcome, or NULL; see warn.c. */
-    uint64_t started_ms;   /* Of the running node, monotonic; 0: no node runs. */
-    uint32_t absent;       /* Files that did not exist before a node was created; see creation.c. */
-    bool running;          /* node is on the network. */
+    meshsync_node *node;   /* NULL for CLI_LOCAL commands, unless the handler opens a node. */
+    meshsync_space *space; /* The space that the handler looked up, or NULL. */
+    const char *dir;       /* Data directory. */
+    char *warnings;        /* JSON warnings deferred until cli_warn_end(), or NULL. */
+    uint64_t started_ms;   /* Monotonic start time of the running node, or 0 if none is running. */
+    uint32_t absent;       /* Mask of the files that did not exist before creation_open(). */
+    bool running;          /* The node is running, that is, connected to the network. */
     bool created;          /* The node did not exist before this command. */
     bool json;
 };
 
 enum { CLI_MESSAGE_BYTES_MAX = 256 };
 
-/* table.c */
-/* The command that words name; *used says how many words did. NULL: none. */
+/* ---- Command table ---- */
+/* Returns the command named by the first words of argv, or NULL. Sets *used to the number of words
+ * in its name. */
 const struct cli_command *cli_find(int argc, char **argv, int *used);
-/* The same for a whole command line: "access log" alone lists the space that is called "log". */
+/* Like cli_find(), but resolves an ambiguity in a complete command line: "access log" without
+ * further arguments means 'access' for a space named "log". */
 const struct cli_command *cli_find_to_run(int argc, char **argv, int *used);
-const struct cli_command *cli_command_at(size_t index); /* NULL past the last. */
-/* With which words a command that begins with this one goes on; "" when none does. */
+const struct cli_command *cli_command_at(size_t index); /* Returns NULL past the end of the
+                                                           table. */
+/* Writes the subcommands of `word` to text as a comma-separated list, which may be empty. */
 void cli_second_words(const char *word, char text[CLI_MESSAGE_BYTES_MAX]);
-/* Whether the command prints a secret that cannot be shown again. */
+/* Returns true if the command prints a secret that cannot be shown again. */
 bool cli_prints_secret(const struct cli_context *ctx);
-/* Whether the command is pointless if its output is lost. */
+/* Returns true if the command is useless when its output is lost. */
 bool cli_prints_result(const struct cli_context *ctx);
 
-/* parse.c */
-/* False with a message. args is to be released either way. */
+/* ---- Option parsing and help ---- */
+/* Returns false and sets message on a syntax error. Call cli_args_fini() in either case. */
 bool cli_parse(const struct cli_command *command, int argc, char **argv, struct cli_args *args,
                char message[CLI_MESSAGE_BYTES_MAX]);
 void cli_args_fini(struct cli_args *args);
-/* The text given for an option, NULL when it was not given. */
+/* Returns the option's argument, or NULL if the option was not given. */
 const char *cli_text(const struct cli_args *args, enum cli_option option);
 bool cli_given(const struct cli_args *args, enum cli_option option);
-/* The index-th text of an option that may be repeated; NULL past the last. */
+/* Returns the argument of the index-th use of a repeatable option, or NULL after the last use. */
 const char *cli_text_at(const struct cli_args *args, enum cli_option option, int index);
-/* The command and its arguments again, each word ended by a zero, without --dir: what a running
- * node is asked. *words is the caller's to free. False: no memory. */
+/* Serializes the command line for a running node as zero-terminated words, omitting --dir. The
+ * caller frees *words. Returns false if out of memory. */
 bool cli_words(const struct cli_command *command, const struct cli_args *args, char **words,
                size_t *len);
-/* Its long name, without the dashes. */
+/* Returns the option's long name without the dashes. */
 const char *cli_option_name(enum cli_option option);
-/* Whether it takes a value, and only one. */
+/* Returns true if the option takes exactly one value. */
 bool cli_option_is_single(enum cli_option option);
 void cli_help(const struct cli_command *command, struct io *io);
 void cli_help_all(struct io *io);
 
-/* repeats.c: whether both paths exist and name the same file or directory. */
+/* Returns true if both paths exist and refer to the same file or directory. */
 bool cli_same_file(const char *a, const char *b);
-/* repeats.c: whether two arguments of the option mean the same. */
+/* Returns true if two arguments of the option are equivalent, such as 60s and 1min. */
 bool cli_same_value(enum cli_option option, const char *a, const char *b);
 
-/* rules.c: refuses options that contradict each other or cannot apply. Returns an exit code. */
+/* Rejects options that contradict each other or cannot apply. Returns an exit code. */
 int cli_check(struct cli_context *ctx);
-/* rules.c: checks the options, warns about those without effect, and calls the handler. */
+/* Checks the options, warns about those that have no effect, and calls the handler. */
 int cli_execute(struct cli_context *ctx);
 
-/* report.c */
+/* ---- Errors and warnings ---- */
 int cli_exit_code(meshsync_status status);
-/* Says what failed, in words or as JSON, and returns the exit code. */
+/* Prints an error as text or JSON, and returns the exit code for status. */
 int cli_fail(struct cli_context *ctx, meshsync_status status, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* The same for a failed call of the library. */
+/* Like cli_fail(), with the message of a failed library call. error may be NULL. */
 int cli_error(struct cli_context *ctx, meshsync_status status, const meshsync_error *error);
-/* The same for an opening that failed, with the way on where no new node was made. */
+/* Like cli_error(), for a failure to open the node. Adds a remedy if creating the node was
+ * refused. */
 int cli_error_open(struct cli_context *ctx, meshsync_status status, const meshsync_error *error);
-/* The same with a version token that stays valid; token may be NULL. */
+/* Like cli_fail(), but the JSON also carries a version token that remains valid. token may be
+ * NULL. */
 int cli_error_token(struct cli_context *ctx, meshsync_status status, const char *message,
                     const meshsync_token *token);
 int cli_usage(struct cli_context *ctx, const char *format, ...)
@@ -251,29 +255,30 @@ int cli_usage(struct cli_context *ctx, const char *format, ...)
 /* Reports that memory ran out, and returns the exit code. */
 int no_memory(struct cli_context *ctx);
 
-/* warn.c: one line on standard error, {"warning":{"message":...}} with --json. */
+/* Prints a warning on standard error. With --json, it has the form {"warning":{"message":...}} and
+ * is deferred until cli_warn_end(). */
 void cli_warn(struct cli_context *ctx, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-/* warn.c: prints the warnings that wait, unless the command ended with an error. */
+/* Prints the deferred warnings, or discards them if the command ended with an error. */
 void cli_warn_end(struct cli_context *ctx, int code);
 
-/* numbers.c: text to numbers; false when it is none, or out of range. */
+/* The parse functions return false if the text is malformed or out of range. */
 bool parse_i64(const char *text, int64_t *number);
 bool parse_u64(const char *text, uint64_t max, uint64_t *number);
-/* A number, and perhaps kB, MB, GB, KiB, MiB or GiB; up to 1 TiB. */
+/* Parses a size with an optional unit (kB, MB, GB, KiB, MiB, GiB or TiB), up to 2^50 bytes. */
 bool parse_bytes(const char *text, uint64_t *bytes);
-/* A duration in the largest unit that is exact; out has room for 32 bytes. */
+/* Formats a duration in the largest unit that represents it exactly. Returns out. */
 const char *format_span(uint64_t ms, char out[32]);
 uint64_t monotonic_ms(void);
-/* 1234567 as "1,234,567"; out has room for 32 bytes. */
+/* Formats 1234567 as "1,234,567". Returns out. */
 const char *group_digits(uint64_t number, char out[32]);
-/* 1234567 as "1.2 MB"; out has room for 32 bytes. */
+/* Formats 1234567 as "1.2 MB". Returns out. */
 const char *show_bytes(uint64_t bytes, char out[32]);
 
-/* dispatch.c: runs the handler, whose node is open. Returns the exit code. */
+/* Runs the command in this process, once ctx->node has been set up. Returns the exit code. */
 int cli_run(struct cli_context *ctx);
-/* dispatch.c: runs the parsed command where it belongs: here, in the running node, or on the
- * store. */
+/* Runs the parsed command without a node, in the running node, or directly on the store, as
+ * appropriate. Returns the exit code. */
 int cli_dispatch(struct cli_context *ctx);
 
 #endif

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks the files of a newly created node, so that a failed command can remove them. */
 #include "creation.h"
 
 #include <errno.h>
@@ -6,8 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The files of a node (docs/internals/storage.md) in the order of removal: the lock that keeps
- * other writers out goes last. Bit i of ctx->absent stands for entry i. */
+/* A node's files (docs/internals/storage.md) in order of removal. The writer lock is the last file,
+ * so that other writers stay locked out. Bit i of ctx->absent corresponds to entry i. */
 static const char *const creation_files[] = {
     "data.mdb", "journal", "lock.mdb", "addresses.txt", "identity.key", "writer.lock", "."};
 enum { CREATION_STORE = 0, CREATION_FOLDER = sizeof creation_files / sizeof creation_files[0] - 1 };
@@ -32,7 +33,8 @@ static uint32_t creation_absent(const char *dir)
 meshsync_status creation_open(struct cli_context *ctx, const meshsync_options *options,
                               meshsync_error *error)
 {
-    /* A writer that has to be waited for is creating the node itself. */
+    /* Try without waiting first. If another process holds the lock, that process is creating the
+     * node, and this command must not remove it. */
     meshsync_options at_once = *options;
     at_once.busy_wait_ms = 0;
     ctx->absent = creation_absent(ctx->dir);
@@ -42,7 +44,8 @@ meshsync_status creation_open(struct cli_context *ctx, const meshsync_options *o
                                              : status;
 }
 
-/* Errors are not reported: the command has reported its own, and an empty node does no harm. */
+/* Errors are ignored: the command has already reported its failure, and an empty node is
+ * harmless. */
 void creation_undo(const struct cli_context *ctx)
 {
     meshsync_options options;

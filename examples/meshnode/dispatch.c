@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Where a command runs. Some need no node. The others run in the node that runs on the folder, by
- * way of its control socket, and on the store itself when none does.
- */
+/* Decides where a command runs. Some commands need no node. The others are sent to the running node
+ * through its control socket or, if no node is running, open the store directly. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,8 +13,9 @@
 #include "streams.h"
 
 enum {
-    DISPATCH_SLICE_MS = 250,               /* Of waiting for another writer. */
-    DISPATCH_SNAPSHOT_MS_MAX = 3600 * 1000 /* Nobody else waits for this process. */
+    DISPATCH_SLICE_MS = 250,               /* Wait for the writer lock per attempt. */
+    DISPATCH_SNAPSHOT_MS_MAX = 3600 * 1000 /* Generous, because no other client depends on this
+                                              process. */
 };
 
 int cli_run(struct cli_context *ctx)
@@ -47,7 +46,7 @@ static meshsync_status dispatch_try_open(struct cli_context *ctx, int create, me
                        : meshsync_node_open(&options, &ctx->node, error);
 }
 
-/* Opens the store, making it when the command does that. */
+/* Opens the store, and creates it if the command has CLI_CREATES. */
 static meshsync_status dispatch_open(struct cli_context *ctx, meshsync_error *error)
 {
     meshsync_status status = dispatch_try_open(ctx, 0, error);
@@ -97,7 +96,8 @@ static int dispatch_open_failed(struct cli_context *ctx, meshsync_status status,
     return cli_error_open(ctx, status, error);
 }
 
-/* Asks the running node, or opens the store; while another process holds it, both by turns. */
+/* Sends the command to the running node, or opens the store. While another process holds the writer
+ * lock, retries both, because that process may be a node that is starting. */
 static int dispatch_to_node(struct cli_context *ctx, int in_fd)
 {
     const uint64_t begin_ms = monotonic_ms();
@@ -108,7 +108,8 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
             (void)close(fd);
             return code;
         }
-        /* The socket of another user's node, which may be gone: the store knows. */
+        /* The socket belongs to another user and may be stale. The writer lock will show whether
+         * that node is still running. */
         bool foreign = errno == EACCES || errno == EPERM;
         if (foreign && (ctx->command->flags & CLI_RUNNING) != 0) {
             return cli_fail(ctx, MESHSYNC_E_PERMISSION,
@@ -117,7 +118,7 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
                             ctx->dir, strerror(errno));
         }
         if ((ctx->command->flags & CLI_RUNNING) != 0) {
-            return cli_run(ctx); /* Says that no node runs. */
+            return cli_run(ctx); /* Reports that no node is running. */
         }
         meshsync_error error = {.status = MESHSYNC_OK};
         meshsync_status status = dispatch_open(ctx, &error);

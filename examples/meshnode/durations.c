@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and validates the durations and deadlines given in options. */
 #include "durations.h"
 
 #include <string.h>
@@ -22,7 +23,8 @@ int read_seconds(struct cli_context *ctx, const char *name, const char *text, ui
                : cli_usage(ctx, "%s: %s", name, error.message);
 }
 
-/* Whether a number also reads as a date near the present: YYYYMMDD, or YYYYDDD. */
+/* Returns true if a number could also be a date near the present, in the form YYYYMMDD or
+ * YYYYDDD. */
 static bool looks_like_date(const char *text, uint64_t now_ms)
 {
     const size_t len = strlen(text);
@@ -38,7 +40,7 @@ static bool looks_like_date(const char *text, uint64_t now_ms)
            day >= 1 && day <= (len == 8 ? 31 : 366);
 }
 
-/* Whether the text starts with a YYYY-MM-DD that is not in the calendar. */
+/* Returns true if the text starts with a date YYYY-MM-DD that does not exist in the calendar. */
 static bool starts_with_missing_date(const char *text)
 {
     static const char form[] = "0000-00-00";

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Options that take a duration. Each function returns an exit code, and reports a bad text. */
+/* Parsers for options that take a duration. Each function reports invalid input and returns an exit
+ * code. `name` is the option, such as "--keep". */
 #ifndef MESHNODE_DURATIONS_H
 #define MESHNODE_DURATIONS_H
 
 #include "cli.h"
 
-/* A duration of at least 1 ms, with a unit. name is the option, as "--keep". */
+/* Parses a duration of at least 1 ms. The unit is required. */
 int read_span(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms);
-/* A duration that may be zero; a number without a unit is seconds. */
+/* Parses a duration that may be zero. A number without a unit means seconds. */
 int read_seconds(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms);
-/* A time in the future, or a duration from now as for read_seconds(), as Unix milliseconds. */
+/* Parses a future time, or a duration from now as in read_seconds(), into Unix milliseconds. */
 int read_deadline(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms);
 
 #endif

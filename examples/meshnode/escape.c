@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Escapes characters that could control a terminal or forge a line of output. */
 #include "escape.h"
 
 #include <stdio.h>
@@ -7,7 +8,7 @@
 
 #include "values/values.h"
 
-/* Length of the first character; 0: the bytes are not UTF-8. */
+/* Decodes the first character and returns its length, or 0 if it is not valid UTF-8. */
 static size_t escape_decode(const uint8_t *at, size_t len, uint32_t *code)
 {
     const size_t step = at[0] < 0x80 ? 1 : at[0] < 0xe0 ? 2 : at[0] < 0xf0 ? 3 : 4;
@@ -21,7 +22,8 @@ static size_t escape_decode(const uint8_t *at, size_t len, uint32_t *code)
     return step;
 }
 
-/* Unicode's categories Cc, Zl and Zp and its property Bidi_Control, as in the library. */
+/* Matches the Unicode categories Cc, Zl and Zp and the property Bidi_Control, as the library
+ * does. */
 static bool escape_needed(uint32_t code)
 {
     return code < 0x20 || (code >= 0x7f && code <= 0x9f) || code == 0x61c || code == 0x200e ||

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Makes text safe for a terminal. C0 and C1 controls, DEL, bidirectional formatting characters and
- * the line and paragraph separators become JSON escapes (\n, \u001B), so escaped JSON is equal as
- * JSON. A byte that is not UTF-8 becomes \x9B. Backslashes are kept: escaping twice is harmless.
+ * the line and paragraph separators become JSON escapes (\n, \u001B), so escaping does not change
+ * the meaning of JSON text. A byte that is not valid UTF-8 is written in the form \x9B. Backslashes
+ * are not escaped, so escaping twice is harmless.
  */
 #ifndef MESHNODE_ESCAPE_H
 #define MESHNODE_ESCAPE_H
@@ -11,11 +12,13 @@
 
 enum { ESCAPE_BYTES = 8 };
 
-/* Length of the prefix that needs no escape. */
+/* Returns the length of the prefix that needs no escaping. */
 size_t escape_span(const void *data, size_t len);
-/* Escapes the character at which escape_span() stopped; returns the number of bytes it replaces. */
+/* Escapes the character at which escape_span() stopped. Returns the number of input bytes
+ * consumed. */
 size_t escape_one(const void *data, size_t len, char escape[ESCAPE_BYTES]);
-/* An escaped copy of a line, which keeps a final newline. The caller frees it; NULL: no memory. */
+/* Returns an escaped copy of a line, or NULL if out of memory. A final newline is kept. The caller
+ * frees the copy. */
 char *escape_line(const char *line);
 
 #endif

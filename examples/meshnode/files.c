@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens the files and streams that a command line names: see streams.h. */
+/* Opens the files and streams named on the command line, in the process that the user started. See
+ * streams.h for the design. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -13,7 +14,8 @@
 #include "commands.h"
 #include "streams.h"
 
-/* The descriptor that a name stands for, or -1. "-" is standard_fd. */
+/* Returns the file descriptor that a name refers to, or -1 for an ordinary path. "-" refers to
+ * standard_fd. */
 static int files_descriptor(const char *name, int standard_fd)
 {
     static const char *const standard[] = {"/dev/stdin", "/dev/stdout", "/dev/stderr"};
@@ -54,7 +56,8 @@ int files_output_failed(struct cli_context *ctx, int errno_value)
                     "the output is incomplete and must be discarded: %s", strerror(errno_value));
 }
 
-/* main() has put /dev/null in place of a closed standard stream, which must not pass for data. */
+/* Fails if a standard stream was closed at startup. main() replaced it with /dev/null, which would
+ * look like empty input or swallow the output. */
 static int files_refuse_closed(struct cli_context *ctx, int descriptor)
 {
     static const char *const names[] = {"input", "output", "error"};
@@ -67,7 +70,8 @@ static int files_refuse_closed(struct cli_context *ctx, int descriptor)
                     names[descriptor]);
 }
 
-/* Marks *name as a stream, or makes it absolute: a running node has another working directory. */
+/* Marks *name as a stream, or makes it absolute because a running node has a different working
+ * directory. */
 static int files_rename(struct cli_context *ctx, struct files *files, bool stream,
                         const char **name)
 {
@@ -100,7 +104,7 @@ static int files_open_input(struct cli_context *ctx, const char *name)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    /* A regular file is opened again where possible, which reads it from the start. */
+    /* Reopen a regular file where possible, so that it is read from the start. */
     const bool again = descriptor < 0 || (descriptor != STDIN_FILENO &&
                                           fstat(descriptor, &about) == 0 && S_ISREG(about.st_mode));
     process->in_fd = again ? open(name, O_RDONLY | O_CLOEXEC | O_NOCTTY)
@@ -108,7 +112,7 @@ static int files_open_input(struct cli_context *ctx, const char *name)
     if (process->in_fd < 0 || fstat(process->in_fd, &about) != 0) {
         return files_fail(ctx, name, errno);
     }
-    /* Each command keeps the exit code that it has had for a directory since 0.1. */
+    /* For compatibility, each command keeps its exit code from release 0.1 for a directory. */
     const meshsync_status status =
         ctx->command->handler == cmd_import || ctx->command->handler == cmd_txn ? MESHSYNC_E_INVALID
                                                                                 : MESHSYNC_E_IO;
@@ -125,7 +129,7 @@ static int files_refuse_terminal(struct cli_context *ctx, const char *name, int 
                : CLI_EXIT_DONE;
 }
 
-/* A backup or bundle to read. */
+/* Prepares a backup or bundle for reading. */
 static int files_read(struct cli_context *ctx, struct files *files, const char **name)
 {
     const struct io_process *process = ctx->io.self;
@@ -139,7 +143,7 @@ static int files_read(struct cli_context *ctx, struct files *files, const char *
     return code == CLI_EXIT_DONE ? files_rename(ctx, files, stream, name) : code;
 }
 
-/* The name of the text or value that the command reads, or NULL. */
+/* Returns the name of the file from which the command reads text or a value, or NULL. */
 static const char *files_text_input(const struct cli_context *ctx)
 {
     const cli_handler handler = ctx->command->handler;
@@ -160,7 +164,8 @@ static const char *files_text_input(const struct cli_context *ctx)
 
 /* ---- Output ---- */
 
-/* Another user could have put a FIFO at the path, in order to read the secret key. */
+/* Accepts only a FIFO or character device owned by this user or root. Another user could plant a
+ * FIFO at the path to read the secret key. */
 static bool files_may_stream(const struct stat *about)
 {
     return (S_ISFIFO(about->st_mode) || S_ISCHR(about->st_mode)) &&
@@ -186,9 +191,10 @@ static int files_open_output(struct cli_context *ctx, const char *name, int desc
         return files_fail(ctx, name, EEXIST);
     }
     int code = files_refuse_terminal(ctx, name, process->data_fd);
-    (void)signal(SIGPIPE, SIG_IGN); /* A reader that leaves early is reported. */
+    (void)signal(SIGPIPE, SIG_IGN); /* Report a closed pipe as an error. */
     if (code == CLI_EXIT_DONE && files_same(STDOUT_FILENO, &about)) {
-        /* The report goes to standard error, or nowhere if that is the stream too (2>&1). */
+        /* The data uses standard output, so send the report to standard error. Discard the report
+         * if both streams are the same (2>&1). */
         const bool mixed = files_same(STDERR_FILENO, &about);
         const int fd = mixed ? open("/dev/null", O_WRONLY | O_CLOEXEC) : dup(STDERR_FILENO);
         code = fd >= 0 && dup2(fd, STDOUT_FILENO) >= 0 ? code : files_fail(ctx, name, errno);
@@ -199,7 +205,7 @@ static int files_open_output(struct cli_context *ctx, const char *name, int desc
     return code;
 }
 
-/* A backup or bundle to write. */
+/* Prepares a backup or bundle for writing. */
 static int files_write(struct cli_context *ctx, struct files *files, const char **name)
 {
     struct stat about;
@@ -244,14 +250,14 @@ int files_open(struct cli_context *ctx, struct files *files)
     *files = (struct files){.names_count = 0};
     process->data_fd = -1;
     if (cli_prints_secret(ctx)) {
-        (void)signal(SIGPIPE, SIG_IGN); /* The command must live to roll back. */
+        (void)signal(SIGPIPE, SIG_IGN); /* The process must survive to roll back. */
     }
     int code = cli_prints_result(ctx) ? files_refuse_closed(ctx, STDOUT_FILENO) : CLI_EXIT_DONE;
     if (code == CLI_EXIT_DONE && text != NULL) {
         code = files_open_input(ctx, text);
     }
     if (ctx->command->handler == cmd_import && files_descriptor(text, -1) == STDIN_FILENO) {
-        memcpy(ctx->args.argv[2], "-", sizeof "-"); /* So that it has the same default format. */
+        memcpy(ctx->args.argv[2], "-", sizeof "-"); /* Use the default format of "-". */
     }
     for (int i = ctx->args.given_count; code == CLI_EXIT_DONE && i-- > 0;) {
         if (ctx->args.given[i].option == CLI_OPT_SINCE) {
@@ -269,9 +275,9 @@ void files_close(struct cli_context *ctx, struct files *files)
         free(files->names[i]);
     }
     if (process->in_fd >= 0) {
-        (void)close(process->in_fd); /* Only read. */
+        (void)close(process->in_fd); /* Read-only, so no data can be lost. */
     }
     if (process->data_fd >= 0) {
-        (void)close(process->data_fd); /* Each write was checked. */
+        (void)close(process->data_fd); /* Every write was already checked. */
     }
 }

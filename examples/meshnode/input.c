@@ -59,8 +59,8 @@ static ssize_t text_of_memory(void *self, void *data, size_t len)
     return (ssize_t)part;
 }
 
-/* UTF-8 of what was read whole; text has room for it and a zero. */
-static int text_convert(struct cli_context *ctx, meshsync_bytes bytes, char *text, size_t room,
+/* Converts bytes to zero-terminated UTF-8 in text, which must be large enough. */
+static int text_convert(struct cli_context *ctx, meshsync_bytes bytes, char *text, size_t capacity,
                         size_t *len)
 {
     const struct io_ops ops = {.read = text_of_memory};
@@ -69,7 +69,7 @@ static int text_convert(struct cli_context *ctx, meshsync_bytes bytes, char *tex
     ssize_t n = 0;
     source_init(&source, &io, NULL);
     *len = 0;
-    while ((n = source_read(&source, text + *len, room - *len)) > 0) {
+    while ((n = source_read(&source, text + *len, capacity - *len)) > 0) {
         *len += (size_t)n;
     }
     text[*len] = '\0';
@@ -85,11 +85,12 @@ int read_text(struct cli_context *ctx, size_t max, char **text, size_t *len)
     *text = NULL;
     int code = read_input(ctx, max, &data, &data_len);
     if (code == CLI_EXIT_DONE) {
-        /* UTF-8 needs at most 3 bytes for 2 of UTF-16. */
-        size_t room = data_len + data_len / 2 + 16;
-        *text = malloc(room);
-        code = *text != NULL ? text_convert(ctx, (meshsync_bytes){data, data_len}, *text, room, len)
-                             : no_memory(ctx);
+        /* Two bytes of UTF-16 need at most three bytes of UTF-8. */
+        size_t capacity = data_len + data_len / 2 + 16;
+        *text = malloc(capacity);
+        code = *text != NULL
+                   ? text_convert(ctx, (meshsync_bytes){data, data_len}, *text, capacity, len)
+                   : no_memory(ctx);
     }
     free(data);
     return code;

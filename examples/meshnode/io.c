@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Buffered output with escaping, and the I/O callbacks for this process's standard streams. */
 #include "io.h"
 
 #include <errno.h>
@@ -61,14 +62,16 @@ static void io_append(struct io *io, const void *data, size_t len)
     }
 }
 
-/* Is the control character at text[at] a tab or part of a line ending? */
+/* Returns true if text[at] is a tab or part of a line ending. */
 static bool io_is_layout(const char *text, size_t len, size_t at)
 {
     return text[at] == '\n' || text[at] == '\t' ||
            (text[at] == '\r' && at + 1 < len && text[at + 1] == '\n');
 }
 
-/* Keeps tabs and line endings, except where foreign (NULL, or as long as text) has them too. */
+/* Appends escaped text. Tabs and line endings are kept, unless `foreign` has the same character at
+ * that offset, which shows that it came from an untrusted argument. `foreign` is NULL or as long as
+ * text. */
 static void io_escaped(struct io *io, const char *text, size_t len, const char *foreign)
 {
     for (size_t at = 0; at < len;) {
@@ -107,8 +110,8 @@ void io_out(struct io *io, const void *data, size_t len)
     }
 }
 
-/* Formats with spaces for the format's own tabs and newlines, so that any that remain come from the
- * arguments. NULL: no memory. */
+/* Formats with the format string's own tabs and newlines replaced by spaces, so that any remaining
+ * ones come from the arguments. Returns NULL if out of memory. */
 __attribute__((format(printf, 1, 0))) static char *io_format_flat(const char *format, va_list list)
 {
     char *flat = strdup(format);
@@ -120,7 +123,7 @@ __attribute__((format(printf, 1, 0))) static char *io_format_flat(const char *fo
         *at = ' ';
     }
 #pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wformat-nonliteral" /* It has the conversions of format. */
+#pragma GCC diagnostic ignored "-Wformat-nonliteral" /* Same conversions as format. */
     const int len = vasprintf(&text, flat, list);
 #pragma GCC diagnostic pop
     free(flat);
@@ -140,7 +143,7 @@ void io_printf(struct io *io, const char *format, ...)
     if (len >= 0 && foreign != NULL) {
         io_escaped(io, text, (size_t)len, foreign);
     } else {
-        io->broken = true; /* No memory: a hole in the output must not pass unseen. */
+        io->broken = true; /* Out of memory. Missing output must not go unnoticed. */
     }
     free(len >= 0 ? text : NULL);
     free(foreign);
@@ -196,7 +199,7 @@ static bool process_write(void *self, enum io_stream stream, const void *data, s
         return io_write_all(process->data_fd, data, len);
     }
     bool wrote = io_write_all(stream == IO_OUT ? STDOUT_FILENO : STDERR_FILENO, data, len);
-    if (!wrote && stream == IO_OUT && errno != EPIPE) { /* Who left did not want the rest. */
+    if (!wrote && stream == IO_OUT && errno != EPIPE) { /* A closed pipe is not reported. */
         (void)dprintf(STDERR_FILENO, "meshnode: cannot write the output: %s\n", strerror(errno));
     }
     return wrote;
@@ -215,7 +218,7 @@ static ssize_t process_read(void *self, void *data, size_t len)
 
 static bool process_alive(void *self)
 {
-    (void)self; /* Signals end this process by themselves. */
+    (void)self; /* Signals terminate this process directly. */
     return true;
 }
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* meshnode: a node of a mesh, and every command on it. */
+/* Entry point of meshnode, the program that runs a meshsync node and provides commands to manage it
+ * and to read and write its data. */
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -10,13 +11,13 @@
 #include "commands.h"
 #include "creation.h"
 
-/* Options that stand before the command are moved behind it. */
+/* The command line, with leading global options moved after the command name. */
 struct main_words {
-    char **argv; /* Owned; the texts are main's. */
+    char **argv; /* The array is owned; the strings are borrowed from main(). */
     int argc;
 };
 
-/* How many words at the front are options for all commands, with their arguments. */
+/* Returns the number of leading words that are global options or their arguments. */
 static int main_leading(int argc, char **argv)
 {
     int at = 0;
@@ -32,7 +33,7 @@ static int main_leading(int argc, char **argv)
     return at;
 }
 
-/* The words with the command first. */
+/* Reorders the words so that the command name comes first. Returns false if out of memory. */
 static bool main_order(int argc, char **argv, int leading, struct main_words *words)
 {
     words->argv = calloc((size_t)argc + 1, sizeof *words->argv);
@@ -83,7 +84,7 @@ static int main_unknown(struct cli_context *ctx, const char *word)
                : cli_usage(ctx, "unknown command '%s'; 'meshnode --help' lists the commands", word);
 }
 
-/* help [COMMAND] */
+/* Handles 'meshnode help [COMMAND]'. */
 static int main_help(struct cli_context *ctx, int argc, char **argv)
 {
     int used = 0;
@@ -121,7 +122,7 @@ static int main_run(struct cli_context *ctx, const struct main_words *words, con
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    if ((ctx->args.repeated & CLI_BIT(CLI_OPT_DIR)) != 0) { /* A running node never sees it. */
+    if ((ctx->args.repeated & CLI_BIT(CLI_OPT_DIR)) != 0) { /* Not sent to a running node. */
         ctx->args.repeated &= ~CLI_BIT(CLI_OPT_DIR);
         cli_warn(ctx, "--dir is repeated, which has no further effect");
     }
@@ -164,7 +165,8 @@ static int main_start(struct cli_context *ctx, int argc, char **argv)
     return code;
 }
 
-/* Old daemon wrappers close these: then the next file or socket would get what is printed. */
+/* Opens /dev/null in place of closed standard streams. Some daemon wrappers close them, and the
+ * next file or socket to be opened would then receive the program's output. */
 static void main_hold_descriptors(struct io_process *process)
 {
     int fd = open("/dev/null", O_RDWR);
@@ -173,7 +175,7 @@ static void main_hold_descriptors(struct io_process *process)
         fd = open("/dev/null", O_RDWR);
     }
     if (fd >= 0) {
-        (void)close(fd); /* Nothing was written to it. */
+        (void)close(fd);
     }
 }
 
@@ -181,7 +183,7 @@ int main(int argc, char **argv)
 {
     struct io_process process = {.in_fd = -1};
     main_hold_descriptors(&process);
-    (void)signal(SIGXFSZ, SIG_IGN); /* A limit on files is told as a full disk is. */
+    (void)signal(SIGXFSZ, SIG_IGN); /* Report a file size limit like a full disk. */
     struct cli_context ctx = {.command = NULL};
     if (!io_init(&ctx.io, &io_process_ops, &process)) {
         (void)fputs("meshnode: out of memory\n", stderr);
@@ -192,7 +194,7 @@ int main(int argc, char **argv)
     int code = main_start(&ctx, argc - 1, argv + 1);
     io_flush(&ctx.io);
     if (ctx.io.broken && code == CLI_EXIT_DONE) {
-        code = CLI_EXIT_STORE; /* Output was lost: a full disk, say. */
+        code = CLI_EXIT_STORE; /* Output was lost, for example to a full disk. */
         if (ctx.command != NULL && !cli_given(&ctx.args, CLI_OPT_HELP) &&
             !cli_prints_result(&ctx)) {
             io_err(&ctx.io, "meshnode: the command itself succeeded, and any changes are kept; "

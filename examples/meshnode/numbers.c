@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and formats numbers, sizes and durations, and reads the monotonic clock. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>

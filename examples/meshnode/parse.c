@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The table of all options, the command-line parser built on getopt_long(), and the --help
+ * output. */
 #include <getopt.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -7,14 +9,15 @@
 
 #include "commands.h"
 
-/* First value that getopt_long returns for a long option; above every letter. */
+/* getopt_long() code of the first long option. It exceeds the code of every short option. */
 enum { PARSE_CODE_FIRST = 256 };
-/* What getopt_long returns for a positional argument. */
+/* getopt_long() code of a positional argument. */
 enum { PARSE_CODE_ARGUMENT = 1 };
-/* Stands before a negative number so that getopt does not take it for options. */
+/* Prefix added to a negative number, so that getopt does not treat it as an option. */
 enum { PARSE_NUMBER_MARK = '\001' };
 
-/* Options that accumulate: every use counts, or every distinct value. All others take one value. */
+/* Repeatable options. PARSE_EVERY_USE keeps every occurrence, and PARSE_EVERY_VALUE keeps every
+ * distinct value. All other options take at most one value. */
 #define PARSE_EVERY_USE (CLI_BIT(CLI_OPT_LISTEN) | CLI_BIT(CLI_OPT_INPUT))
 #define PARSE_EVERY_VALUE                                                                          \
     (CLI_BIT(CLI_OPT_PEER) | CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_FIELD) |                    \
@@ -22,9 +25,9 @@ enum { PARSE_NUMBER_MARK = '\001' };
 
 struct parse_option {
     const char *name;
-    const char *argument; /* NULL: takes none. */
+    const char *argument; /* Placeholder for --help, or NULL if the option takes no argument. */
     const char *help;
-    char letter; /* Or 0. */
+    char letter; /* Short option, or 0. */
 };
 
 static const struct parse_option parse_options[CLI_OPT_COUNT] = {
@@ -189,11 +192,12 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
     [CLI_OPT_KEEP] = {"keep", NULL, "keep the data directories afterwards", 0},
 };
 
-/* Abbreviations that a release accepted, and that later options would have made ambiguous. */
+/* Option abbreviations that were valid in a past release. They are listed explicitly because newer
+ * options would make them ambiguous. */
 static const struct {
     const char *name;
     enum cli_option option;
-    const char *commands; /* Each between commas. */
+    const char *commands; /* Command names, each enclosed in commas. */
 } parse_aliases[] = {
     {"w", CLI_OPT_WITH_INVITED, ",access revoke,"},
     {"wi", CLI_OPT_WITH_INVITED, ",access revoke,"},
@@ -211,7 +215,8 @@ static const struct {
 };
 enum { PARSE_LONGS_MAX = CLI_OPT_COUNT + sizeof parse_aliases / sizeof parse_aliases[0] + 1 };
 
-/* getopt keeps its place in globals, and a running node parses for several clients at once. */
+/* getopt keeps its state in global variables, and a running node parses for several clients
+ * concurrently. */
 static pthread_mutex_t parse_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static cli_options parse_options_of(const struct cli_command *command)
@@ -219,8 +224,8 @@ static cli_options parse_options_of(const struct cli_command *command)
     return command->options | CLI_BIT(CLI_OPT_DIR) | CLI_BIT(CLI_OPT_JSON) | CLI_BIT(CLI_OPT_HELP);
 }
 
-/* Copies all words into one block; negative numbers get their mark, and so do words that begin
- * with it. */
+/* Copies all arguments into one allocation. Adds PARSE_NUMBER_MARK before negative numbers, and
+ * before arguments that already start with the mark. */
 static bool parse_copy(struct cli_args *args, const char *name, int argc, char **argv)
 {
     size_t bytes = strlen(name) + 1;
@@ -260,7 +265,7 @@ static struct option parse_long(const char *name, int option)
                            .val = PARSE_CODE_FIRST + option};
 }
 
-/* Fills the tables of getopt_long from the options that the command takes. */
+/* Builds the getopt_long() tables for the options that the command accepts. */
 static void parse_tables(const struct cli_command *command, struct option longs[PARSE_LONGS_MAX],
                          char letters[2 * CLI_OPT_COUNT + 3])
 {
@@ -317,13 +322,13 @@ const char *cli_option_name(enum cli_option option)
     return parse_options[option].name;
 }
 
-/* Records one use of an option. A repeat of a single value replaces it; cli_check() decides whether
- * a different value is an error. */
+/* Records one use of an option. Repeating a single-valued option replaces its value; cli_check()
+ * later decides whether a different value is an error. */
 static bool parse_add(const struct cli_command *command, struct cli_args *args,
                       enum cli_option option, const char *text, char message[CLI_MESSAGE_BYTES_MAX])
 {
     const cli_options bit = CLI_BIT(option);
-    /* The second -v of run raises the log level. */
+    /* A second -v for 'run' raises the log level, so it is not a repeat. */
     int skip = option == CLI_OPT_VERBOSE && command->handler == cmd_run ? 1 : 0;
     for (int i = 0; i < args->given_count && (bit & PARSE_EVERY_USE) == 0; i++) {
         struct cli_use *use = &args->given[i];
@@ -359,7 +364,7 @@ static bool parse_words(const struct cli_command *command, struct cli_args *args
     optind = 0;
     opterr = 0;
     int code = 0;
-    int words = 0; /* Arguments move to the front, over words that getopt has passed. */
+    int words = 0; /* Positional arguments overwrite the entries that getopt has already passed. */
     while ((code = getopt_long(args->argc, args->argv, letters, longs, NULL)) != -1) {
         char *word = args->argv[optind > 1 ? optind - 1 : 1];
         if (code == PARSE_CODE_ARGUMENT) {
@@ -381,7 +386,7 @@ static bool parse_words(const struct cli_command *command, struct cli_args *args
             return false;
         }
     }
-    for (int i = optind; i < args->argc; i++) { /* After "--". */
+    for (int i = optind; i < args->argc; i++) { /* Arguments after "--". */
         args->argv[words++] = parse_unmark(args->argv[i]);
     }
     args->argv[words] = NULL;
@@ -464,7 +469,7 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
         return false;
     }
     for (const char *at = command->name; *at != '\0'; at++) {
-        (void)fputc(*at == ' ' ? '\0' : *at, out); /* Errors show when it is closed. */
+        (void)fputc(*at == ' ' ? '\0' : *at, out); /* Errors are checked at the end. */
     }
     (void)fputc('\0', out);
     for (int i = 0; i < args->given_count; i++) {
@@ -472,7 +477,7 @@ bool cli_words(const struct cli_command *command, const struct cli_args *args, c
         if (args->given[i].option == CLI_OPT_DIR) {
             continue;
         }
-        /* A repeat is passed on, so that the node warns about it. */
+        /* Forward a repeated option twice, so that the node warns about it. */
         const int uses = (args->repeated & CLI_BIT(args->given[i].option)) != 0 ? 2 : 1;
         for (int k = 0; k < uses; k++) {
             (void)fprintf(out, "--%s", option->name);

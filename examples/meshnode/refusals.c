@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Adds the reason why this device is not admitted to a space to warnings and timeout errors. */
 #include "refusals.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides whether two values of an option mean the same, as 60s and 1min do. */
+/* Decides whether two values of a repeated option are equivalent, such as 60s and 1min. */
 #include <errno.h>
 #include <iconv.h>
 #include <stdlib.h>
@@ -27,7 +27,7 @@ static const char *path_skip(const char *at)
     return at;
 }
 
-/* The paths need not exist yet. */
+/* Compares two paths, which need not exist yet. */
 static bool same_path(const char *a, const char *b)
 {
     if (cli_same_file(a, b)) {
@@ -86,7 +86,7 @@ static bool same_time(const char *a, const char *b)
            meshsync_time_parse(b, &second, NULL) == MESHSYNC_OK && first == second;
 }
 
-/* Hexadecimal ids may be abbreviated. */
+/* Compares hexadecimal IDs, either of which may be abbreviated. */
 static bool same_id(const char *a, const char *b)
 {
     const size_t len = strnlen(a, strlen(b));
@@ -124,7 +124,8 @@ static struct decoded decode_pair(iconv_t converter, uint32_t pair)
     return result;
 }
 
-/* iconv does not reveal its aliases (latin1, ISO-8859-1), so compare what they decode. */
+/* iconv does not expose its aliases (such as latin1 for ISO-8859-1), so compare how the two
+ * encodings decode every pair of bytes. */
 static bool same_encoding(const char *a, const char *b)
 {
     if (strcasecmp(a, b) == 0) {

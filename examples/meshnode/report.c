@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Prints errors as text or JSON, and maps library statuses to exit codes. */
 #include <jansson.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -12,7 +13,7 @@ struct report_row {
     enum cli_exit code;
 };
 
-/* Statuses that are not here are errors of the store or of this machine. */
+/* Statuses that are not listed map to CLI_EXIT_STORE. */
 static const struct report_row report_rows[] = {
     {MESHSYNC_OK, CLI_EXIT_DONE},
     {MESHSYNC_E_NOT_FOUND, CLI_EXIT_FINDING},
@@ -53,7 +54,7 @@ static void report_json(struct cli_context *ctx, meshsync_status status, const c
 {
     json_t *words = json_string(message);
     if (words == NULL) {
-        char *escaped = escape_line(message); /* It quotes bytes that are not UTF-8. */
+        char *escaped = escape_line(message); /* The message is not valid UTF-8. */
         words = json_string(escaped != NULL ? escaped : meshsync_strerror(status));
         free(escaped);
     }

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Which options go together. An option that cannot apply is refused where ignoring it would give a
- * wrong result, and gets a warning where that is harmless. These rules need only the command line;
- * a handler checks what depends on the data.
- */
+/* Rules for combining options. An option that cannot apply is rejected if ignoring it would give a
+ * wrong result, and causes a warning otherwise. These rules look only at the command line; handlers
+ * perform the checks that depend on stored data. */
 #include <string.h>
 
 #include "commands.h"
@@ -13,16 +11,16 @@
 #define OPT(name) CLI_BIT(CLI_OPT_##name)
 #define TICKET_OPTIONS (OPT(EXPIRES) | OPT(ROLE) | OPT(USES) | OPT(MINE))
 
-enum rule_verdict { RULE_REFUSE, RULE_WARN, RULE_QUIET /* No effect, and no warning. */ };
+enum rule_verdict { RULE_REFUSE, RULE_WARN, RULE_QUIET /* Ignored without a warning. */ };
 
-/* A rule is broken when one of its options is given and each of its other parts holds. */
+/* A rule is violated if one of its `options` is given and all of its other conditions hold. */
 struct rule {
     enum rule_verdict verdict;
     cli_options options;
-    cli_options with;    /* One of these is given; 0: does not matter. */
-    cli_options without; /* None of these is given. */
-    bool (*when)(const struct cli_context *ctx, const char *text); /* Or NULL. */
-    const char *message; /* Follows the name of the option. */
+    cli_options with;    /* Condition: one of these is given. 0 disables the condition. */
+    cli_options without; /* Condition: none of these is given. */
+    bool (*when)(const struct cli_context *ctx, const char *text); /* Optional condition. */
+    const char *message; /* Printed after the option's name. */
 };
 
 static bool rule_has(const struct cli_context *ctx, enum cli_option option, const char *value)
@@ -141,7 +139,7 @@ static bool rule_broken(const struct cli_context *ctx, const struct rule *rule,
            (rule->when == NULL || rule->when(ctx, text));
 }
 
-/* Reports the broken rules that have this verdict. Returns an exit code. */
+/* Reports the violated rules that have this verdict. Returns an exit code. */
 static int rules_apply(struct cli_context *ctx, enum rule_verdict verdict)
 {
     for (size_t r = 0; r < sizeof rules / sizeof rules[0]; r++) {
@@ -160,7 +158,8 @@ static int rules_apply(struct cli_context *ctx, enum rule_verdict verdict)
     return CLI_EXIT_DONE;
 }
 
-/* Two different values are harmless if neither has an effect. */
+/* Returns true if neither of an option's two values has an effect, so that the conflict is
+ * harmless. */
 static bool rules_both_idle(const struct cli_context *ctx, const struct cli_use *use)
 {
     for (size_t r = 0; use->option != CLI_OPT_DIR && r < sizeof rules / sizeof rules[0]; r++) {
@@ -198,7 +197,8 @@ static void rules_warn_of_repeat(struct cli_context *ctx, enum cli_option option
 
 int cli_execute(struct cli_context *ctx)
 {
-    /* A client of the control socket has passed neither of the first two steps. */
+    /* A direct client of the control socket bypasses main(), so handle --help and check the options
+     * again. */
     if (cli_given(&ctx->args, CLI_OPT_HELP)) {
         cli_help(ctx->command, &ctx->io);
         return CLI_EXIT_DONE;
@@ -214,7 +214,7 @@ int cli_execute(struct cli_context *ctx)
     }
     (void)rules_apply(ctx, RULE_WARN); /* Warnings never fail. */
     code = ctx->command->handler(ctx, ctx->args.argc, ctx->args.argv);
-    /* An erasure that waits for an administrator is a finding, and has been written. */
+    /* An erasure that awaits an administrator exits with CLI_EXIT_FINDING, but was written. */
     if (code == CLI_EXIT_DONE || (code == CLI_EXIT_FINDING && ctx->io.buffer_len > 0)) {
         warn_if_write_stays_local(ctx);
     }

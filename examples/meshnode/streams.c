@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Connects a command's input and output streams to library calls that take file paths, using socket
+ * pairs and a copying thread. */
 #include "streams.h"
 
 #include <errno.h>
@@ -19,7 +21,7 @@ const char *streams_name(const char *name)
 static void streams_close(int *fd)
 {
     if (*fd >= 0) {
-        (void)close(*fd); /* A socket: nothing is buffered here. */
+        (void)close(*fd); /* A socket has no buffered data to lose. */
     }
     *fd = -1;
 }
@@ -36,7 +38,7 @@ static void *streams_copy(void *user)
     (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
     while (streams->in_fds[1] >= 0 && (n = io_read(io, part, sizeof part)) > 0 &&
            io_write_all(streams->in_fds[1], part, (size_t)n)) {
-        /* A failed write means that the library has stopped reading; it reports why. */
+        /* A failed write means that the library stopped reading. The library reports the reason. */
     }
     streams->in_failed = n < 0;
     streams_close(&streams->in_fds[1]);

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Warnings: the command continues, and its exit code and standard output are not affected. With
- * --json a failed command prints exactly one line on standard error, so warnings wait for the
- * outcome.
- */
+/* Prints warnings, which affect neither the exit code nor standard output. With --json, a failed
+ * command must print exactly one line on standard error, so warnings are deferred until the outcome
+ * is known. */
 #include <jansson.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -50,10 +48,10 @@ void cli_warn(struct cli_context *ctx, const char *format, ...)
 
 void cli_warn_end(struct cli_context *ctx, int code)
 {
-    /* A finding, such as a difference, has output; an error has none. */
+    /* A negative result, such as a difference, comes with output, whereas an error does not. */
     const bool answered = code == CLI_EXIT_DONE || ctx->io.flushed || ctx->io.buffer_len > 0;
     if (ctx->warnings != NULL && answered) {
-        io_raw(&ctx->io, IO_ERR, ctx->warnings); /* Each line is escaped already. */
+        io_raw(&ctx->io, IO_ERR, ctx->warnings); /* Already escaped. */
     }
     free(ctx->warnings);
     ctx->warnings = NULL;

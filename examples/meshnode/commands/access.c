@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who may do what in a space. */
+/* The 'access', 'access name' and 'access explain' commands, which list devices, name this device
+ * and explain permissions. */
 #include <string.h>
 #include <strings.h>
 
@@ -52,7 +53,7 @@ static bool access_is_self(const struct cli_context *ctx, const meshsync_access 
            memcmp(id, access->device, sizeof id) == 0;
 }
 
-/* allowed: the answer of `access explain`; NULL in a list. */
+/* `allowed` points to the result of 'access explain', or is NULL for a list entry. */
 static json_t *access_json(const struct cli_context *ctx, const meshsync_access *access,
                            const bool *allowed)
 {
@@ -84,7 +85,7 @@ static json_t *access_json(const struct cli_context *ctx, const meshsync_access 
     return line;
 }
 
-/* What the device may do, and in a space with administrators whether it is one. */
+/* Prints the device's role, the reason for it, and its administrator level if it has one. */
 static void access_print_rights(struct cli_context *ctx, const meshsync_access *access)
 {
     const char *words = access->rights == 0                      ? "nothing"
@@ -112,7 +113,8 @@ static void access_print(struct cli_context *ctx, const meshsync_access *access)
     if (access->name[0] != '\0') {
         io_printf(&ctx->io, "  (%s)", access->name);
     }
-    const char *why = strrchr(access->words, '"'); /* The explanation follows the space's name. */
+    const char *why = strrchr(access->words, '"'); /* The explanation follows the quoted space
+                                                      name. */
     if (access->reason == MESHSYNC_ACCESS_CLOSED && why != NULL && strncmp(why, "\": ", 3) == 0) {
         io_printf(&ctx->io, "  [%s]", why + 3);
     }

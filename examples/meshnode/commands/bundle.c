@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The 'bundle create', 'bundle request' and 'bundle apply' commands, which transfer changes in
+ * files. */
 #include <inttypes.h>
 
 #include "alarms.h"
@@ -117,7 +119,8 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
     io_printf(&ctx->io, "%" PRIu64 " changes: %" PRIu64 " new, %" PRIu64 " were here already",
               info.changes, info.accepted, info.duplicate);
     if (info.pending > 0) {
-        /* Pending changes are only in memory, which ends with this process if no node runs. */
+        /* Pending changes are kept only in memory, so they are lost on exit unless a node is
+         * running. */
         io_printf(&ctx->io,
                   ctx->running ? "; %" PRIu64 " depend on changes that are not in this bundle, and "
                                  "stay pending until the node stops"

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The 'collection' and 'collection list' commands, and the 'digest', 'verify' and 'wait'
+ * commands. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -72,13 +74,13 @@ static int collection_list(struct cli_context *ctx, meshsync_space *space)
     }
 }
 
-/* What the options ask for, with the current settings where they are silent. */
+/* The requested settings of a collection. Options that were not given keep their current values. */
 struct collection_plan {
     const char *name;
     bool exists;
     meshsync_collection_info info; /* Type, view and merge function. */
-    int32_t priority;              /* -1: unchanged. */
-    char *fields;                  /* Of all --fields; owned, or NULL. */
+    int32_t priority;              /* New priority, or -1 to leave it unchanged. */
+    char *fields;                  /* All --fields values, joined; owned, or NULL. */
     meshsync_policy policy;
 };
 
@@ -104,7 +106,7 @@ static int collection_read_schema(struct cli_context *ctx, meshsync_space *space
         return cli_usage(ctx, "--type is required: register, counter, set or map");
     }
     if (type == 0 && !plan->exists) {
-        return find_collection(ctx, space, plan->name, &plan->info); /* Reports it. */
+        return find_collection(ctx, space, plan->name, &plan->info); /* Reports the error. */
     }
     if (!plan->exists && status != MESHSYNC_E_NOT_FOUND) {
         return cli_error(ctx, status, &error);
@@ -134,7 +136,7 @@ static int collection_read_schema(struct cli_context *ctx, meshsync_space *space
     return CLI_EXIT_DONE;
 }
 
-/* percent: what follows the name, or NULL. */
+/* `percent` is the argument after the collection name, or NULL. */
 static int collection_read(struct cli_context *ctx, meshsync_space *space, const char *percent,
                            struct collection_plan *plan)
 {
@@ -165,8 +167,9 @@ static int collection_read(struct cli_context *ctx, meshsync_space *space, const
     return code == CLI_EXIT_DONE ? collection_read_schema(ctx, space, plan) : code;
 }
 
-/* Applies the policy to an existing collection. For a new one it only finds out whether the library
- * would refuse the policy, which the library reports before the missing collection. */
+/* Applies the policy to an existing collection. For a new collection, only tests whether the
+ * library would reject the policy. This works because the library validates the policy before it
+ * looks up the collection. */
 static int collection_policy_first(struct cli_context *ctx, meshsync_space *space,
                                    const struct collection_plan *plan)
 {
@@ -182,7 +185,7 @@ static int collection_policy_first(struct cli_context *ctx, meshsync_space *spac
                    ? CLI_EXIT_DONE
                    : cli_error(ctx, status, &error);
     }
-    /* This writes nothing, but refuses another type. */
+    /* This call writes nothing, but fails if the type differs. */
     meshsync_status status =
         cli_given(&ctx->args, CLI_OPT_TYPE)
             ? meshsync_collection_ensure(space, plan->name, (meshsync_collection_type)info->type,
@@ -192,7 +195,7 @@ static int collection_policy_first(struct cli_context *ctx, meshsync_space *spac
                                  : cli_error(ctx, status, &error);
 }
 
-/* Each setting is a commit of its own, so whatever can be refused comes before the first one. */
+/* Each setting is a separate commit, so all checks that can fail come before the first commit. */
 static int collection_apply(struct cli_context *ctx, meshsync_space *space,
                             const struct collection_plan *plan)
 {
@@ -315,7 +318,8 @@ static json_t *verify_json(const char *space, const meshsync_verify_report *repo
     return line;
 }
 
-/* Says how far it is, now and then; and ends when nobody waits for it any more. */
+/* State of the progress callback, which prints progress periodically and cancels the verification
+ * if the client disconnects. */
 struct verify_run {
     struct cli_context *ctx;
     uint64_t said_ms;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The columns of a collection: NAME:TYPE,... in options and for people, objects in JSON. */
+/* Column definitions of a collection. They are written as NAME:TYPE,... in options and text output,
+ * and as objects in JSON. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -35,7 +36,7 @@ bool columns_set_row(json_t *line, meshsync_space *space, const char *collection
     meshsync_status status = meshsync_row_read(value, &row, NULL);
     if (status != MESHSYNC_E_LIMIT ||
         meshsync_collection_field_at(space, collection, 0, &field, NULL) != MESHSYNC_OK) {
-        return true; /* No columns, or no names for them. */
+        return true; /* The row has no columns, or the collection declares none. */
     }
     row.columns = calloc(row.columns_count, sizeof *row.columns);
     json_t *object = json_object();
@@ -43,7 +44,7 @@ bool columns_set_row(json_t *line, meshsync_space *space, const char *collection
     for (uint32_t i = 0; good && i < row.columns_count; i++) {
         const char *type = NULL;
         if (meshsync_collection_field_at(space, collection, i, &field, NULL) != MESHSYNC_OK) {
-            break; /* Another program has added columns and not told them. */
+            break; /* The row has more columns than the collection declares. */
         }
         good = json_put(object, field.name, json_of_value(&row.columns[i], &type));
     }
@@ -63,7 +64,8 @@ void columns_print(struct cli_context *ctx, meshsync_space *space, const char *c
     }
 }
 
-/* Reads one NAME:TYPE, perhaps after spaces. False: no name, too long, or not UTF-8. */
+/* Parses one NAME:TYPE, skipping leading spaces. Returns false if the name is empty, a part is too
+ * long, or the text is not UTF-8. */
 static bool column_read(const char *text, size_t len, meshsync_field *field)
 {
     for (; len > 0 && text[0] == ' '; len--) {
@@ -120,7 +122,8 @@ bool columns_include(const char *list, const char *part)
     }
 }
 
-/* The columns of a text that columns_good() accepts; the caller's to free. NULL: no memory. */
+/* Parses a text that columns_good() accepts. Returns an array that the caller frees, or NULL if out
+ * of memory. */
 static meshsync_field *columns_parse(const char *text, size_t *count)
 {
     *count = 1;

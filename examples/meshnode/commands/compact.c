@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Giving disk space back. */
+/* The 'space compact' and 'shrink' commands, which reclaim disk space. */
 #include <inttypes.h>
 
 #include "commands.h"
@@ -54,7 +54,7 @@ static void compact_print_device(struct cli_context *ctx, const meshsync_compact
     }
 }
 
-/* Who or what holds the rest, and what to do about it. */
+/* Prints the reason that blocks further compaction, and the remedy. */
 static void compact_print_holder(struct cli_context *ctx, const meshsync_compact_report *report)
 {
     const uint64_t stamp = report->held_ms << 16;

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What changed between two versions. */
+/* The 'diff' command, which lists the differences between two versions of a space. */
 #include "commands.h"
 #include "commands/reading.h"
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"
 
-/* Words of enum meshsync_difference_type. */
+/* Returns the name of an enum meshsync_difference_type value. */
 static const char *diff_word(int32_t type)
 {
     static const char *const words[] = {"", "added", "changed", "removed"};
     return words[type];
 }
 
-/* What a version has there: a row of 'export' without its place. */
+/* Builds "before" or "after": a row in the format of 'export', without its key and field. */
 static json_t *diff_side(const meshsync_difference *difference, const meshsync_value *value,
                          int32_t kind)
 {
@@ -90,7 +90,7 @@ static bool diff_print(struct cli_context *ctx, const meshsync_difference *diffe
     return true;
 }
 
-/* That 1 always means: they differ. */
+/* Maps errors away from exit code 1, which must always mean that the versions differ. */
 static int diff_failed(int code)
 {
     return code == CLI_EXIT_FINDING ? CLI_EXIT_USAGE : code;

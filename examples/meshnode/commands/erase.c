@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Destroying values for good. */
+/* The 'erase' command, which permanently removes the current and past values of keys. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -65,7 +65,7 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
     return report.held_by == MESHSYNC_HELD_BY_NOTHING ? CLI_EXIT_DONE : CLI_EXIT_FINDING;
 }
 
-/* Each key is combined with each of the field paths. */
+/* Erases every combination of a key and a field path. */
 static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
                       const struct field_path *fields, size_t fields_count)
 {
@@ -111,7 +111,7 @@ int cmd_erase(struct cli_context *ctx, int argc, char **argv)
     }
     const char *wrong = NULL;
     int count = 0;
-    do { /* Without --field there is one path: the key alone. */
+    do { /* Without --field, the only path is the key itself. */
         const char *field = cli_text_at(args, CLI_OPT_FIELD, count);
         field_path_init(&fields[count], meshsync_bytes_of(argv[2]));
         wrong = field != NULL ? field_path_add_dotted(&fields[count], field, strlen(field)) : NULL;

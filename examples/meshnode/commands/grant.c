@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What administrators of a space of version 2 decide about devices. */
+/* The 'access grant', 'revoke', 'replace', 'recover' and 'log' commands, which make and list access
+ * decisions in a version 2 space. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,9 +13,9 @@
 #include "values/values.h"
 
 enum {
-    DECIDE_LEVEL_DEFAULT = 2,      /* Of an administrator, when no other is given. */
-    DECIDE_KEY_BYTES_MAX = 4096,   /* A recovery key, and what may stand around it. */
-    DECIDE_LOG_LINES_MAX = 1000000 /* A space has some for each device. */
+    DECIDE_LEVEL_DEFAULT = 2,      /* Default administrator level. */
+    DECIDE_KEY_BYTES_MAX = 4096,   /* Size limit of the input that holds a recovery key. */
+    DECIDE_LOG_LINES_MAX = 1000000 /* Far more than the few decisions expected per device. */
 };
 
 static const struct {
@@ -52,7 +53,7 @@ static const char *decide_a_role(uint64_t rights)
                                             : "a member";
 }
 
-/* The space and the device that a command names first. */
+/* Looks up the space and the device given as the first two arguments. */
 static int decide_find(struct cli_context *ctx, char **argv, meshsync_space **space,
                        uint8_t device[MESHSYNC_NODE_ID_BYTES])
 {
@@ -138,7 +139,8 @@ static bool decide_add(struct removed_devices *removed, const meshsync_access *a
     return true;
 }
 
-/* The device, and with --with-invited the members that depend on it. */
+/* Collects the devices to revoke: the given device and, with --with-invited, those that it invited
+ * or admitted. */
 static int decide_who_goes(struct cli_context *ctx, meshsync_space *space,
                            const uint8_t device[MESHSYNC_NODE_ID_BYTES],
                            struct removed_devices *removed)
@@ -169,7 +171,7 @@ static int decide_check_dry(struct cli_context *ctx, meshsync_space *space, cons
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_access self = {.size = sizeof self};
     meshsync_access *first = &removed->items[0];
-    /* This call refuses a space of version 1. */
+    /* This call fails for a version 1 space. */
     meshsync_status status = meshsync_access_invited(space, first->device, &self, &error);
     if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
         status = meshsync_node_id(ctx->node, id);
@@ -267,7 +269,7 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
 
 /* ---- access replace, access recover ---- */
 
-/* old: NULL for none. */
+/* `old` is the replaced device, or NULL. */
 static int decide_print_new(struct cli_context *ctx, const char *space, const uint8_t *device,
                             const uint8_t *old)
 {
@@ -292,7 +294,7 @@ static int decide_print_new(struct cli_context *ctx, const char *space, const ui
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* Reports a replacement and the tickets that stay open. old: NULL for none. */
+/* Reports a replacement and the tickets that remain open. `old` is the replaced device, or NULL. */
 static int decide_report_new(struct cli_context *ctx, meshsync_space *space, const char *name,
                              const uint8_t *device, const uint8_t *old)
 {
@@ -350,7 +352,7 @@ int cmd_access_recover(struct cli_context *ctx, int argc, char **argv)
                                      : cli_error(ctx, status, &error);
     }
     if (key != NULL) {
-        explicit_bzero(key, len); /* A secret. */
+        explicit_bzero(key, len); /* The key is secret. */
     }
     free(key);
     return code;

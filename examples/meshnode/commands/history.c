@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who changed a key, when and why; and the options by which a write says why. */
+/* The 'history' command, which shows who changed a key, when and why. */
 #include <string.h>
 
 #include "commands.h"
@@ -11,9 +11,9 @@
 struct history_run {
     struct cli_context *ctx;
     meshsync_space *space;
-    int32_t type;         /* Of the collection. */
-    uint64_t limit;       /* Changes. */
-    struct field_path at; /* What is asked for. */
+    int32_t type;         /* Collection type. */
+    uint64_t limit;       /* Maximum number of changes to print. */
+    struct field_path at; /* The requested key, field or element. */
 };
 
 static bool history_set_text(json_t *line, const char *name, const char *text)
@@ -140,7 +140,7 @@ static bool history_print(const struct history_run *run, const meshsync_history_
     return good;
 }
 
-/* field: NULL for all that is at the key. */
+/* `field` is NULL to show the history of the whole key. */
 static int history_all(const struct history_run *run, const char *collection, const char *key,
                        const char *field)
 {
@@ -174,7 +174,8 @@ static int history_all(const struct history_run *run, const char *collection, co
                                     collection);
 }
 
-/* An element of a set is one part, whatever dots it has. */
+/* Appends the FIELD argument to the path. A set element is a single part, even if it contains
+ * dots. */
 static int history_path(struct history_run *run, int argc, char **argv)
 {
     const char *wrong = NULL;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tickets: made, listed, withdrawn. */
+/* The 'space invite' command, which creates, lists and withdraws tickets. */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -14,7 +14,7 @@
 #include "print.h"
 #include "values/values.h"
 
-/* Prints {"NAME":text}, or the bare text. */
+/* Prints the text on a line, or as {"NAME":text} with --json. */
 static int invite_print_text(struct cli_context *ctx, const char *name, const char *text)
 {
     if (!ctx->json) {
@@ -29,7 +29,7 @@ static int invite_print_text(struct cli_context *ctx, const char *name, const ch
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* ---- Making one ---- */
+/* ---- Creating a ticket ---- */
 
 static int invite_read_wish(struct cli_context *ctx, meshsync_invite *wish)
 {
@@ -55,7 +55,7 @@ static int invite_read_wish(struct cli_context *ctx, meshsync_invite *wish)
     return CLI_EXIT_DONE;
 }
 
-/* XORs the ids of this device's invitations into id. */
+/* XORs the IDs of this device's invitations into id. */
 static void invite_mix_ids(struct cli_context *ctx, meshsync_space *space, uint8_t *id)
 {
     uint8_t self[MESHSYNC_NODE_ID_BYTES];
@@ -69,13 +69,14 @@ static void invite_mix_ids(struct cli_context *ctx, meshsync_space *space, uint8
     }
 }
 
-/* The library does not return the id of a new invitation: it is the difference between the lists
- * before and after. If a list could not be read, id matches no invitation. */
+/* Creates an invitation and determines its ID. The library does not return the ID, so it is
+ * computed as the difference between the lists of invitations before and after. If a list cannot be
+ * read, the result matches no invitation. */
 static meshsync_status invite_create(struct cli_context *ctx, meshsync_space *space,
                                      const meshsync_invite *wish, char *text, uint8_t *id,
                                      meshsync_error *error)
 {
-    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Against other clients. */
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Excludes other clients. */
     (void)pthread_mutex_lock(&lock);
     invite_mix_ids(ctx, space, id);
     const meshsync_status status = meshsync_invite_create(space, wish, text, error);
@@ -112,12 +113,12 @@ static int invite_make(struct cli_context *ctx, meshsync_space *space)
     meshsync_status status = invite_create(ctx, space, &wish, text, id, &error);
     code = status == MESHSYNC_OK ? invite_print_text(ctx, "ticket", text)
                                  : cli_error(ctx, status, &error);
-    explicit_bzero(text, MESHSYNC_TICKET_TEXT_BYTES_MAX); /* A secret. */
+    explicit_bzero(text, MESHSYNC_TICKET_TEXT_BYTES_MAX); /* The ticket is secret. */
     free(text);
     return code == CLI_EXIT_DONE && !io_deliver(&ctx->io) ? invite_roll_back(ctx, space, id) : code;
 }
 
-/* ---- Listing them ---- */
+/* ---- Listing tickets ---- */
 
 static void invite_print(struct cli_context *ctx, const meshsync_invite *invite)
 {
@@ -174,7 +175,7 @@ static int invite_list(struct cli_context *ctx, meshsync_space *space)
     return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-/* ---- Withdrawing one ---- */
+/* ---- Withdrawing a ticket ---- */
 
 static int invite_withdraw(struct cli_context *ctx, meshsync_space *space, const char *id)
 {

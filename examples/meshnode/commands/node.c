@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Commands that administer this node: 'init', 'id', 'version', 'peer add', 'peer remove', 'backup',
+ * 'restore' and 'repair'. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,7 +13,7 @@
 #include "streams.h"
 #include "values/values.h"
 
-/* {"id", "path"} and one member more. */
+/* Prints {"id","path"} with one additional member. Takes the reference to `more`. */
 static int node_answer(struct cli_context *ctx, const uint8_t *id, const char *name, json_t *more)
 {
     json_t *line = json_object();
@@ -85,11 +87,11 @@ int cmd_version(struct cli_context *ctx, int argc, char **argv)
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* {NAME:text} where a command has little to say. */
-static int node_say(struct cli_context *ctx, const char *name, const char *text, const char *words)
+/* Prints a one-line result: `label` followed by text, or {"NAME":text} with --json. */
+static int node_say(struct cli_context *ctx, const char *name, const char *text, const char *label)
 {
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s %s\n", words, text);
+        io_printf(&ctx->io, "%s %s\n", label, text);
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
@@ -180,7 +182,7 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
     return node_say(ctx, "path", ctx->dir, "restored to");
 }
 
-/* Does every space verify? */
+/* Returns false if verification finds damage in any space. */
 static bool repair_sound(meshsync_node *node)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -209,7 +211,7 @@ int cmd_repair(struct cli_context *ctx, int argc, char **argv)
     meshsync_status status = meshsync_node_open(&options, &node, &error);
     bool sound = status == MESHSYNC_OK && repair_sound(node);
     if (node != NULL) {
-        (void)meshsync_node_close(node); /* It wrote nothing that could fail. */
+        (void)meshsync_node_close(node); /* Nothing was written, so errors do not matter. */
     }
     if (sound) {
         return node_say(ctx, "sound", ctx->dir, "nothing to repair in");

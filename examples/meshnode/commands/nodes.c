@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The 'nodes' command, which lists the nodes of the mesh and their state in the failure
+ * detector. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -16,7 +18,7 @@ static const char *member_state_name(int32_t state)
                                                                            : "unknown";
 }
 
-/* They are separated by spaces. */
+/* Converts a space-separated list of addresses to a JSON array. */
 static json_t *member_addresses(const char *text)
 {
     json_t *array = json_array();

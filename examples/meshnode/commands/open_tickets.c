@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The secret of a ticket is not on record, so nobody can tell who has seen one: every open ticket
- * is reported. Warnings go to standard error, because scripts read the list of removed devices. */
+/* Warns about the tickets that remain open after a revocation. There is no record of who has seen a
+ * ticket's secret, so every open ticket is reported. The warnings go to standard error, because
+ * scripts parse the list of revoked devices on standard output. */
 #include "commands/open_tickets.h"
 
 #include <inttypes.h>
@@ -23,7 +24,7 @@ bool removed_has(const struct removed_devices *removed, const uint8_t *device)
     return false;
 }
 
-/* A removed device that joined with the ticket, and so certainly knows it; or NULL. */
+/* Returns a revoked device that joined with the ticket and therefore knows it, or NULL. */
 static const uint8_t *tickets_user(const struct removed_devices *removed, const uint8_t *id)
 {
     for (size_t i = 0; i < removed->count; i++) {
@@ -52,7 +53,7 @@ static int tickets_warn_json(struct cli_context *ctx, const char *message,
     return made ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* own: this device made the ticket. user: as from tickets_user(). */
+/* `own` is true if this device issued the ticket. `user` is the result of tickets_user(). */
 static int tickets_warn(struct cli_context *ctx, const char *space, const meshsync_invite *invite,
                         bool own, const uint8_t *user)
 {
@@ -118,7 +119,7 @@ int open_tickets_report(struct cli_context *ctx, meshsync_space *space, const ch
            (status = meshsync_invite_next(space, &invite, &error)) == MESHSYNC_OK) {
         const bool own = memcmp(invite.inviter, self, sizeof self) == 0;
         if (invite.open == 0 || removed_has(removed, invite.inviter)) {
-            continue; /* A revocation closes the tickets that the device made. */
+            continue; /* Revoking a device closes the tickets that it issued. */
         }
         code = own && cli_given(&ctx->args, CLI_OPT_WITHDRAW_TICKETS)
                    ? tickets_withdraw(ctx, space, &invite)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Converts log operations to the operation names and JSON members that 'txn' accepts. */
 #include "commands/ops.h"
 
 const char *op_word(const struct shown_op *op)

@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ops of the log as 'watch' and 'history' show them: in the words of 'txn'. */
+/* Formats log operations for 'watch' and 'history', using the operation names of 'txn'. */
 #ifndef MESHNODE_COMMANDS_OPS_H
 #define MESHNODE_COMMANDS_OPS_H
 
 #include "values/values.h"
 
-/* One op; lends. */
+/* An operation to print. All pointers are borrowed. */
 struct shown_op {
     meshsync_bytes key; /* Encoded path. */
     const meshsync_value *value;
     int32_t event; /* enum meshsync_event_type. */
-    int32_t type;  /* enum meshsync_collection_type; 0: not known. */
+    int32_t type;  /* enum meshsync_collection_type, or 0 if unknown. */
 };
-/* The word that 'txn' takes for the same op. */
+/* Returns the operation's name, such as "put" or "incr". */
 const char *op_word(const struct shown_op *op);
-/* Sets "op", "key" and what depends on the kind of the op. False: no memory. */
+/* Adds "op", "key" and the operation's other members to line. Returns false if out of memory. */
 bool op_set(json_t *line, const struct shown_op *op);
 
 #endif

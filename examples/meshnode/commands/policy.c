@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The policy of a collection: --guard against mass deletion, --ttl and --history. */
+/* The policy options of a collection: --guard (against mass deletes), --ttl and --history. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -57,17 +57,17 @@ bool policy_given(const struct cli_context *ctx)
            cli_given(&ctx->args, CLI_OPT_KEEPS);
 }
 
-int policy_read(struct cli_context *ctx, const char *percent, meshsync_policy *wish)
+int policy_read(struct cli_context *ctx, const char *percent, meshsync_policy *requested)
 {
-    *wish = (meshsync_policy){.size = sizeof *wish};
-    int code = read_ttl(ctx, &wish->ttl_ms);
-    wish->ttl_ms = wish->ttl_ms == MESHSYNC_TTL_NONE ? 0 : wish->ttl_ms;
-    code = code == CLI_EXIT_DONE ? policy_read_history(ctx, &wish->history_ms) : code;
-    return code == CLI_EXIT_DONE ? policy_read_guard(ctx, percent, wish) : code;
+    *requested = (meshsync_policy){.size = sizeof *requested};
+    int code = read_ttl(ctx, &requested->ttl_ms);
+    requested->ttl_ms = requested->ttl_ms == MESHSYNC_TTL_NONE ? 0 : requested->ttl_ms;
+    code = code == CLI_EXIT_DONE ? policy_read_history(ctx, &requested->history_ms) : code;
+    return code == CLI_EXIT_DONE ? policy_read_guard(ctx, percent, requested) : code;
 }
 
 int policy_set(struct cli_context *ctx, meshsync_space *space, const char *collection,
-               const meshsync_policy *wish)
+               const meshsync_policy *requested)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_policy policy = {.size = sizeof policy};
@@ -76,14 +76,14 @@ int policy_set(struct cli_context *ctx, meshsync_space *space, const char *colle
     }
     meshsync_status status = meshsync_collection_get_policy(space, collection, &policy, &error);
     if (cli_given(&ctx->args, CLI_OPT_GUARD)) {
-        policy.guard_keys = wish->guard_keys;
-        policy.guard_percent = wish->guard_percent;
+        policy.guard_keys = requested->guard_keys;
+        policy.guard_percent = requested->guard_percent;
     }
     if (cli_given(&ctx->args, CLI_OPT_TTL)) {
-        policy.ttl_ms = wish->ttl_ms;
+        policy.ttl_ms = requested->ttl_ms;
     }
     if (cli_given(&ctx->args, CLI_OPT_KEEPS)) {
-        policy.history_ms = wish->history_ms;
+        policy.history_ms = requested->history_ms;
     }
     if (status == MESHSYNC_OK) {
         status = meshsync_collection_set_policy(space, collection, &policy, &error);
@@ -91,7 +91,8 @@ int policy_set(struct cli_context *ctx, meshsync_space *space, const char *colle
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-/* All zeros when it has none, or was deleted meanwhile. */
+/* Returns the collection's policy, which is all zeros if none is set or the collection no longer
+ * exists. */
 static meshsync_policy policy_of(meshsync_space *space, const char *collection)
 {
     meshsync_policy policy = {.size = sizeof policy};
@@ -110,7 +111,7 @@ static json_t *policy_guard_json(const meshsync_policy *policy)
     return NULL;
 }
 
-/* As --history takes it. */
+/* Formats a retention period in the syntax of --history. */
 static const char *policy_history(uint64_t ms, char span[32])
 {
     return ms == MESHSYNC_HISTORY_ALL    ? "all"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The read commands: 'get', 'scan', 'members', 'mget' and 'conflicts'. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +11,8 @@
 #include "print.h"
 #include "values/values.h"
 
-/* One entry as {"key",["field",]…}, or its value for people. key and fields are already in line. */
+/* Prints an entry as JSON, or just its value without --json. `line` already holds the key and
+ * fields; this function takes the reference. */
 static int read_show(struct reading *reading, json_t *line, const meshsync_entry *entry)
 {
     struct cli_context *ctx = reading->ctx;
@@ -23,11 +25,12 @@ static int read_show(struct reading *reading, json_t *line, const meshsync_entry
         return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
     }
     json_decref(line);
-    /* Programs that read msgpack from a pipe get it as it is stored. */
+    /* A pipe or file receives MessagePack values as stored. */
     const bool packed = entry->value.type == MESHSYNC_VALUE_MSGPACK && !ctx->io.out_is_tty;
     if (packed || entry->value.type == MESHSYNC_VALUE_BYTES ||
         entry->value.type == MESHSYNC_VALUE_OPAQUE) {
-        io_out(&ctx->io, entry->value.bytes.data, entry->value.bytes.len); /* As they are. */
+        io_out(&ctx->io, entry->value.bytes.data, entry->value.bytes.len); /* No newline is
+                                                                              added. */
     } else if (entry->value.type == MESHSYNC_VALUE_STRING ||
                entry->value.type == MESHSYNC_VALUE_JSON) {
         io_out(&ctx->io, entry->value.bytes.data, entry->value.bytes.len);
@@ -54,7 +57,7 @@ static int read_missing(struct reading *reading, meshsync_status status, const c
     meshsync_collection_info info = {.size = sizeof info};
     int code = find_collection(reading->ctx, reading->space, collection, &info);
     if (code != CLI_EXIT_DONE) {
-        return code; /* That there is no such collection says more. */
+        return code; /* A missing collection is the more useful error. */
     }
     const bool past = cli_given(&reading->ctx->args, CLI_OPT_AT);
     return cli_fail(reading->ctx, MESHSYNC_E_NOT_FOUND, "'%s' %s not in collection '%s'%s", what,

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Opens the snapshot for a read command, and formats entries, siblings and nested maps. */
 #include "commands/reading.h"
 #include "lookup.h"
 #include "print.h"
@@ -83,7 +84,8 @@ json_t *reading_siblings(struct reading *reading, uint32_t count, meshsync_statu
 bool reading_set_entry(struct reading *reading, json_t *line, const meshsync_entry *entry,
                        meshsync_status *status)
 {
-    /* Value and context are lent until the next call, so they come before the siblings. */
+    /* The value and context are valid only until the next call on the snapshot, so convert them
+     * before reading the siblings. */
     const bool conflict = entry->siblings_count > 1;
     json_t *context = json_of_b64(entry->context.data, entry->context.len);
     json_t *unpacked =
@@ -124,14 +126,15 @@ meshsync_status reading_print_siblings(struct reading *reading, uint32_t count)
     return MESHSYNC_OK;
 }
 
-/* Objects open on the way down to the leaf at hand. */
+/* Stack of the JSON objects on the path from the root to the current leaf. */
 struct nest {
-    json_t *objects[MESHSYNC_PATH_PARTS_MAX]; /* Lent by their parents; [0] is the root. */
-    char *names[MESHSYNC_PATH_PARTS_MAX];     /* Name of each in its parent; owned. */
-    size_t depth;                             /* How many are open. */
+    json_t *objects[MESHSYNC_PATH_PARTS_MAX]; /* Borrowed from their parents; [0] is the root. */
+    char *names[MESHSYNC_PATH_PARTS_MAX];     /* Each object's name in its parent; owned. */
+    size_t depth;                             /* Number of objects on the stack. */
 };
 
-/* A member's name: the text of a field, or "b64:…" where it is none. The caller's. */
+/* Returns a path part as a JSON member name: its text, or "b64:..." if it is binary. The caller
+ * frees the name. */
 static char *nest_name(meshsync_bytes key, uint32_t index)
 {
     uint8_t part[MESHSYNC_PATH_BYTES_MAX];
@@ -160,7 +163,7 @@ static void nest_close_to(struct nest *nest, size_t depth)
     }
 }
 
-/* Opens an object under name, which the nest takes. */
+/* Pushes a new object with the given name. Takes ownership of name. */
 static bool nest_open(struct nest *nest, char *name)
 {
     json_t *parent = nest->objects[nest->depth - 1];
@@ -168,7 +171,7 @@ static bool nest_open(struct nest *nest, char *name)
     json_t *leaf = json_object_get(parent, name);
     bool good = object != NULL && (leaf == NULL || json_object_set(object, "", leaf) == 0) &&
                 json_object_set(parent, name, object) == 0;
-    json_decref(object); /* The parent holds it. */
+    json_decref(object); /* The parent holds a reference. */
     if (!good) {
         free(name);
         return false;
@@ -179,7 +182,8 @@ static bool nest_open(struct nest *nest, char *name)
     return true;
 }
 
-/* Goes to where the leaf's parent is, opening what is missing. leaf_name is the caller's. */
+/* Adjusts the stack so that its top is the leaf's parent, creating missing objects. The caller
+ * frees *leaf_name. */
 static bool nest_walk(struct nest *nest, meshsync_bytes key, uint32_t base, uint32_t parts,
                       char **leaf_name)
 {
@@ -218,7 +222,7 @@ static bool nest_add(struct nest *nest, const meshsync_entry *entry, uint32_t ba
         parts++;
     }
     if (parts == base) {
-        return true; /* The marker of the path itself. */
+        return true; /* This entry is the container marker of the requested path. */
     }
     char *name = NULL;
     if (!nest_walk(nest, entry->key, base, parts, &name) || name == NULL) {

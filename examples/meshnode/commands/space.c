@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The 'space create', 'list', 'info', 'join' and 'leave' commands. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +10,7 @@
 #include "print.h"
 #include "values/values.h"
 
-/* A ticket in any encoding, and what may stand around it. */
+/* Size limit of a ticket on standard input. It allows for wide encodings and surrounding text. */
 enum { SPACE_TICKET_FILE_BYTES_MAX = 4 * MESHSYNC_TICKET_TEXT_BYTES_MAX };
 
 static json_t *space_json(const meshsync_space_info *info)
@@ -41,9 +42,9 @@ static int space_get_info(struct cli_context *ctx, meshsync_space *space, meshsy
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-/* What create and join answer: {"name","id"}; and that a new node was made for it, since somebody
- * may have expected the one of a disk that is missing. key: the recovery key, "" when there is
- * none. */
+/* Prints the result of 'space create' or 'space join'. Also reports if a new node was created,
+ * because the user may have expected an existing node on a disk that is not mounted. `key` is the
+ * recovery key, or "" if there is none. */
 static int space_answer(struct cli_context *ctx, meshsync_space *space, const char *verb,
                         const char *key)
 {
@@ -84,12 +85,13 @@ static int space_answer(struct cli_context *ctx, meshsync_space *space, const ch
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* The recovery key did not reach the user. changes: of the space when it was new. */
+/* Removes a new space whose recovery key could not be printed. `changes` is its number of changes
+ * right after creation. */
 static int space_roll_back(struct cli_context *ctx, meshsync_space *space, const char *name,
                            uint64_t changes)
 {
     meshsync_space_info info = {.size = sizeof info};
-    /* Another client of a running node may have written to it meanwhile. */
+    /* Keep the space if another client of the running node has written to it since. */
     if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.changes == changes &&
         meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, NULL) == MESHSYNC_OK) {
         return cli_fail(ctx, MESHSYNC_E_IO,
@@ -133,7 +135,7 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE && key[0] != '\0' && !io_deliver(&ctx->io)) {
         code = space_roll_back(ctx, space, argv[0], info.changes);
     }
-    explicit_bzero(key, sizeof key); /* A secret. */
+    explicit_bzero(key, sizeof key); /* The key is secret. */
     return code;
 }
 
@@ -213,8 +215,9 @@ int cmd_space_info(struct cli_context *ctx, int argc, char **argv)
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* The index-th form in which people keep a ticket: 0: the first word, which may stand in quotes;
- * 1: all of it, as a mail program breaks it into lines. The caller's to free; NULL: no memory. */
+/* Extracts a ticket from pasted text. Index 0 takes the first word, without any quotes. Index 1
+ * joins all words, for a ticket that a mail program wrapped. Returns a string that the caller
+ * frees, or NULL if out of memory. */
 static char *space_ticket_form(const char *text, int index)
 {
     static const char around[] = " \t\r\n\"'<>";
@@ -248,7 +251,7 @@ static int space_join_text(struct cli_context *ctx, const char *text)
         status = meshsync_space_join(ctx->node, ticket, as, &space, &later);
         free(ticket);
         if (i == 0 || (status != MESHSYNC_E_INVALID && status != MESHSYNC_E_UNSUPPORTED)) {
-            error = later; /* Otherwise what is wrong with the first form says more. */
+            error = later; /* If both forms are malformed, the first error is more useful. */
         }
     }
     return status == MESHSYNC_OK ? space_answer(ctx, space, "joined", "")
@@ -267,7 +270,8 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
     }
     if (code == CLI_EXIT_DONE) {
         const char *given = text != NULL ? text : argv[0];
-        json_t *json = json_read(given, strlen(given), &wrong); /* Of 'space invite --json'. */
+        json_t *json = json_read(given, strlen(given), &wrong); /* Output of 'space invite
+                                                                   --json'. */
         const char *ticket = json_string_value(json_object_get(json, "ticket"));
         code = space_join_text(ctx, ticket != NULL ? ticket : given);
         json_decref(json);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The commands that report the state of a node and its peers. */
+/* The 'status' and 'peers' commands, which report the state of this node and its peers. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +24,7 @@ static const char *peer_state_name(int32_t state)
 
 struct stat_row {
     const char *name;
-    size_t offset; /* In meshsync_stats. */
+    size_t offset; /* Offset in meshsync_stats. */
 };
 
 #define STAT_ROW(name, kind, words) {#name, offsetof(meshsync_stats, name)},
@@ -50,7 +50,7 @@ static json_t *status_stats(const meshsync_stats *stats)
     return object;
 }
 
-/* The last error of a peer, null when there was none. */
+/* Returns the peer's last error as JSON, or JSON null if there was none. */
 static json_t *peer_error(const meshsync_peer_info *info)
 {
     if (info->last_error == MESHSYNC_OK) {
@@ -82,7 +82,7 @@ static json_t *refusal_json(const meshsync_refusal *refusal)
     return object;
 }
 
-/* False after the last refusal. */
+/* Fetches the peer's index-th refusal. Returns false past the last one. */
 static bool peer_refusal(struct cli_context *ctx, const meshsync_peer_info *info, uint32_t index,
                          meshsync_refusal *refusal)
 {
@@ -164,7 +164,7 @@ static void peer_print(struct cli_context *ctx, const meshsync_peer_info *info)
     }
 }
 
-/* Each peer as a line, or appended to array when it is not NULL. */
+/* Prints one line per peer or, if array is not NULL, appends the peers to it. */
 static int peers_each(struct cli_context *ctx, json_t *array)
 {
     meshsync_peer_info info;

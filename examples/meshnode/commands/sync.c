@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Links that cost: 'meshnode meter' and 'meshnode sync'. */
+/* The 'meter' and 'sync' commands, which control syncing over metered links. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -48,7 +48,7 @@ int cmd_meter(struct cli_context *ctx, int argc, char **argv)
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* No node runs: this process is it for one round. */
+/* Starts the node in this process for one sync round. Used when no node is running. */
 static int sync_start(struct cli_context *ctx)
 {
     meshsync_error error = {.status = MESHSYNC_OK};

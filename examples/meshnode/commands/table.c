@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The command table: the name, arguments, help text, options and handler of every command. */
 #include <stdio.h>
 #include <string.h>
 
@@ -7,7 +8,7 @@
 #define WRITE_OPTIONS                                                                              \
     (CLI_BIT(CLI_OPT_ACK) | CLI_BIT(CLI_OPT_TIMEOUT) | CLI_BIT(CLI_OPT_WHY) |                      \
      CLI_BIT(CLI_OPT_JOB) | CLI_BIT(CLI_OPT_RUN) | CLI_BIT(CLI_OPT_INPUT))
-/* Of writes that can remove much. */
+/* Options of the writes that can delete many entries. */
 #define REMOVE_OPTIONS (WRITE_OPTIONS | CLI_BIT(CLI_OPT_MASS))
 #define VALUE_OPTIONS                                                                              \
     (CLI_BIT(CLI_OPT_FILE) | CLI_BIT(CLI_OPT_JSON_VALUE) | CLI_BIT(CLI_OPT_MSGPACK) |              \
@@ -314,7 +315,8 @@ const struct cli_command *cli_command_at(size_t index)
     return index < sizeof commands / sizeof commands[0] ? &commands[index] : NULL;
 }
 
-/* How many of the words the name takes up: 1 or 2; 0: it is not this name. */
+/* Returns the number of words of argv that match the command name (1 or 2), or 0 if they do not
+ * match. */
 static int table_match(const char *name, int argc, char **argv)
 {
     size_t len = strlen(argv[0]);
@@ -327,7 +329,8 @@ static int table_match(const char *name, int argc, char **argv)
     return name[len] == ' ' && argc > 1 && strcmp(name + len + 1, argv[1]) == 0 ? 2 : 0;
 }
 
-/* "collection list X --type T" makes a collection X in a space that is called "list". */
+/* Detects --type, which makes "collection list X --type T" create the collection X in a space named
+ * "list". */
 static bool table_has_type(int argc, char **argv)
 {
     for (int i = 0; i < argc; i++) {
@@ -352,7 +355,7 @@ const struct cli_command *cli_find(int argc, char **argv, int *used)
     return NULL;
 }
 
-/* Is anything given but the command, its options and the data folder? */
+/* Returns true if argv contains a positional argument or a request for help. */
 static bool table_has_arguments(int argc, char **argv)
 {
     for (int i = 0; i < argc; i++) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Named versions of a space. */
+/* The 'tag' command, which creates, lists, checks and deletes named versions of a space. */
 #include <string.h>
 
 #include "commands.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The 'txn' command, which applies JSON lines from standard input as one transaction. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -12,11 +13,11 @@
 #include "transfer/rows.h"
 #include "values/values.h"
 
-/* What the lines of a transaction did with --ttl and with their own members. */
+/* State for validating the lines of a transaction and printing each warning only once. */
 struct txn_tally {
     meshsync_space *space;
-    bool expires; /* A line wrote a value, which can have a time to live. */
-    bool stays;   /* A line wrote to a counter or set, which cannot. */
+    bool expires; /* Some line wrote a value that can expire. */
+    bool stays;   /* Some line wrote to a counter or set, which cannot expire. */
     bool warned;
     bool warned_of_unknown;
 };
@@ -35,7 +36,7 @@ static bool txn_is_set(meshsync_space *space, const json_t *line)
            info.type == MESHSYNC_SET;
 }
 
-/* Checks a line that was applied for members that its op does not read. */
+/* Checks an applied line for known members that its operation ignores. */
 static int txn_check_line(struct cli_context *ctx, const json_t *line, uint64_t number,
                           struct txn_tally *tally)
 {
@@ -75,7 +76,8 @@ static int txn_check_line(struct cli_context *ctx, const json_t *line, uint64_t 
     return CLI_EXIT_DONE;
 }
 
-/* Refuses an unknown member that looks like an instruction, and warns once about any other. */
+/* Rejects an unknown member that looks like an instruction, and warns once about other unknown
+ * members. */
 static int txn_check_members(struct cli_context *ctx, json_t *line, uint64_t number,
                              struct txn_tally *tally)
 {
@@ -87,7 +89,7 @@ static int txn_check_members(struct cli_context *ctx, json_t *line, uint64_t num
         if (txn_member_is_known(line, op, name)) {
             continue;
         }
-        /* null asks for nothing, and neither does "if_absent":false. */
+        /* A null member requests nothing, and neither does "if_absent":false. */
         const bool unset =
             json_is_null(value) ||
             (json_is_false(value) && (strcmp(name, "if_absent") == 0 || strcmp(name, "mass") == 0));
@@ -119,7 +121,7 @@ static int txn_check_ttl(struct cli_context *ctx, uint64_t ttl_ms, const struct 
     return CLI_EXIT_DONE;
 }
 
-/* Reads all lines into the transaction; nothing is committed here. */
+/* Adds all input lines to the transaction, without committing it. */
 static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_space *space,
                     meshsync_txn *txn, uint64_t *ops_count)
 {

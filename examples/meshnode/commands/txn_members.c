@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Recognizes unknown members of a 'txn' line that are probably misspelled instructions, and
+ * suggests a correction. */
 #include "commands/txn_members.h"
 
 #include <ctype.h>
@@ -6,11 +8,12 @@
 
 enum { MEMBER_BYTES_MAX = 32 };
 
-/* Names are in lower case, without punctuation, and separated by spaces. */
+/* Member names that look like instructions. Each list is space-separated, in lower case and without
+ * punctuation. */
 static const struct {
-    const char *op;    /* NULL: any. */
-    const char *typos; /* These, and names that are one edit away. */
-    const char *names; /* Exactly these. */
+    const char *op;    /* The operation to which the entry applies, or NULL for all. */
+    const char *typos; /* Names that match within an edit distance of one. */
+    const char *names; /* Names that must match exactly. */
     const char *remedy;
 } instructions[] = {
     {NULL, "field fields", "path subkey column columns", "name the field as \"field\":[PART,...]"},
@@ -36,7 +39,7 @@ static const struct {
     {NULL, "dryrun", "", "txn has no dry run, so remove it"},
 };
 
-/* Whether one insertion, deletion, replacement or swap at most turns a into b. */
+/* Returns true if at most one insertion, deletion, substitution or transposition turns a into b. */
 static bool one_edit(const char *a, const char *b)
 {
     while (*a != '\0' && *a == *b) {
@@ -67,7 +70,7 @@ static bool listed(const char *list, const char *name, bool typos)
 bool txn_member_is_known(const json_t *line, const char *op, const char *name)
 {
     if (strcmp(name, "context") ==
-        0) { /* Without the rest of a read, it is meant as a condition. */
+        0) { /* Unless the line is the output of a read, "context" is meant as a condition. */
         return json_object_get(line, "hlc") != NULL || json_object_get(line, "siblings") != NULL;
     }
     if (strcmp(name, "element") == 0 || strcmp(name, "member") == 0) {

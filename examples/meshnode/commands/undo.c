@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Taking a mistake back. */
+/* The 'undo' command, which reverts selected commits. */
 #include <inttypes.h>
 
 #include "commands.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* space upgrade: names the members that may not be able to follow, then raises the version. */
+/* The 'space upgrade' command, which lists the members that may be too old and then upgrades the
+ * space to version 2. */
 #include <string.h>
 
 #include "commands.h"
@@ -7,8 +8,9 @@
 #include "lookup.h"
 #include "values/values.h"
 
-/* The highest version of spaces that a device shares with this node; 0: there is no session. */
-static uint64_t upgrade_knows(meshsync_node *node, const uint8_t *device)
+/* Returns the highest space version that both the device and this node support, or 0 if the device
+ * is not connected. */
+static uint64_t upgrade_peer_version(meshsync_node *node, const uint8_t *device)
 {
     meshsync_peer_info peer = {.size = sizeof peer};
     for (uint32_t i = 0; meshsync_peer_at(node, i, &peer) == MESHSYNC_OK; i++) {
@@ -19,7 +21,8 @@ static uint64_t upgrade_knows(meshsync_node *node, const uint8_t *device)
     return 0;
 }
 
-/* Prints the other members that are too old or not connected, and adds their ids to the lists. */
+/* Prints the other members that are too old or not connected, and adds their IDs to `old` or
+ * `away`. */
 static int upgrade_members(struct cli_context *ctx, meshsync_space *space, json_t *old,
                            json_t *away)
 {
@@ -29,19 +32,20 @@ static int upgrade_members(struct cli_context *ctx, meshsync_space *space, json_
     meshsync_status status = meshsync_node_id(ctx->node, own);
     while (status == MESHSYNC_OK &&
            (status = meshsync_access_next(space, &access, &error)) == MESHSYNC_OK) {
-        const uint64_t knows = upgrade_knows(ctx->node, access.device);
-        if (access.allowed == 0 || knows >= 2 || memcmp(access.device, own, sizeof own) == 0) {
+        const uint64_t supported = upgrade_peer_version(ctx->node, access.device);
+        if (access.allowed == 0 || supported >= 2 || memcmp(access.device, own, sizeof own) == 0) {
             continue;
         }
-        if (json_array_append_new(knows == 1 ? old : away,
+        if (json_array_append_new(supported == 1 ? old : away,
                                   json_of_hex(access.device, sizeof access.device)) != 0) {
             return no_memory(ctx);
         }
         if (!ctx->json) {
             access_print_device(ctx, &access);
             io_text(&ctx->io,
-                    knows == 1 ? " is too old: it will receive no more data until it is updated\n"
-                               : " is not connected to this node: its release may be too old\n");
+                    supported == 1
+                        ? " is too old: it will receive no more data until it is updated\n"
+                        : " is not connected to this node: its release may be too old\n");
         }
     }
     return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The 'watch' command, which prints operations as JSON lines as they are applied. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,11 +19,11 @@ struct watch_run {
     struct {
         char name[MESHSYNC_NAME_BYTES_MAX + 1];
         int32_t type;
-    } known[WATCH_NAMES_MAX]; /* Types of collections met so far. */
+    } known[WATCH_NAMES_MAX]; /* Cache of collection types. */
     uint32_t known_count;
 };
 
-/* Type of a collection, 0 when it is not known (yet). */
+/* Returns the type of a collection, or 0 if the collection does not exist yet. */
 static int32_t watch_type(struct watch_run *run, const char *name)
 {
     for (uint32_t i = 0; i < run->known_count; i++) {
@@ -64,8 +65,9 @@ static json_t *watch_json(struct watch_run *run, const meshsync_event *event)
     return line;
 }
 
-/* Ops that were shown before do not count any more, or count again, or some were missed. */
-static json_t *watch_json_again(const struct watch_run *run, const meshsync_event *event)
+/* Builds the "reread" line. It means that earlier operations were excluded or reinstated, or that
+ * some operations were missed. */
+static json_t *watch_json_reread(const struct watch_run *run, const meshsync_event *event)
 {
     json_t *line = json_object();
     if (!json_put(line, "space", json_string(run->space_name)) ||
@@ -93,10 +95,10 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
         meshsync_error error = {.status = MESHSYNC_OK};
         meshsync_status status = meshsync_feed_next(run->feed, 0, &event, &error);
         if (status == MESHSYNC_E_TIMEOUT) {
-            io_flush(&ctx->io); /* Nothing more at once: show what there is. */
+            io_flush(&ctx->io); /* No event is ready, so flush before waiting. */
             uint64_t spent_ms = monotonic_ms() - begin_ms;
             if (!io_alive(&ctx->io)) {
-                return CLI_EXIT_DONE; /* Nobody looks any more. */
+                return CLI_EXIT_DONE; /* The client has disconnected. */
             }
             if (spent_ms >= timeout_ms) {
                 const char *name = cli_text(&ctx->args, CLI_OPT_COLLECTION);
@@ -115,7 +117,7 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
-        if (!json_line(ctx, event.type == MESHSYNC_EVENT_OVERFLOW ? watch_json_again(run, &event)
+        if (!json_line(ctx, event.type == MESHSYNC_EVENT_OVERFLOW ? watch_json_reread(run, &event)
                                                                   : watch_json(run, &event))) {
             return no_memory(ctx);
         }
@@ -124,7 +126,7 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
     return CLI_EXIT_DONE;
 }
 
-/* --from and --collection. */
+/* Parses --from and --collection. */
 static int watch_options(struct cli_context *ctx, meshsync_feed_options *options)
 {
     const char *from = cli_text(&ctx->args, CLI_OPT_FROM_CURSOR);
@@ -180,7 +182,8 @@ int cmd_watch(struct cli_context *ctx, int argc, char **argv)
                  options.collection);
     }
     if (timeout_ms == UINT64_MAX) {
-        cli_warn_end(ctx, CLI_EXIT_DONE); /* There may never be an outcome to wait for. */
+        cli_warn_end(ctx, CLI_EXIT_DONE); /* The command may never end, so print the warnings
+                                             now. */
     }
     code = watch_loop(&run, limit, timeout_ms);
     meshsync_feed_close(run.feed);

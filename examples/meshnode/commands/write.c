@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands of one write each. */
+/* The single-write commands: 'put', 'del', 'incr', 'add', 'remove', 'mset' and 'mdel'. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,7 +11,7 @@
 #include "lookup.h"
 #include "values/values.h"
 
-/* What every write has: a space, a transaction, a path, how it is acknowledged. */
+/* State shared by all single-write commands. */
 struct write_run {
     struct cli_context *ctx;
     const char *collection;
@@ -20,11 +20,11 @@ struct write_run {
     struct write_ack ack;
     struct field_path path;
     meshsync_condition condition;
-    uint8_t *context; /* Memory of the condition's context; owned. */
+    uint8_t *context; /* Storage for the condition's context; owned. */
     meshsync_error error;
 };
 
-/* argv: space, collection, key. */
+/* Begins the transaction. argv holds the space, collection and key. */
 static int write_begin(struct write_run *run, struct cli_context *ctx, char **argv)
 {
     *run = (struct write_run){.ctx = ctx, .collection = argv[1]};
@@ -48,7 +48,7 @@ static int write_begin(struct write_run *run, struct cli_context *ctx, char **ar
                                  : cli_error(ctx, status, &run->error);
 }
 
-/* Reports a write that the transaction refused, in the user's words where they say more. */
+/* Reports a rejected write. A missing collection gets a more helpful message than the library's. */
 static int write_check(struct write_run *run, meshsync_status status)
 {
     if (status == MESHSYNC_OK) {
@@ -91,7 +91,7 @@ static int write_end(struct write_run *run, int code)
     return code;
 }
 
-/* --context, --if-absent, --if-context. */
+/* Parses --context, --if-absent and --if-context. */
 static int write_condition(struct write_run *run)
 {
     struct cli_context *ctx = run->ctx;
@@ -117,7 +117,7 @@ static int write_condition(struct write_run *run)
     return CLI_EXIT_DONE;
 }
 
-/* The value of put and mset: text is the argument, or NULL. */
+/* Reads the value for 'put' or 'mset'. `text` is the VALUE argument, or NULL. */
 static int write_value(struct cli_context *ctx, const char *text, struct owned_value *out)
 {
     bool file = cli_given(&ctx->args, CLI_OPT_FILE);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Socket setup and frame encoding shared by the client and the server of the control socket. */
 #include "daemon/control.h"
 
 #include <errno.h>
@@ -27,10 +28,8 @@ uint32_t control_head_len(const uint8_t head[CONTROL_HEAD_BYTES])
            (uint32_t)head[4] << 24;
 }
 
-/*
- * Binds or connects by way of the folder's descriptor: an address has room for 107 bytes only, and
- * changing the working folder would change it for every thread.
- */
+/* Binds or connects through the directory's file descriptor. A socket address holds only 107 bytes,
+ * and chdir() would affect every thread. */
 static bool control_attach(int fd, int dir_fd, bool listening)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -40,11 +39,11 @@ static bool control_attach(int fd, int dir_fd, bool listening)
     if (!listening) {
         return connect(fd, plain, sizeof address) == 0;
     }
-    /* The store's lock is ours, so a socket that is there was left by a node that is gone. */
+    /* This process holds the writer lock, so an existing socket is stale. */
     if (unlinkat(dir_fd, control_name, 0) != 0 && errno != ENOENT) {
         return false;
     }
-    /* Nobody can connect before listen(), so the mode is set in time. */
+    /* No client can connect before listen(), so setting the mode after bind() is safe. */
     return bind(fd, plain, sizeof address) == 0 && chmod(address.sun_path, 0600) == 0 &&
            listen(fd, 64) == 0;
 }
@@ -72,7 +71,7 @@ void control_remove(const char *dir)
 {
     int dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd >= 0) {
-        (void)unlinkat(dir_fd, control_name, 0); /* A socket left there does no harm. */
+        (void)unlinkat(dir_fd, control_name, 0); /* A stale socket is harmless. */
         (void)close(dir_fd);
     }
 }

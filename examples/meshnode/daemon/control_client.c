@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Client side of the control socket: sends a command and its input to the running node, and relays
+ * the output. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -13,15 +15,15 @@
 struct control_client {
     struct cli_context *ctx;
     int fd;
-    int in_fd;    /* -1: no input (any more). */
+    int in_fd;    /* The command's input, or -1 if there is none left. */
     uint8_t *out; /* Bytes to send; owned. */
     size_t out_len, out_at, out_cap;
-    uint8_t *in; /* Bytes received and not dealt with; owned. */
+    uint8_t *in; /* Received bytes not yet processed; owned. */
     size_t in_len;
-    char *part; /* Of the input, CONTROL_PART_BYTES_MAX bytes; owned. */
-    int code;   /* The result, once done. */
+    char *part; /* Input buffer of CONTROL_PART_BYTES_MAX bytes; owned. */
+    int code;   /* Exit code; valid once `done` is set. */
     bool done;
-    bool confirms; /* The node waits to hear whether its output was written. */
+    bool confirms; /* The node awaits confirmation that its output was written. */
 };
 
 enum { CLIENT_IN_BYTES = CONTROL_HEAD_BYTES + CONTROL_PART_BYTES_MAX };
@@ -46,7 +48,7 @@ static bool client_push(struct control_client *client, enum control_type type, c
     return true;
 }
 
-/* Next part of the input into the output queue, which is empty. */
+/* Reads the next chunk of input into the send queue, which must be empty. */
 static bool client_feed(struct control_client *client)
 {
     ssize_t n = read(client->in_fd, client->part, CONTROL_PART_BYTES_MAX);
@@ -58,7 +60,7 @@ static bool client_feed(struct control_client *client)
     }
     client->in_fd = -1;
     if (n < 0) {
-        client->done = true; /* Without the end of the input, the node abandons the command. */
+        client->done = true; /* The node aborts the command because it never receives 'E'. */
         client->code = cli_fail(client->ctx, MESHSYNC_E_IO, "the input could not be read: %s",
                                 strerror(errno));
         return true;
@@ -71,7 +73,8 @@ static bool client_send(struct control_client *client)
     ssize_t n = send(client->fd, client->out + client->out_at, client->out_len - client->out_at,
                      MSG_NOSIGNAL | MSG_DONTWAIT);
     if (n < 0) {
-        /* The node may have answered and gone without reading all input: look for that. */
+        /* The node may have replied and closed without reading all input, so drop the queue and
+         * keep reading. */
         client->out_at = errno == EAGAIN || errno == EINTR ? client->out_at : client->out_len;
     } else {
         client->out_at += (size_t)n;
@@ -92,7 +95,8 @@ static bool client_output(struct control_client *client, const uint8_t *data, si
         return io->broken ? shutdown(client->fd, SHUT_WR) == 0
                           : client_push(client, CONTROL_INPUT_END, NULL, 0);
     }
-    /* A command that changes something runs to its end, so that its outcome is known. */
+    /* A command that makes changes continues despite broken output, so that its outcome is
+     * known. */
     if (io->broken && cli_prints_result(client->ctx)) {
         client->done = true;
         client->code = CLI_EXIT_STORE;
@@ -129,7 +133,7 @@ static bool client_frame(struct control_client *client, uint8_t type, const uint
     return false;
 }
 
-/* False: the connection is over, or what comes is no answer. */
+/* Returns false if the connection has closed or a frame is invalid. */
 static bool client_receive(struct control_client *client)
 {
     ssize_t n = recv(client->fd, client->in + client->in_len, CLIENT_IN_BYTES - client->in_len,
@@ -160,7 +164,7 @@ static bool client_receive(struct control_client *client)
     return true;
 }
 
-/* The 'A' frame: options by their long names, then the words. */
+/* Queues the 'A' frame that holds the command line. */
 static bool client_request(struct control_client *client)
 {
     const struct cli_context *ctx = client->ctx;
@@ -185,7 +189,7 @@ static bool client_request(struct control_client *client)
                     client_push(client, CONTROL_INPUT_END, NULL, 0));
 }
 
-static bool client_turn(struct control_client *client)
+static bool client_poll(struct control_client *client)
 {
     bool sending = client->out_len > 0;
     struct pollfd fds[2] = {
@@ -215,7 +219,7 @@ int control_ask(struct cli_context *ctx, int fd, int in_fd)
     client.part = malloc(CONTROL_PART_BYTES_MAX);
     bool good = client.in != NULL && client.part != NULL && client_request(&client);
     while (good && !client.done) {
-        good = client_turn(&client);
+        good = client_poll(&client);
     }
     free(client.in);
     free(client.part);

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Server side of the control socket: accepts clients and runs each one's command in the node, on a
+ * separate thread. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -10,13 +12,13 @@
 
 #include "daemon/control.h"
 
-/* One client and its thread. */
+/* A client connection, served by its own thread. */
 struct control_session {
     struct control_server *server;
     int fd;
-    size_t input_left; /* Bytes of the 'I' frame at hand that were not read yet. */
+    size_t input_left; /* Unread bytes of the current 'I' frame. */
     bool input_ended;
-    uint64_t stop_seen_ms; /* When a send first waited while the node stops; 0: never. */
+    uint64_t stop_seen_ms; /* When a blocked send first noticed the shutdown, or 0. */
 };
 
 static bool session_stopping(const struct control_session *session)
@@ -24,7 +26,8 @@ static bool session_stopping(const struct control_session *session)
     return atomic_load(&session->server->stop);
 }
 
-/* Waits until fd can be read or written. False: it cannot any more, or time is over. */
+/* Waits until the socket is ready for `events`. Returns false on disconnect, timeout or
+ * shutdown. */
 static bool session_wait(struct control_session *session, short events, uint64_t deadline_ms)
 {
     for (;;) {
@@ -44,7 +47,7 @@ static bool session_wait(struct control_session *session, short events, uint64_t
             continue;
         }
         if ((events & POLLIN) != 0) {
-            return false; /* What was not sent yet need not be waited for. */
+            return false; /* Do not wait for more input during shutdown. */
         }
         session->stop_seen_ms = session->stop_seen_ms == 0 ? now_ms : session->stop_seen_ms;
         if (now_ms - session->stop_seen_ms > CONTROL_DRAIN_MS_MAX) {
@@ -81,7 +84,7 @@ static bool session_send_frame(struct control_session *session, enum control_typ
     return session_send(session, head, sizeof head) && session_send(session, data, len);
 }
 
-/* Exactly len bytes. */
+/* Receives exactly len bytes. */
 static bool session_receive(struct control_session *session, void *data, size_t len,
                             uint64_t deadline_ms)
 {
@@ -160,7 +163,8 @@ static bool session_alive(void *self)
 
 static const struct io_ops session_ops = {session_write, session_read, session_alive};
 
-/* Commands that stay leave room for others. */
+/* Runs the command. The number of long-running commands is limited, so that short ones always get a
+ * slot. */
 static int session_command(struct control_session *session, struct cli_context *ctx)
 {
     struct control_server *server = session->server;
@@ -184,7 +188,7 @@ static int session_command(struct control_session *session, struct cli_context *
     return code;
 }
 
-/* Parses and runs what was asked. Returns the exit code. */
+/* Parses and runs the request. Returns the exit code. */
 static int session_run(struct control_session *session, struct cli_context *ctx,
                        struct control_request *request)
 {
@@ -231,7 +235,7 @@ static void session_serve(struct control_session *session)
         int code = session_run(session, &ctx, &request);
         io_flush(&ctx.io);
         uint8_t result = (uint8_t)code;
-        (void)session_send_frame(session, CONTROL_RESULT, &result, 1); /* It may be gone. */
+        (void)session_send_frame(session, CONTROL_RESULT, &result, 1); /* Best effort. */
     }
     io_fini(&ctx.io);
     free(request.words);
@@ -252,8 +256,8 @@ static void *session_thread(void *user)
     return NULL;
 }
 
-/* Only the node's own user and root may ask. */
-static bool server_may_ask(int fd)
+/* Only the node's own user and root may connect. */
+static bool server_peer_allowed(int fd)
 {
     struct ucred peer;
     socklen_t len = sizeof peer;
@@ -295,7 +299,7 @@ static void server_refuse(int fd)
 {
     uint8_t head[CONTROL_HEAD_BYTES];
     control_head_write(head, CONTROL_BUSY, 0);
-    (void)send(fd, head, sizeof head, MSG_NOSIGNAL | MSG_DONTWAIT); /* It may be gone. */
+    (void)send(fd, head, sizeof head, MSG_NOSIGNAL | MSG_DONTWAIT); /* Best effort. */
 }
 
 static void *server_thread(void *user)
@@ -309,13 +313,13 @@ static void *server_thread(void *user)
         }
         int fd = accept4(server->listen_fd, NULL, NULL, SOCK_CLOEXEC);
         if (fd < 0) {
-            /* Out of descriptors, perhaps: let some be closed before trying again. */
+            /* If file descriptors ran out, pause so that some can be closed. */
             (void)poll(NULL, 0, errno == EMFILE || errno == ENFILE ? CONTROL_POLL_MS : 0);
             continue;
         }
-        bool may_ask = server_may_ask(fd);
-        if (!may_ask || !server_spawn(server, fd)) {
-            if (may_ask) {
+        bool allowed = server_peer_allowed(fd);
+        if (!allowed || !server_spawn(server, fd)) {
+            if (allowed) {
                 server_refuse(fd);
             }
             (void)close(fd);

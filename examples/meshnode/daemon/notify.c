@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the sd_notify() protocol without linking libsystemd. */
 #include "daemon/notify.h"
 
 #include <stddef.h>
@@ -21,7 +22,7 @@ bool notify_send(const char *state)
     }
     memcpy(address.sun_path, path, len);
     if (path[0] == '@') {
-        address.sun_path[0] = '\0'; /* The abstract namespace of Linux. */
+        address.sun_path[0] = '\0'; /* Linux abstract socket namespace. */
     }
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0) {

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A thread that handles signals and extends systemd's startup timeout while the store is being
+ * opened. */
 #include "daemon/opening.h"
 
 #include <fcntl.h>
@@ -10,9 +12,9 @@
 
 #include "daemon/notify.h"
 
-enum { OPENING_TELL_MS = 2000 };
-/* In that time a check that goes on reads from the disk, or works so long, in us. Waiting for
- * another writer does neither. */
+enum { OPENING_INTERVAL_MS = 2000 };
+/* An interval shows progress if the process read from disk or used more than this CPU time, in
+ * microseconds. Waiting for another writer does neither. */
 enum { OPENING_WORK_US = 200000 };
 
 struct opening_work {
@@ -38,16 +40,16 @@ static void *opening_watch(void *user)
                             {.fd = opening->signal_fd, .events = POLLIN}};
     struct opening_work before = opening_work();
     for (;;) {
-        int ready = poll(fds, 2, OPENING_TELL_MS);
+        int ready = poll(fds, 2, OPENING_INTERVAL_MS);
         if (fds[0].revents != 0) {
             return NULL;
         }
         if (ready > 0 && fds[1].revents != 0) {
-            (void)notify_send("STOPPING=1"); /* Nothing to do about it. */
+            (void)notify_send("STOPPING=1"); /* Best effort. */
             _exit(0);
         }
         struct opening_work now = opening_work();
-        /* A start that hangs is left to the service manager's patience. */
+        /* Extend the timeout only after progress, so that a hung start still times out. */
         if (ready == 0 && (now.us - before.us > OPENING_WORK_US || now.blocks > before.blocks)) {
             (void)notify_send("EXTEND_TIMEOUT_USEC=60000000\nSTATUS=Checking the store");
         }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* While 'meshnode run' opens its store, which takes long after a crash. */
+/* Monitors 'meshnode run' while it opens the store, which can take a long time after a crash. */
 #ifndef MESHNODE_DAEMON_OPENING_H
 #define MESHNODE_DAEMON_OPENING_H
 
@@ -9,14 +9,17 @@
 
 struct opening {
     pthread_t thread;
-    int stop_fds[2]; /* Closing the second ends the thread. */
+    int stop_fds[2]; /* Closing stop_fds[1] stops the thread. */
     int signal_fd;
     bool running;
 };
 
-/* From now on the service manager is told that the start goes on, while the process works, and any
- * of the signals, which are blocked, ends the process: nothing was promised yet, and the store
- * stands every end. Where there is no thread for that, neither happens. */
+/*
+ * Starts the monitor thread. It extends the service manager's timeout while the process makes
+ * progress, and exits the process on any of `signals`, which must be blocked. Exiting is safe
+ * because no write has been acknowledged yet and the store is crash-safe. If the thread cannot be
+ * started, the node opens without monitoring.
+ */
 void opening_begin(struct opening *opening, const sigset_t *signals);
 void opening_end(struct opening *opening);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* 'meshnode run': the node on the network, until a signal ends it. */
+/* The 'run' command, which runs the node on the network and serves the control socket until a
+ * signal stops it. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -23,7 +24,7 @@
 #include "escape.h"
 #include "values/values.h"
 
-enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* So that an export may be slow. */
+enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* Long enough for a slow export. */
 enum { RUN_DAY_HOURS = 24 };
 #define RUN_CENTURY_MS (UINT64_C(36500) * 24 * 3600 * 1000)
 
@@ -39,7 +40,8 @@ static const char *const run_levels[] = {
     [MESHSYNC_LOG_DEBUG] = "debug",
 };
 
-/* Called from any thread: one write for the whole line keeps lines apart. */
+/* The log callback, which may run on any thread. Each line is a single write, so lines do not
+ * interleave. */
 static void run_on_log(void *user, int32_t level, const char *component, const char *message)
 {
     const struct run_log *log = user;
@@ -74,16 +76,16 @@ static void run_on_log(void *user, int32_t level, const char *component, const c
     if (len > 0) {
         char *safe = escape_line(line);
         if (safe != NULL) {
-            (void)io_write_all(STDERR_FILENO, safe, strlen(safe)); /* Nobody to tell otherwise. */
+            (void)io_write_all(STDERR_FILENO, safe, strlen(safe)); /* Best effort. */
         }
         free(safe);
         free(line);
     }
 }
 
-/* A line of our own, with -v. */
-__attribute__((format(printf, 2, 3))) static void run_note(struct run_log *log, const char *format,
-                                                           ...)
+/* Logs one of meshnode's own messages if -v was given. */
+__attribute__((format(printf, 2, 3))) static void run_log_info(struct run_log *log,
+                                                               const char *format, ...)
 {
     char words[512];
     va_list list;
@@ -96,7 +98,7 @@ __attribute__((format(printf, 2, 3))) static void run_note(struct run_log *log, 
     run_on_log(log, MESHSYNC_LOG_INFO, "node", words);
 }
 
-/* How fast it may send. */
+/* Parses the rate limit options. */
 static int run_rates(struct cli_context *ctx, meshsync_options *options)
 {
     static const struct {
@@ -128,7 +130,7 @@ static int run_rates(struct cli_context *ctx, meshsync_options *options)
     return CLI_EXIT_DONE;
 }
 
-/* "22-6": from 22:00 until 6:00, over midnight. */
+/* Parses --hours. The range may span midnight: "22-6" means from 22:00 to 06:00. */
 static int run_hours(struct cli_context *ctx, meshsync_options *options)
 {
     const char *text = cli_text(&ctx->args, CLI_OPT_HOURS);
@@ -137,7 +139,7 @@ static int run_hours(struct cli_context *ctx, meshsync_options *options)
     if (text == NULL) {
         return CLI_EXIT_DONE;
     }
-    unsigned long from = strtoul(text, &dash, 10); /* A sign makes it far too large. */
+    unsigned long from = strtoul(text, &dash, 10); /* A negative number wraps out of range. */
     unsigned long until = *dash == '-' ? strtoul(dash + 1, &end, 10) : RUN_DAY_HOURS + 1;
     if (strspn(text, "0123456789-") != strlen(text) || dash == text || end == dash + 1 ||
         from >= RUN_DAY_HOURS || until > RUN_DAY_HOURS || *end != '\0' ||
@@ -157,8 +159,8 @@ static int run_history(struct cli_context *ctx, meshsync_options *options)
     return text == NULL ? CLI_EXIT_DONE : read_span(ctx, "--history", text, &options->history_ms);
 }
 
-/* Whom it may find by others, or from before. */
-static int run_finding(struct cli_context *ctx, meshsync_options *options)
+/* Parses the peer discovery options --exchange and --no-remember. */
+static int run_discovery(struct cli_context *ctx, meshsync_options *options)
 {
     static const char *const words[] = {[MESHSYNC_EXCHANGE_ALL] = "all",
                                         [MESHSYNC_EXCHANGE_OWN] = "own",
@@ -177,8 +179,9 @@ static int run_finding(struct cli_context *ctx, meshsync_options *options)
     return CLI_EXIT_DONE;
 }
 
-/* A new node is never made unseen: its folder may be that of a disk that is missing. */
-static void run_say_new(const struct cli_context *ctx, const struct run_log *log)
+/* Always log the creation of a node, because the user may have expected an existing node on a disk
+ * that is not mounted. */
+static void run_log_new_node(const struct cli_context *ctx, const struct run_log *log)
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     char words[512];
@@ -238,7 +241,7 @@ static int run_open(struct cli_context *ctx, struct run_log *log, const sigset_t
         code = run_hours(ctx, &options);
     }
     if (code == CLI_EXIT_DONE) {
-        code = run_finding(ctx, &options);
+        code = run_discovery(ctx, &options);
     }
     if (code == CLI_EXIT_DONE) {
         code = run_history(ctx, &options);
@@ -255,8 +258,9 @@ static int run_open(struct cli_context *ctx, struct run_log *log, const sigset_t
     return run_open_node(ctx, &options, signals);
 }
 
-/* A line on standard output: words and an address, or in JSON key and address. */
-static int run_say(struct cli_context *ctx, const char *words, const char *key, const char *address)
+/* Prints `label` and the address on standard output, or {key:address} with --json. */
+static int run_print_address(struct cli_context *ctx, const char *words, const char *key,
+                             const char *address)
 {
     if (!ctx->json) {
         io_printf(&ctx->io, "%s %s\n", words, address);
@@ -289,7 +293,7 @@ static int run_lan(struct cli_context *ctx, struct run_log *log)
     if (interface == NULL) {
         return CLI_EXIT_DONE;
     }
-    run_note(log, "looking for nodes on the local network");
+    run_log_info(log, "looking for nodes on the local network");
     bool all = strcmp(interface, "all") == 0;
     meshsync_status status = meshsync_node_lan(ctx->node, group, all ? NULL : interface, &error);
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
@@ -305,14 +309,14 @@ static int run_connect(struct cli_context *ctx, struct run_log *log)
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
-        run_note(log, "listening on %s", bound);
-        int code = run_say(ctx, "listening on", "listening", bound);
+        run_log_info(log, "listening on %s", bound);
+        int code = run_print_address(ctx, "listening on", "listening", bound);
         if (code != CLI_EXIT_DONE) {
             return code;
         }
     }
     for (int i = 0; (address = cli_text_at(&ctx->args, CLI_OPT_PEER, i)) != NULL; i++) {
-        run_note(log, "dialing %s", address);
+        run_log_info(log, "dialing %s", address);
         meshsync_status status = meshsync_peer_add(ctx->node, address, &error);
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
@@ -324,7 +328,8 @@ static int run_connect(struct cli_context *ctx, struct run_log *log)
 
 static void run_warn_history(struct cli_context *ctx)
 {
-    /* With a retention of a century the dry run has nothing to read. */
+    /* Probe whether each space allows compaction. With a retention period of a century, the dry run
+     * reads nothing. */
     const meshsync_compact_options probe = {
         .size = sizeof probe, .keep_ms = RUN_CENTURY_MS, .dry_run = 1};
     meshsync_space *space = NULL;
@@ -339,12 +344,12 @@ static void run_warn_history(struct cli_context *ctx)
     }
 }
 
-/* Whether the node takes part in a space that has other devices. */
+/* Returns true if the node is an active member of a space that has other devices. */
 static bool run_shares_a_space(meshsync_node *node)
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
     meshsync_space *space = NULL;
-    (void)meshsync_node_id(node, id); /* The node is open. */
+    (void)meshsync_node_id(node, id); /* Cannot fail on an open node. */
     for (uint32_t i = 0; meshsync_space_at(node, i, &space) == MESHSYNC_OK; i++) {
         meshsync_space_info info = {.size = sizeof info};
         if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.left == 0 &&
@@ -361,7 +366,7 @@ static void run_warn_if_isolated(const struct cli_context *ctx, struct run_log *
     uint32_t known = 0;
     if (!cli_given(args, CLI_OPT_NO_REMEMBER) &&
         meshsync_known_peers(ctx->dir, &known, NULL) != MESHSYNC_OK) {
-        return; /* The node has logged that it cannot read the addresses. */
+        return; /* The library has already logged the failure. */
     }
     if (known == 0 && !cli_given(args, CLI_OPT_LISTEN) && !cli_given(args, CLI_OPT_PEER) &&
         !cli_given(args, CLI_OPT_LAN) && run_shares_a_space(ctx->node)) {
@@ -371,7 +376,7 @@ static void run_warn_if_isolated(const struct cli_context *ctx, struct run_log *
     }
 }
 
-static void run_say_ready(struct cli_context *ctx)
+static void run_print_ready(struct cli_context *ctx)
 {
     bool listening = cli_given(&ctx->args, CLI_OPT_LISTEN);
     if (ctx->json) {
@@ -387,8 +392,9 @@ static void run_say_ready(struct cli_context *ctx)
     }
 }
 
-/* The signals that end the node, held back in every thread. */
-static void run_hold_signals(sigset_t *set)
+/* Blocks the shutdown signals in this thread and in all threads that it starts, and returns them in
+ * *set. */
+static void run_block_signals(sigset_t *set)
 {
     (void)sigemptyset(set);
     (void)sigaddset(set, SIGTERM);
@@ -397,8 +403,7 @@ static void run_hold_signals(sigset_t *set)
     (void)signal(SIGPIPE, SIG_IGN);
 }
 
-static void run_note_event(struct cli_context *ctx, struct run_log *log,
-                           const meshsync_event *event)
+static void run_log_event(struct cli_context *ctx, struct run_log *log, const meshsync_event *event)
 {
     meshsync_space_info info = {.size = sizeof info};
     meshsync_error error;
@@ -407,28 +412,29 @@ static void run_note_event(struct cli_context *ctx, struct run_log *log,
         char address[MESHSYNC_ADDRESS_BYTES_MAX];
         (void)snprintf(address, sizeof address, "%.*s", (int)event->value.bytes.len,
                        (const char *)event->value.bytes.data);
-        (void)run_say(ctx,
-                      mapped ? "the router forwards connections from"
-                             : "the router no longer forwards connections from",
-                      mapped ? "mapped" : "unmapped", address); /* It is logged as well. */
+        (void)run_print_address(ctx,
+                                mapped ? "the router forwards connections from"
+                                       : "the router no longer forwards connections from",
+                                mapped ? "mapped" : "unmapped",
+                                address); /* The library logs it too. */
         io_flush(&ctx->io);
     }
     if (event->type == MESHSYNC_EVENT_ALARM) {
-        run_note(log, "alarm: two replicas differ, a clock is wrong, or data is damaged");
+        run_log_info(log, "alarm: two replicas differ, a clock is wrong, or data is damaged");
     }
     if (event->type != MESHSYNC_EVENT_SYNCED || event->space == NULL ||
         meshsync_space_get_info(event->space, &info, &error) != MESHSYNC_OK) {
-        return; /* Sessions are logged by the library itself. */
+        return; /* The library logs sessions itself. */
     }
-    run_note(log,
-             "space '%s' is in sync with %02x%02x%02x%02x: %" PRIu64 " changes, %" PRIu64
-             " entries",
-             info.name, event->device[0], event->device[1], event->device[2], event->device[3],
-             info.changes, info.entries);
+    run_log_info(log,
+                 "space '%s' is in sync with %02x%02x%02x%02x: %" PRIu64 " changes, %" PRIu64
+                 " entries",
+                 info.name, event->device[0], event->device[1], event->device[2], event->device[3],
+                 info.changes, info.entries);
 }
 
-/* For what is logged with -v, and what a router does, which is said in any case. Before anything
- * happens, so that none of it is missed. Closing the node closes it. */
+/* Opens the event queue if -v or --map-ports needs it. Call this before connecting, so that no
+ * event is missed. Closing the node closes the queue. */
 static int run_open_queue(struct cli_context *ctx, const struct run_log *log,
                           meshsync_queue **queue)
 {
@@ -451,35 +457,35 @@ static int run_until_signal(struct cli_context *ctx, struct run_log *log, meshsy
     while (fd >= 0 && (poll(fds, 2, -1) < 0 || (fds[0].revents & POLLIN) == 0)) {
         meshsync_event event = {.size = sizeof event};
         while (queue != NULL && meshsync_queue_next(queue, 0, &event, &error) == MESHSYNC_OK) {
-            run_note_event(ctx, log, &event);
+            run_log_event(ctx, log, &event);
         }
     }
     if (fd < 0) {
         return cli_fail(ctx, MESHSYNC_E_RESOURCE, "cannot wait for signals: %s", strerror(errno));
     }
     struct signalfd_siginfo taken;
-    ssize_t n = read(fd, &taken, sizeof taken); /* So that it does not come again below. */
+    ssize_t n = read(fd, &taken, sizeof taken); /* Consume the signal before it is unblocked. */
     (void)close(fd);
-    run_note(log, "stopping on signal %u", n == (ssize_t)sizeof taken ? taken.ssi_signo : 0);
+    run_log_info(log, "stopping on signal %u", n == (ssize_t)sizeof taken ? taken.ssi_signo : 0);
     return CLI_EXIT_DONE;
 }
 
-/* A disk may be too full even for a socket: commands wait then, and the node works without them.
- * False: it failed, or a signal came. */
+/* Starts the control server. If the disk is too full to create the socket, keeps retrying while the
+ * node continues to sync. Returns false on any other error or on a shutdown signal. */
 static bool run_listen(struct cli_context *ctx, struct control_server *server,
                        const sigset_t *signals)
 {
     const struct timespec pause = {.tv_sec = 1};
-    bool said = false;
+    bool warned = false;
     while (!control_server_start(server, ctx->node, ctx->dir)) {
         if (errno != ENOSPC && errno != EDQUOT) {
             return false;
         }
-        if (!said) {
+        if (!warned) {
             io_err(&ctx->io, "meshnode: run: the disk is full: commands will be accepted once you "
                              "free some space\n");
         }
-        said = true;
+        warned = true;
         if (sigtimedwait(signals, NULL, &pause) > 0) {
             errno = EINTR;
             return false;
@@ -506,27 +512,27 @@ static int run_serve(struct cli_context *ctx, struct run_log *log, const sigset_
                                          strerror(errno));
     }
     if (ctx->created) {
-        run_say_new(ctx, log);
+        run_log_new_node(ctx, log);
     }
-    ctx->created = false; /* It has run: a later failure does not remove it. */
+    ctx->created = false; /* The node has started, so a later failure must not remove it. */
     ctx->running = true;
     run_warn_history(ctx);
     cli_warn_end(ctx, CLI_EXIT_DONE);
     run_warn_if_isolated(ctx, log);
-    run_say_ready(ctx);
+    run_print_ready(ctx);
     code = run_until_signal(ctx, log, queue, signals);
-    /* A second signal ends the process at once. */
+    /* A second signal terminates the process immediately. */
     (void)pthread_sigmask(SIG_UNBLOCK, signals, NULL);
-    (void)notify_send("STOPPING=1"); /* Nothing to do about it. */
+    (void)notify_send("STOPPING=1"); /* Best effort. */
     control_server_stop(&server);
     return code;
 }
 
-/* The library saves listeners and peers as it goes. A run that fails to start must not change
- * them: tickets would name an address on which nothing listens. */
+/* A copy of addresses.txt. The library updates that file as listeners and peers are added. A failed
+ * start must restore it, or tickets would contain an address on which nothing listens. */
 struct run_addresses {
-    char *path; /* Owned; NULL: the earlier content is unknown. */
-    char *text; /* Owned; NULL: there was no file. */
+    char *path; /* Owned; NULL if the file could not be read. */
+    char *text; /* Owned; NULL if the file did not exist. */
 };
 
 static struct run_addresses run_addresses_read(const char *dir)
@@ -549,7 +555,7 @@ static struct run_addresses run_addresses_read(const char *dir)
     return saved;
 }
 
-/* Errors are not reported: the run has reported its own. */
+/* Errors are ignored, because the command has already reported its failure. */
 static void run_addresses_restore(const struct run_addresses *saved)
 {
     char *temporary = NULL;
@@ -566,7 +572,7 @@ static void run_addresses_restore(const struct run_addresses *saved)
     }
     const int fd = mkostemp(temporary, O_CLOEXEC);
     if (fd >= 0) {
-        /* Root may run the node of another user. */
+        /* Preserve the owner, because root may run another user's node. */
         if (fchown(fd, about.st_uid, about.st_gid) != 0 ||
             !io_write_all(fd, saved->text, strlen(saved->text)) || fsync(fd) != 0 ||
             rename(temporary, saved->path) != 0) {
@@ -583,7 +589,7 @@ int cmd_run(struct cli_context *ctx, int argc, char **argv)
     (void)argv;
     struct run_log log = {.json = ctx->json};
     sigset_t signals;
-    run_hold_signals(&signals);
+    run_block_signals(&signals);
     struct run_addresses saved = run_addresses_read(ctx->dir);
     int code = run_open(ctx, &log, &signals);
     if (code == CLI_EXIT_DONE) {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* 'meshnode demo': a story in seven acts, each of which proves something. */
+/* The 'demo' command, which runs a seven-step scenario on three nodes and checks the result of each
+ * step. */
 #include <inttypes.h>
 #include <stdlib.h>
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* 'meshnode demo': the nodes that it runs, and how it talks. */
+/* Declarations shared by the files of the demo: node processes, narration and steps. */
 #ifndef MESHNODE_DEMO_DEMO_H
 #define MESHNODE_DEMO_DEMO_H
 
@@ -19,61 +19,64 @@ enum {
 struct demo_node {
     const char *name;
     char dir[DEMO_PATH_BYTES];
-    char address[MESHSYNC_ADDRESS_BYTES_MAX]; /* Where it listens. */
-    pid_t pid;                                /* 0: it does not run. */
-    int out_fd;                               /* Its standard output; -1: none. */
+    char address[MESHSYNC_ADDRESS_BYTES_MAX]; /* Listening address. */
+    pid_t pid;                                /* 0 if the node is not running. */
+    int out_fd;                               /* Pipe from the node's standard output, or -1. */
 };
 
 struct demo {
     struct cli_context *ctx;
-    char folder[DEMO_PATH_BYTES]; /* "": not made yet. */
+    char folder[DEMO_PATH_BYTES]; /* Temporary directory, or "" before it is created. */
     struct demo_node nodes[DEMO_NODES];
     bool colour;
-    bool failed;     /* Something was not as it should be; it was said. */
-    uint32_t checks; /* Comparisons that held. */
+    bool failed;     /* A step failed, and the failure was reported. */
+    uint32_t checks; /* Number of checks passed. */
     uint64_t begin_ms;
-    uint64_t entries; /* At the end. */
+    uint64_t entries; /* Number of entries at the last digest. */
 };
 
-/* A process of the demo and what it said. */
+/* A child process, with pipes from its standard output and error. */
 struct demo_child {
     pid_t pid;
     int out_fd;
     int err_fd;
 };
 
-/* demo_nodes.c. Those that return bool say what failed and set demo->failed. */
+/* Process management. On failure, the functions that return bool report the error and set
+ * demo->failed. */
 bool demo_folder_make(struct demo *demo);
-/* Ends what still runs and removes the folder, unless --keep. */
+/* Kills the remaining nodes and, unless --keep was given, removes the temporary directory. */
 void demo_folder_end(struct demo *demo);
-/* Starts a node; listen NULL: it does not listen; peers: up to two that it dials. */
+/* Starts a node. `listen` is its listening address, or NULL. `peers` holds up to two addresses to
+ * connect to. */
 bool demo_node_start(struct demo *demo, struct demo_node *node, const char *listen,
                      const char *const peers[2]);
 bool demo_node_stop(struct demo *demo, struct demo_node *node);
 void demo_node_kill(struct demo_node *node);
-/* Runs 'meshnode WORDS... -d DIR --json' and returns its lines as an array, or NULL. words ends
- * with NULL. */
+/* Runs 'meshnode WORDS... -d DIR --json' and returns its output lines as an array, or NULL on
+ * failure. `words` is NULL-terminated. */
 json_t *demo_run(struct demo *demo, const struct demo_node *node, const char *const *words);
-/* The same for commands whose answer does not matter. */
+/* Like demo_run(), but discards the output. */
 bool demo_do(struct demo *demo, const struct demo_node *node, const char *const *words);
-/* The same in two steps. code and lines may be NULL. */
+/* demo_spawn() and demo_collect() are the two halves of demo_run(). If `code` is NULL,
+ * demo_collect() treats a nonzero exit code as a failure. */
 bool demo_spawn(struct demo *demo, const struct demo_node *node, const char *const *words,
                 struct demo_child *child);
 json_t *demo_collect(struct demo *demo, struct demo_child *child, int *code);
-/* Waits for a first byte of output, at most timeout_ms. */
+/* Waits up to timeout_ms for the child to produce output. */
 bool demo_child_speaks(const struct demo_child *child, int timeout_ms);
 void demo_child_kill(struct demo_child *child);
 bool demo_interrupted(void);
 
-/* demo_say.c */
+/* Narration. */
 void demo_title(struct demo *demo, const char *text);
 void demo_say(struct demo *demo, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Says what held, or what did not and sets failed. Returns holds. */
+/* Prints the result of a check, and sets demo->failed unless `holds` is true. Returns `holds`. */
 bool demo_check(struct demo *demo, bool holds, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 bool demo_fail(struct demo *demo, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* demo_parts.c: the acts of the story. */
+/* The steps of the scenario. */
 bool demo_has_data(struct demo *demo);
 bool demo_part_nodes(struct demo *demo);
 bool demo_part_data(struct demo *demo);
@@ -82,7 +85,7 @@ bool demo_part_cut(struct demo *demo);
 bool demo_part_kill(struct demo *demo);
 bool demo_part_heal(struct demo *demo);
 bool demo_part_verify(struct demo *demo);
-/* Waits until all nodes have one digest; *ms: how long that took. */
+/* Waits until all nodes have the same digest, and sets *ms to the time that took. */
 bool demo_converge(struct demo *demo, uint64_t *ms);
 
 #define DEMO_RUN(demo, node, ...) demo_run(demo, node, (const char *const[]){__VA_ARGS__, NULL})

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The processes of the demo: this same program, in folders of its own. */
+/* Starts and stops the demo's child processes. Each runs this executable on one node's data
+ * directory. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -63,7 +64,7 @@ static int demo_remove_one(const char *path, const struct stat *about, int type,
     (void)about;
     (void)type;
     (void)place;
-    (void)remove(path); /* What cannot be removed shows at its folder. */
+    (void)remove(path); /* Best effort. */
     return 0;
 }
 
@@ -82,8 +83,8 @@ void demo_folder_end(struct demo *demo)
     (void)nftw(demo->folder, demo_remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
 
-/* In the child: becomes meshnode with the words and -d DIR --json. */
-static void demo_become(const struct demo_node *node, const char *const *words)
+/* Runs in the child process: executes meshnode with the given words and -d DIR --json. */
+static void demo_exec(const struct demo_node *node, const char *const *words)
 {
     char program[] = "meshnode";
     char option_dir[] = "-d";
@@ -123,14 +124,14 @@ bool demo_spawn(struct demo *demo, const struct demo_node *node, const char *con
     const pid_t parent = getpid();
     pid_t pid = fork();
     if (pid == 0) {
-        /* Nothing that the demo started may outlive it. */
+        /* No child may outlive the demo. */
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-        (void)setpgid(0, 0); /* Ctrl-C is for the demo, which ends its children itself. */
+        (void)setpgid(0, 0); /* Only the demo receives Ctrl-C; it then stops its children. */
         if (getppid() != parent || dup2(out[1], STDOUT_FILENO) < 0 ||
             dup2(err[1], STDERR_FILENO) < 0) {
             _exit(CLI_EXIT_STORE);
         }
-        demo_become(node, words);
+        demo_exec(node, words);
     }
     (void)close(out[1]);
     (void)close(err[1]);
@@ -143,8 +144,8 @@ bool demo_spawn(struct demo *demo, const struct demo_node *node, const char *con
     return true;
 }
 
-/* Reads more into text; false at the end of the stream. */
-static bool demo_take(int fd, char **text, size_t *len)
+/* Appends more output to *text. Returns false at the end of the stream. */
+static bool demo_read_more(int fd, char **text, size_t *len)
 {
     enum { PART = 4096 };
     char *more = *len < DEMO_OUTPUT_BYTES_MAX ? realloc(*text, *len + PART + 1) : NULL;
@@ -168,11 +169,11 @@ static void demo_drain(struct demo_child *child, char **out, char **err)
         if (poll(fds, 2, 500) < 0 && demo_interrupted()) {
             (void)kill(child->pid, SIGKILL);
         }
-        if (fds[0].revents != 0 && !demo_take(child->out_fd, out, &out_len)) {
+        if (fds[0].revents != 0 && !demo_read_more(child->out_fd, out, &out_len)) {
             (void)close(child->out_fd);
             child->out_fd = -1;
         }
-        if (fds[1].revents != 0 && !demo_take(child->err_fd, err, &err_len)) {
+        if (fds[1].revents != 0 && !demo_read_more(child->err_fd, err, &err_len)) {
             (void)close(child->err_fd);
             child->err_fd = -1;
         }
@@ -259,7 +260,7 @@ bool demo_do(struct demo *demo, const struct demo_node *node, const char *const 
     return lines != NULL;
 }
 
-/* One line of a node's output. */
+/* Reads and parses one line of a node's output. */
 static json_t *demo_read_line(struct demo_node *node, uint64_t deadline_ms)
 {
     char line[DEMO_LINE_BYTES_MAX];
@@ -323,7 +324,7 @@ bool demo_node_start(struct demo *demo, struct demo_node *node, const char *list
     node->pid = child.pid;
     node->out_fd = child.out_fd;
     if (demo_await_ready(node)) {
-        (void)close(child.err_fd); /* A node that runs is heard through its commands. */
+        (void)close(child.err_fd); /* From here on, the demo observes the node through commands. */
         return true;
     }
     child.out_fd = -1;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The acts of the demo. Amber and birch can be dialled; cedar only dials, as behind a router. */
+/* The steps of the demo. The nodes amber and birch accept connections. The node cedar only connects
+ * outward, as if it were behind NAT. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,8 +13,8 @@ enum demo_who { AMBER, BIRCH, CEDAR };
 
 enum {
     DEMO_POLL_US = 20000,
-    DEMO_QUIET_MS = 1000, /* A cut that holds so long is one. */
-    DEMO_CUT_MS_MAX = 20000,
+    DEMO_QUIET_MS = 1000, /* Time without sessions that confirms a partition. */
+    DEMO_PARTITION_MS_MAX = 20000,
     DEMO_KILLED_PUTS = 40,
     DEMO_AMBER_ADDS = 19,
     DEMO_BIRCH_ADDS = 4,
@@ -24,13 +25,13 @@ static const char demo_languages[] = "/usr/share/iso-codes/json/iso_639-3.json";
 static const char demo_countries[] = "/usr/share/iso-codes/json/iso_3166-1.json";
 static const char demo_regions[] = "/usr/share/iso-codes/json/iso_3166-2.json";
 
-/* A member of the first line of an answer. */
+/* Returns a member of the first line of a command's output. */
 static json_t *demo_member(const json_t *lines, const char *name)
 {
     return json_object_get(json_array_get(lines, 0), name);
 }
 
-/* Digest of a node's space; "" when it could not be read. */
+/* Gets the digest of a node's space, or "" on failure. */
 static void demo_digest(struct demo *demo, const struct demo_node *node, char out[128],
                         uint64_t *entries)
 {
@@ -70,7 +71,7 @@ static bool demo_join(struct demo *demo, struct demo_node *node, const char *tic
            demo_node_start(demo, node, listen, peers);
 }
 
-static void demo_introduce(struct demo *demo, const struct demo_node *node)
+static void demo_print_node(struct demo *demo, const struct demo_node *node)
 {
     json_t *lines = DEMO_RUN(demo, node, "id");
     const char *id = json_string_value(demo_member(lines, "id"));
@@ -119,7 +120,7 @@ bool demo_part_nodes(struct demo *demo)
         return false;
     }
     for (size_t i = 0; i < DEMO_NODES; i++) {
-        demo_introduce(demo, &demo->nodes[i]);
+        demo_print_node(demo, &demo->nodes[i]);
     }
     uint64_t ms = 0;
     demo_say(demo, "amber created the space 'world'; the others joined it with a ticket.");
@@ -170,7 +171,7 @@ bool demo_part_travel(struct demo *demo)
     if (!demo_spawn(demo, &demo->nodes[CEDAR], words, &watch)) {
         return false;
     }
-    (void)usleep(300000); /* Until the watch looks. */
+    (void)usleep(300000); /* Give the watch time to start. */
     uint64_t begin_ms = monotonic_ms();
     if (!DEMO_DO(demo, &demo->nodes[AMBER], "put", "world", "regions", "DEMO-1",
                  "a region that somebody just made up")) {
@@ -188,8 +189,8 @@ bool demo_part_travel(struct demo *demo)
                       written_ms, seen_ms);
 }
 
-/* Takes away every address that the node dials. One that it learnt by itself cannot be removed, so
- * each is made a given one first. */
+/* Removes every address that the node dials. A learned address cannot be removed directly, so each
+ * address is first added explicitly. */
 static bool demo_drop_peers(struct demo *demo, const struct demo_node *node)
 {
     json_t *lines = DEMO_RUN(demo, node, "peers");
@@ -219,13 +220,13 @@ static uint64_t demo_stat(struct demo *demo, const struct demo_node *node, const
     return value;
 }
 
-static bool demo_cut(struct demo *demo, const struct demo_node *node)
+static bool demo_isolate(struct demo *demo, const struct demo_node *node)
 {
     uint64_t begin_ms = monotonic_ms();
     uint64_t quiet_ms = 0;
     while (quiet_ms < DEMO_QUIET_MS) {
         uint64_t now_ms = monotonic_ms();
-        if (!demo_drop_peers(demo, node) || now_ms - begin_ms > DEMO_CUT_MS_MAX) {
+        if (!demo_drop_peers(demo, node) || now_ms - begin_ms > DEMO_PARTITION_MS_MAX) {
             return demo_fail(demo, "cedar could not be disconnected");
         }
         (void)usleep(100000);
@@ -243,8 +244,8 @@ static bool demo_add_many(struct demo *demo, const struct demo_node *node, int c
            DEMO_DO(demo, node, "incr", "world", "visits", "FR", text);
 }
 
-/* What is the same on both sides before the cut. */
-static bool demo_before_cut(struct demo *demo)
+/* Writes the data that both sides share before the partition. */
+static bool demo_before_partition(struct demo *demo)
 {
     const struct demo_node *birch = &demo->nodes[BIRCH];
     uint64_t ms = 0;
@@ -280,11 +281,11 @@ static bool demo_write_cedar(struct demo *demo)
 bool demo_part_cut(struct demo *demo)
 {
     demo_title(demo, "4. Partition the network: cedar is isolated, and both sides keep writing");
-    if (!demo_before_cut(demo)) {
+    if (!demo_before_partition(demo)) {
         return false;
     }
     uint64_t begin_ms = monotonic_ms();
-    if (!demo_cut(demo, &demo->nodes[CEDAR])) {
+    if (!demo_isolate(demo, &demo->nodes[CEDAR])) {
         return false;
     }
     demo_say(demo, "cedar is isolated after %.1f s. The two sides now write concurrently:",
@@ -311,7 +312,8 @@ bool demo_part_cut(struct demo *demo)
                       "the digests of the two sides now differ, as expected");
 }
 
-/* Puts one after another while the node is killed; *acknowledged: how many it confirmed. */
+/* Runs a series of puts and kills the node during the last one. Counts the confirmed puts in
+ * *acknowledged. */
 static bool demo_put_and_kill(struct demo *demo, struct demo_node *node, int *acknowledged)
 {
     char key[32];
@@ -325,7 +327,7 @@ static bool demo_put_and_kill(struct demo *demo, struct demo_node *node, int *ac
             return false;
         }
         if (i + 1 == DEMO_KILLED_PUTS) {
-            (void)usleep(2000); /* In the middle of the last. */
+            (void)usleep(2000); /* Aim for the middle of the last put. */
             demo_node_kill(node);
         }
         json_decref(demo_collect(demo, &child, &code));

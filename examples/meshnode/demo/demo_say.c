@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Prints the demo's narration, check results and errors. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +27,7 @@ say_line(struct demo *demo, const char *colour, const char *mark, const char *fo
 {
     char *text = NULL;
     if (demo->ctx->json || vasprintf(&text, format, list) < 0) {
-        return; /* With --json only the end is told. */
+        return; /* With --json, only the final result is printed. */
     }
     io_text(&demo->ctx->io, "   ");
     say_coloured(demo, colour, mark);

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses booleans and numbers in CSV cells, in the locale-specific forms that people and
+ * spreadsheets write. */
 #include "transfer/cells.h"
 
 #include <math.h>
@@ -8,7 +10,7 @@
 #include <string.h>
 #include <strings.h>
 
-/* What spreadsheets write for true and false, by their language, and what people do. */
+/* Spellings of true and false, including those of localized spreadsheets. */
 static const char *const cell_bools[][2] = {
     {"true", "false"},       {"1", "0"},          {"yes", "no"},
     {"WAHR", "FALSCH"},      {"VRAI", "FAUX"},    {"VERDADERO", "FALSO"},
@@ -18,26 +20,27 @@ static const char *const cell_bools[][2] = {
     {"IGAZ", "HAMIS"},       {"DOĞRU", "YANLIŞ"}, {"ИСТИНА", "ЛОЖЬ"},
 };
 
-/* Characters that mean the same as one of ASCII when they stand in a number or around a cell. */
+/* Unicode characters that are equivalent to an ASCII character in a number or around a cell. */
 static const struct {
     const char *text;
     char plain;
-} cell_likes[] = {
+} cell_equivalents[] = {
     {"\ufeff", ' '}, {"\u00a0", ' '}, {"\u202f", ' '},
     {"\u2009", ' '}, {"\u2212", '-'}, {"\u2019", '\''},
 };
 
-/* Length of what stands for the character plain at the front, 0: something else does. */
-static size_t cell_like(const char *text, size_t len, char *plain)
+/* Sets *plain to the ASCII equivalent of the first character and returns the character's length, or
+ * returns 0 if it has no equivalent. */
+static size_t cell_to_ascii(const char *text, size_t len, char *plain)
 {
     if (len > 0 && (uint8_t)text[0] < 0x80) {
         *plain = text[0];
         return 1;
     }
-    for (size_t i = 0; i < sizeof cell_likes / sizeof cell_likes[0]; i++) {
-        size_t like = strlen(cell_likes[i].text);
-        if (len >= like && memcmp(text, cell_likes[i].text, like) == 0) {
-            *plain = cell_likes[i].plain;
+    for (size_t i = 0; i < sizeof cell_equivalents / sizeof cell_equivalents[0]; i++) {
+        size_t like = strlen(cell_equivalents[i].text);
+        if (len >= like && memcmp(text, cell_equivalents[i].text, like) == 0) {
+            *plain = cell_equivalents[i].plain;
             return like;
         }
     }
@@ -45,11 +48,11 @@ static size_t cell_like(const char *text, size_t len, char *plain)
     return 0;
 }
 
-/* Of one space at the front, 0: there is none. */
+/* Returns the length of the first character if it is a space or tab, or 0 otherwise. */
 static size_t cell_space(const char *text, size_t len)
 {
     char plain = '\0';
-    size_t step = cell_like(text, len, &plain);
+    size_t step = cell_to_ascii(text, len, &plain);
     return plain == ' ' || plain == '\t' ? step : 0;
 }
 
@@ -60,7 +63,7 @@ size_t cell_trim(const char **text, size_t len)
         *text += step;
         len -= step;
     }
-    size_t end = 0; /* Of the last character that is no space. */
+    size_t end = 0; /* Offset after the last non-space character. */
     for (size_t i = 0; i<len; i += step> 0 ? step : 1) {
         step = cell_space(*text + i, len - i);
         end = step > 0 ? end : i + 1;
@@ -78,7 +81,7 @@ const char *cell_show(const char *text, size_t len, char shown[CELL_SHOWN_BYTES]
 {
     size_t count = len < CELL_SHOWN_BYTES - 1 ? len : CELL_SHOWN_BYTES - 1;
     while (count > 0 && count < len && ((uint8_t)text[count] & 0xc0) == 0x80) {
-        count--; /* No character is cut in two. */
+        count--; /* Do not split a UTF-8 character. */
     }
     for (size_t i = 0; i < count; i++) {
         shown[i] = (uint8_t)text[i] < ' ' || text[i] == 0x7f ? '?' : text[i];
@@ -136,15 +139,16 @@ bool cell_bool(const char *text, size_t len, bool *value, char words[CELL_WORDS_
 
 /* ---- Numbers ---- */
 
-enum number_form { NUMBER_GOOD, NUMBER_NONE, NUMBER_UNCLEAR };
+enum number_form { NUMBER_GOOD, NUMBER_NONE, NUMBER_AMBIGUOUS };
 
-/* The text with ASCII alone; false: it is too long, or has something that no number has. */
+/* Converts a number to ASCII. Returns false if it is empty, too long or contains a character that
+ * no number has. */
 static bool number_plain(const char *text, size_t len, char plain[CELL_NUMBER_BYTES_MAX])
 {
     size_t count = 0;
     len = cell_trim(&text, len);
     while (len > 0) {
-        size_t step = cell_like(text, len, &plain[count]);
+        size_t step = cell_to_ascii(text, len, &plain[count]);
         if (step == 0 || plain[count] == '\0' ||
             strchr("0123456789+-.,' eE", plain[count]) == NULL ||
             ++count == CELL_NUMBER_BYTES_MAX) {
@@ -166,7 +170,8 @@ static size_t number_count(const char *text, size_t len, char wanted)
     return count;
 }
 
-/* Are the digits grouped by threes, by one mark? Moves them together. *len: of the text. */
+/* Removes thousands separators in place and updates *len. Returns false unless the digits are in
+ * groups of three with a consistent separator. */
 static bool number_ungroup(char *digits, size_t *len)
 {
     size_t count = 0;
@@ -189,7 +194,8 @@ static bool number_ungroup(char *digits, size_t *len)
     return mark == '\0' || group == 3;
 }
 
-/* Which mark is the decimal one in the digits before an exponent? *decimal 0: none. */
+/* Determines the decimal separator of the digits before any exponent. Sets *decimal to 0 if there
+ * is none. */
 static enum number_form number_decimal(const char *digits, size_t len,
                                        const struct cell_style *style, char *decimal)
 {
@@ -200,21 +206,22 @@ static enum number_form number_decimal(const char *digits, size_t len,
         return NUMBER_GOOD;
     }
     if (points > 0 && commas > 0) {
-        for (size_t i = 0; i < len; i++) { /* The last of them. */
+        for (size_t i = 0; i < len; i++) { /* With both marks, the last one is the decimal. */
             *decimal = digits[i] == '.' || digits[i] == ',' ? digits[i] : *decimal;
         }
         return NUMBER_GOOD;
     }
     char mark = points > 0 ? '.' : ',';
     if (points + commas > 1) {
-        return NUMBER_GOOD; /* A number has one decimal mark: these are between thousands. */
+        return NUMBER_GOOD; /* A repeated mark must be a thousands separator. */
     }
     *decimal = mark;
-    /* Where commas separate the fields, a bare point is as 'export' writes it. */
+    /* A number such as 1.234 is ambiguous, except in a comma-separated file, where 'export' writes
+     * decimals this way. */
     size_t before = (size_t)((const char *)memchr(digits, mark, len) - digits);
     bool thousands = before >= 1 && before <= 3 && digits[0] != '0' && len - before == 4 &&
                      digits[len] == '\0'; /* No exponent. */
-    return thousands && !(mark == '.' && style->separator == ',') ? NUMBER_UNCLEAR : NUMBER_GOOD;
+    return thousands && !(mark == '.' && style->separator == ',') ? NUMBER_AMBIGUOUS : NUMBER_GOOD;
 }
 
 static enum number_form number_read(const char *text, size_t len, const struct cell_style *style,
@@ -254,7 +261,7 @@ static bool number_refuse(enum number_form form, const char *text, size_t len,
 {
     return cell_refuse(
         words, text, len,
-        form == NUMBER_UNCLEAR
+        form == NUMBER_AMBIGUOUS
             ? "is ambiguous: give the decimal separator with '--decimal .' or '--decimal ,'"
             : "is not a number");
 }
@@ -284,7 +291,7 @@ bool cell_int(const char *text, size_t len, const struct cell_style *style,
     if (point == NULL) {
         return true;
     }
-    /* 42.0 is 42. Spreadsheets shorten long numbers to 1.23457E+11, which lost digits. */
+    /* Accept 42.0 as 42. Reject 1.23457E+11, which a spreadsheet may have rounded. */
     double value = strtod(number, NULL);
     bool short_enough = fabs(value) < 1e11;
     if (short_enough && value == floor(value)) {

@@ -1,34 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What people and spreadsheets write into the cells of a table, in the forms that JSON has. */
+/* Parses the text of CSV cells into booleans and numbers, and formats cells for error messages. */
 #ifndef MESHNODE_TRANSFER_CELLS_H
 #define MESHNODE_TRANSFER_CELLS_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-/* How a table writes numbers. */
+/* Number format of a table. */
 struct cell_style {
-    char decimal;   /* '.' or ',' as --decimal says; 0: as each number shows. */
-    char separator; /* Of the fields. */
+    char decimal;   /* '.' or ',' from --decimal, or 0 to detect it per number. */
+    char separator; /* Field separator. */
 };
 
 enum { CELL_WORDS_BYTES = 224, CELL_NUMBER_BYTES_MAX = 64, CELL_SHOWN_BYTES = 48 };
 
-/* Length of the text without the spaces around it, *text being moved; no-break spaces count. */
+/* Trims surrounding spaces, including no-break spaces. Advances *text and returns the new
+ * length. */
 size_t cell_trim(const char **text, size_t len);
-/* The same but for spaces around it and the case of ASCII letters? word is zero-terminated. */
+/* Returns true if the text equals the zero-terminated word, ignoring surrounding spaces and ASCII
+ * case. */
 bool cell_is(const char *text, size_t len, const char *word);
 
-/* The beginning of a text for a message, without control characters. */
+/* Copies the start of a text to `shown` for use in a message, replacing control characters. Returns
+ * `shown`. */
 const char *cell_show(const char *text, size_t len, char shown[CELL_SHOWN_BYTES]);
-/* Adds a text in quotes to a list for a message, or "..." where the list is full. */
+/* Appends a quoted text to a comma-separated list, or "..." if the list is full. */
 void cell_list(char *list, size_t list_size, const char *text, size_t len);
-/* Is this what people write before the sums below a table? */
+/* Returns true if the text is a typical label of a totals row, such as "Total". */
 bool cell_is_sum(const char *text, size_t len);
 
-/* Each false with words that say what is wrong with the cell. */
+/* The three parsers return false and write an error message if the cell is invalid. */
 bool cell_bool(const char *text, size_t len, bool *value, char words[CELL_WORDS_BYTES]);
-/* A number as C writes it: digits, a point, an exponent; or nan, inf, -inf. */
+/* Normalizes a number to C syntax, or to nan, inf or -inf. */
 bool cell_float(const char *text, size_t len, const struct cell_style *style,
                 char number[CELL_NUMBER_BYTES_MAX], char words[CELL_WORDS_BYTES]);
 bool cell_int(const char *text, size_t len, const struct cell_style *style,

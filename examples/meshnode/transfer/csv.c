@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Comma-separated values as RFC 4180 has them, and as others write them. */
+/* Reads and writes CSV records. The reader accepts RFC 4180 and common deviations from it. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,7 +23,7 @@ void csv_reader_fini(struct csv_reader *reader)
     reader->fields = NULL;
 }
 
-/* The next field of the record, empty; NULL: no memory. */
+/* Appends an empty field to the record and returns it, or NULL if out of memory. */
 static struct text *csv_field(struct csv_reader *reader)
 {
     if (reader->fields_count == reader->fields_cap) {
@@ -61,8 +61,8 @@ static const char *csv_rest(struct csv_reader *reader, struct text *field)
     return NULL;
 }
 
-/* Appends a quoted text as it is written, from its opening quote to its closing one. *plain: it has
- * no separator or line break. */
+/* Appends a quoted text verbatim, including its opening and closing quotes. Clears *plain if the
+ * text contains a separator or line break. */
 static const char *csv_quoted(struct csv_reader *reader, struct text *field, bool *plain)
 {
     bool open = false;
@@ -82,7 +82,8 @@ static const char *csv_quoted(struct csv_reader *reader, struct text *field, boo
     return NULL;
 }
 
-/* Keeps the text between the quotes at these offsets, with one quote for each pair. */
+/* Reduces the field to the text between the quotes at these offsets, and collapses doubled
+ * quotes. */
 static void csv_unquote(struct text *field, size_t opening, size_t closing)
 {
     field->len = 0;
@@ -115,8 +116,9 @@ static const char *csv_read_field(struct csv_reader *reader, struct text *field)
         csv_unquote(field, opening, end - 1);
         return NULL;
     }
-    /* An unquoted field may start with a quotation: "Big" screen. If it also ends with a quote, it
-     * may be a badly quoted one instead, except between tabs, where most writers never quote. */
+    /* An unquoted field may start with a quotation, as in: "Big" screen. If the field also ends
+     * with a quote, it may be a badly quoted field instead and is rejected. Tab-separated files are
+     * exempt, because they are rarely quoted. */
     return plain && (reader->separator == '\t' || field->data[field->len - 1] != '"')
                ? NULL
                : "text follows a closing quote; write a quote inside a quoted field as \"\", or "
@@ -210,7 +212,7 @@ void csv_write_quoted(struct io *io, const char *data, size_t len)
     for (size_t i = 0; i < len; i++) {
         if (data[i] == '"') {
             io_out(io, data + from, i + 1 - from);
-            from = i; /* The quote is written again. */
+            from = i; /* Write the quote twice. */
         }
     }
     io_out(io, data + from, len - from);

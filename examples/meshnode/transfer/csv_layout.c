@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds the header of a table and its separator. The header names the columns that the import needs
- * and fits the record below it; everything above it is a title. Where the lines above could be a
- * table themselves, or a line below could be the header as well, the user decides.
+ * Detects the header and the separator of a CSV file. The header is a record that names the
+ * required columns and fits the record below it. All records above it are titles. If the lines
+ * above could be a table themselves, or a later line could also be the header, the user must
+ * choose.
  */
 #include <ctype.h>
 #include <stdio.h>
@@ -11,30 +12,31 @@
 #include "transfer/inputs.h"
 
 enum {
-    LAYOUT_NEAR_ROWS = 8, /* Records below a header within which weak signs of another one count. */
-    LAYOUT_SURE_ROWS = 40,   /* Records below a header after which no better one is expected. */
-    LAYOUT_TABLE_ROWS = 1000 /* Consecutive records of one width that cannot all be titles. */
+    LAYOUT_NEAR_ROWS = 8,    /* Weak evidence of a second header counts only within this many
+                             records. */
+    LAYOUT_SURE_ROWS = 40,   /* No better header is expected after this many records. */
+    LAYOUT_TABLE_ROWS = 1000 /* This many consecutive records of equal width must be a table. */
 };
 
 /* The shape of one record. */
 struct layout_record {
-    const uint8_t *text; /* As written, without the line ending; points into the buffer. */
+    const uint8_t *text; /* Raw text without the line ending; points into the buffer. */
     size_t len;
     uint64_t line;
-    uint64_t above;   /* Records before it. */
-    size_t count;     /* Fields. */
-    size_t filled;    /* Fields that are not blank. */
-    size_t used;      /* Fields up to the last of those. */
-    uint64_t numbers; /* Bit i % 64: field i is a number, date or time. */
-    uint64_t hash;    /* Of the fields that are not blank, ignoring case; only with names. */
-    int key;          /* Position of the first wanted column. */
-    bool names;       /* It has all wanted columns. */
-    bool exact;       /* The first of them is spelled as wanted, including its case. */
-    bool too_wide;    /* It has more than CSV_FIELDS_MAX fields. */
+    uint64_t above;   /* Number of preceding records. */
+    size_t count;     /* Number of fields. */
+    size_t filled;    /* Number of non-blank fields. */
+    size_t used;      /* Number of fields up to the last non-blank one. */
+    uint64_t numbers; /* Bit i % 64 is set if field i is a number, date or time. */
+    uint64_t hash;    /* Case-insensitive hash of the non-blank fields; valid only if `names`. */
+    int key;          /* Position of the first required column. */
+    bool names;       /* The record names all required columns. */
+    bool exact;       /* The first required name also matches in case. */
+    bool too_wide;    /* The record has more than CSV_FIELDS_MAX fields. */
     bool spaced;      /* A space follows every separator, as in prose. */
-    bool comment;     /* It looks like a comment. */
-    bool excluded;    /* --comment says that it is one. */
-    bool gap;         /* A blank line is directly above it. */
+    bool comment;     /* The record looks like a comment. */
+    bool excluded;    /* The record matches --comment. */
+    bool gap;         /* A blank line directly precedes the record. */
 };
 
 /* A pass over the buffered input with one separator. */
@@ -43,7 +45,8 @@ struct layout_scan {
     struct byte_reader in;
     struct csv_reader csv;
     bool whole;          /* The buffer reaches the end of the input. */
-    size_t single_until; /* Before this offset a record is one line, which keeps the pass linear. */
+    size_t single_until; /* Before this offset, records are limited to one line, which keeps the
+                            pass linear. */
     uint64_t records;
 };
 
@@ -55,14 +58,14 @@ struct layout_trial {
     char separator;
     struct layout_record header;
     enum layout_rank rank;
-    uint64_t below;             /* Records seen below the header, without comments. */
+    uint64_t below;             /* Number of non-comment records seen below the header. */
     bool settled;               /* More input would not change the header. */
     bool pinned;                /* The user chose the header. */
-    bool commented;             /* As in struct csv_layout. */
-    uint64_t excluded_line;     /* Of an excluded record with the names, or 0. */
-    struct layout_record table; /* Start of the largest run of records of one width. */
+    bool commented;             /* A line above the header looks like a comment. */
+    uint64_t excluded_line;     /* Line of a --comment record that names the columns, or 0. */
+    struct layout_record table; /* First record of the largest run of equal-width records. */
     uint64_t table_rows, table_end_line;
-    uint64_t table_size; /* Separators in it. */
+    uint64_t table_size; /* Number of separators in that run. */
 };
 
 int csv_column(const struct text *names, size_t count, const char *name)
@@ -101,7 +104,7 @@ static void layout_scan_init(struct layout_scan *scan, const struct byte_reader 
     scan->csv.literal = wanted->literal;
 }
 
-/* Digits and punctuation only. */
+/* Returns true if the field has a digit and no letters, like a number, date or time. */
 static bool layout_is_number(const struct text *field)
 {
     bool digit = false;
@@ -115,7 +118,7 @@ static bool layout_is_number(const struct text *field)
     return digit;
 }
 
-/* FNV-1a, equal for a header and its repetition in another case or with other quotes. */
+/* Returns an FNV-1a hash that ignores case and quoting, to recognize a repeated header. */
 static uint64_t layout_hash(const struct csv_reader *csv)
 {
     uint64_t hash = UINT64_C(0xcbf29ce484222325);
@@ -155,8 +158,8 @@ static void layout_measure(const struct layout_scan *scan, struct layout_record 
     }
 }
 
-/* Reads the record that starts here. A comment or a malformed record counts as one line, so that a
- * quote in it cannot hide the header. False: the buffer ends within it. */
+/* Reads the next record. A comment or malformed record is treated as a single line, so that a stray
+ * quote in it cannot hide the header. Returns false if the buffer ends within the record. */
 static bool layout_read(struct layout_scan *scan, struct layout_record *record)
 {
     struct byte_reader *in = &scan->in;
@@ -195,7 +198,7 @@ static bool layout_read(struct layout_scan *scan, struct layout_record *record)
     return true;
 }
 
-/* The next record that is not blank. */
+/* Reads the next non-blank record. Returns false at the end of the buffer. */
 static bool layout_next(struct layout_scan *scan, struct layout_record *record)
 {
     for (bool gap = false; byte_peek(&scan->in) != BYTES_END; gap = true) {
@@ -211,14 +214,15 @@ static bool layout_next(struct layout_scan *scan, struct layout_record *record)
     return false;
 }
 
-/* Can the record be a row below this header? One column may lack a name. */
+/* Returns true if the record could be a row under this header. One column may be unnamed. */
 static bool layout_fits(const struct layout_record *header, const struct layout_record *row)
 {
     return row->count >= header->count && row->used <= header->count &&
            row->filled <= header->filled + 1;
 }
 
-/* If the first record ends with the second, ignoring spaces: the length of the rest. Else -1. */
+/* If `first` ends with `next`, ignoring spaces, returns the length of the text before it. Otherwise
+ * returns -1. */
 static ptrdiff_t layout_prefix(const struct layout_record *first, const struct layout_record *next)
 {
     size_t at = first->len;
@@ -233,14 +237,15 @@ static ptrdiff_t layout_prefix(const struct layout_record *first, const struct l
     return (ptrdiff_t)at;
 }
 
-/* Is it written like a sentence, where the other record is not? */
+/* Returns true if the record is spaced like a sentence, in contrast to `other`. */
 static bool layout_is_prose(const struct layout_record *record, const struct layout_record *other)
 {
     return (record->comment && record->len > 1 && record->text[1] == ' ') ||
            (record->spaced && !other->spaced);
 }
 
-/* Both have the wanted names: is the first certainly a title that mentions them? */
+/* Given two records that name the required columns, returns true if `first` is certainly a title
+ * that only mentions them. */
 static bool layout_supersedes(const struct layout_record *first, const struct layout_record *next)
 {
     const ptrdiff_t prefix = layout_prefix(first, next);
@@ -279,7 +284,8 @@ static void layout_consider(struct layout_trial *trial, const struct layout_reco
     if (trial->below++ == 0) {
         trial->rank = !fits ? RANK_MISFIT : header->filled > 1 ? RANK_FITS : RANK_POSSIBLE;
     }
-    /* Titles also fit a single column, and prose fits prose. */
+    /* A fit is weak evidence if the header has one column or the row looks like prose, so wait for
+     * more rows then. */
     trial->settled =
         fits && ((header->filled > 1 && !record->spaced) || trial->below >= LAYOUT_SURE_ROWS);
 }
@@ -291,7 +297,7 @@ static struct layout_trial layout_try(const struct byte_reader *in, const struct
     struct layout_record record;
     struct layout_record run = {.count = 0};
     struct layout_scan scan;
-    uint64_t rows = 0; /* Of the run, without comments. */
+    uint64_t rows = 0; /* Non-comment records in the current run. */
     layout_scan_init(&scan, in, wanted, separator);
     while (!trial.settled && layout_next(&scan, &record)) {
         if (record.excluded) {
@@ -320,11 +326,12 @@ static struct layout_trial layout_try(const struct byte_reader *in, const struct
     return trial;
 }
 
-/* The first record above the header that could be the header of a table with that one as a row;
- * its line is 0 if there is none. A block that a blank line sets apart is a title. */
-static struct layout_record layout_rival(const struct byte_reader *in,
-                                         const struct csv_wanted *wanted,
-                                         const struct layout_trial *trial)
+/* Returns the first record above the detected header that could be the real header, with the
+ * detected one as a row. The result's line is 0 if there is none. A block that is set apart by a
+ * blank line counts as a title. */
+static struct layout_record layout_earlier_header(const struct byte_reader *in,
+                                                  const struct csv_wanted *wanted,
+                                                  const struct layout_trial *trial)
 {
     const struct layout_record *header = &trial->header;
     struct layout_record rival = {.line = 0};
@@ -345,7 +352,8 @@ static struct layout_record layout_rival(const struct byte_reader *in,
     return rival;
 }
 
-/* Is the record text above columns of numbers, or set apart from the lines above it? */
+/* Returns true if the record looks like a header: it is text above numeric columns, or a blank line
+ * precedes it. */
 static bool layout_heads_rows(const struct layout_scan *at, const struct layout_record *record,
                               bool first)
 {
@@ -357,7 +365,7 @@ static bool layout_heads_rows(const struct layout_scan *at, const struct layout_
     layout_scan_init(&scan, &at->in, at->wanted, at->csv.separator);
     scan.whole = at->whole;
     while (rows < LAYOUT_NEAR_ROWS && layout_next(&scan, &row)) {
-        apart = apart && (rows > 0 || !row.gap); /* Not in a double-spaced table. */
+        apart = apart && (rows > 0 || !row.gap); /* Ignore the gap if the table is double-spaced. */
         numbers &= row.numbers;
         rows++;
     }
@@ -365,7 +373,8 @@ static bool layout_heads_rows(const struct layout_scan *at, const struct layout_
     return apart || (rows > 1 && numbers != 0);
 }
 
-/* Both have the wanted names: does the first look like a title beside the second? */
+/* Given two records that name the required columns, returns true if `first` looks more like a title
+ * than `next`. */
 static bool layout_is_title(const struct layout_record *first, const struct layout_record *next)
 {
     const bool label = first->filled == 2 && first->key > 0 && next->key != first->key;
@@ -373,16 +382,16 @@ static bool layout_is_title(const struct layout_record *first, const struct layo
            next->count < first->count || layout_is_prose(first, next);
 }
 
-/* Looks below the header for a record that names the wanted columns too. Most are rows that happen
- * to contain a column's name. True: *other may be the real header. Otherwise it is a row that
- * resembles one, or its line is 0. */
+/* Searches below the header for another record that names the required columns. Most such records
+ * are rows that happen to contain a column name. Returns true if *other may be the real header.
+ * Otherwise *other is a row that resembles a header, or its line is 0. */
 static bool layout_contested(const struct byte_reader *in, const struct csv_wanted *wanted,
                              const struct layout_trial *trial, struct layout_record *other)
 {
     const struct layout_record *header = &trial->header;
     struct layout_record record;
     struct layout_scan scan;
-    size_t used = header->used; /* The most of any record so far. */
+    size_t used = header->used; /* Maximum `used` of the records so far. */
     bool contested = false;
     *other = (struct layout_record){.line = 0};
     layout_scan_init(&scan, in, wanted, trial->separator);
@@ -419,7 +428,7 @@ static void layout_columns(struct csv_layout *layout, const struct byte_reader *
     text.at = (size_t)(record->text - text.chunk);
     text.len = text.at + record->len;
     csv_reader_init(&csv, &text, separator);
-    (void)csv_reader_next(&csv, &wrong); /* The fields before a fault are still worth listing. */
+    (void)csv_reader_next(&csv, &wrong); /* After an error, list the fields read so far. */
     for (size_t i = 0; i < csv.fields_count; i++) {
         const char *name = csv.fields[i].data != NULL ? csv.fields[i].data : "";
         size_t len = cell_trim(&name, csv.fields[i].len);
@@ -430,8 +439,9 @@ static void layout_columns(struct csv_layout *layout, const struct byte_reader *
     csv_reader_fini(&csv);
 }
 
-/* A first line such as "sep=;" tells spreadsheets, and us, the separator; 0: there is none. */
-static char layout_named(const struct byte_reader *ahead)
+/* Returns the separator declared by a first line such as "sep=;", a spreadsheet convention, or 0 if
+ * there is none. */
+static char layout_declared_separator(const struct byte_reader *ahead)
 {
     const char *text = (const char *)ahead->chunk;
     bool quoted = ahead->len > 0 && text[0] == '"';
@@ -443,26 +453,30 @@ static char layout_named(const struct byte_reader *ahead)
     return after == '\n' || after == '\r' || (quoted && after == '"') ? text[at + 4] : '\0';
 }
 
-/* Tries each separator. best: has the best header; widest: shows the largest table. */
+/* Tries each separator. Sets *best to the trial with the best header, and *widest to the trial with
+ * the largest table. */
 static void layout_try_all(const struct byte_reader *in, const struct csv_wanted *wanted,
                            struct layout_trial *best, struct layout_trial *widest)
 {
     const struct byte_reader ahead = byte_ahead(in);
-    const char one[] = {wanted->separator != '\0' ? wanted->separator : layout_named(&ahead), '\0'};
+    const char one[] = {
+        wanted->separator != '\0' ? wanted->separator : layout_declared_separator(&ahead), '\0'};
     const char *separators = one[0] != '\0' ? one : wanted->tabs ? "\t,;|" : ",;\t|";
     *best = layout_try(in, wanted, separators[0]);
     *widest = *best;
-    struct layout_trial excluded = *best; /* One in which only a comment has the names, if any. */
+    struct layout_trial excluded = *best; /* A trial in which only a comment names the columns, if
+                                             any. */
     for (size_t i = 1; separators[i] != '\0'; i++) {
         if (memchr(ahead.chunk, separators[i], ahead.len) == NULL) {
             continue;
         }
         const struct layout_trial trial = layout_try(in, wanted, separators[i]);
         const bool earlier = trial.header.line < best->header.line;
-        /* A settled header of several columns is not given up for a row that looks like one. */
+        /* A later row that resembles a header does not displace a settled multi-column header. */
         const bool stands =
             best->settled && best->header.filled > 1 && trial.header.line > best->header.line;
-        /* One column shows no separator, so it cannot speak for another than the usual one. */
+        /* A single-column header contains no separator, so it is no evidence against the default
+         * one. */
         const bool better = trial.rank > best->rank || (trial.rank == best->rank && earlier);
         const bool chosen = best->pinned && best->header.count > 1;
         if (!stands && trial.header.count > 1 && (chosen == trial.pinned ? better : trial.pinned)) {
@@ -475,7 +489,7 @@ static void layout_try_all(const struct byte_reader *in, const struct csv_wanted
             *widest = trial;
         }
     }
-    /* A header that --comment skips is likelier than a row split at the wrong separator. */
+    /* A header skipped by --comment is more likely than a row split at the wrong separator. */
     if (best->rank == RANK_MISFIT && !best->pinned && excluded.rank == RANK_NONE &&
         excluded.excluded_line != 0) {
         *best = excluded;
@@ -503,10 +517,10 @@ static struct csv_layout layout_decide(const struct byte_reader *in,
         return layout;
     }
     const struct layout_trial *other = best;
-    struct layout_record rival = layout_rival(in, wanted, best);
+    struct layout_record rival = layout_earlier_header(in, wanted, best);
     if (best->rank < RANK_FITS && widest->separator != best->separator &&
         widest->table.line < layout.line && layout.line <= widest->table_end_line) {
-        other = widest; /* With another separator the line is a row of a table. */
+        other = widest; /* With another separator, the line is a row of a table. */
         rival = widest->table;
     }
     if (rival.line != 0) {

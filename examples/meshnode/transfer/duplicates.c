@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Detects rows of an import that overwrite earlier rows, using a hash set, a Bloom filter and
+ * lookups in the store. */
 #include "transfer/duplicates.h"
 
 #include <stdlib.h>
@@ -6,7 +8,7 @@
 
 enum {
     SEEN_HASHES_MIN = 256,
-    SEEN_FILTER_BITS = 1 << 21, /* Tells most places apart up to half a million. */
+    SEEN_FILTER_BITS = 1 << 21, /* Few false positives for up to half a million paths. */
     SEEN_FILTER_PROBES = 3
 };
 
@@ -25,37 +27,38 @@ void seen_fini(struct seen *seen)
     seen->filter = NULL;
 }
 
-/* Each part with its length before it, so that numbers as keys are in order, too. */
-static size_t seen_place(const meshsync_path *path, uint8_t place[SEEN_PLACE_BYTES_MAX])
+/* Encodes a path with a length before each part, so that numeric keys also sort in numeric
+ * order. */
+static size_t seen_encode_path(const meshsync_path *path, uint8_t encoded[SEEN_PLACE_BYTES_MAX])
 {
     size_t len = 0;
     for (size_t i = 0; i < path->parts_count; i++) {
         const meshsync_bytes part = path->parts[i];
         if (len + 2 + part.len > SEEN_PLACE_BYTES_MAX) {
-            break; /* No such path could be put. */
+            break; /* The put would have rejected a path this long. */
         }
-        place[len++] = (uint8_t)(part.len >> 8);
-        place[len++] = (uint8_t)part.len;
+        encoded[len++] = (uint8_t)(part.len >> 8);
+        encoded[len++] = (uint8_t)part.len;
         if (part.len > 0) {
-            memcpy(place + len, part.data, part.len);
+            memcpy(encoded + len, part.data, part.len);
         }
         len += part.len;
     }
     return len;
 }
 
-/* FNV-1a, mixed; never 0. */
-static uint64_t seen_hash(const uint8_t *place, size_t len)
+/* FNV-1a with a final mixing step. Never returns 0. */
+static uint64_t seen_hash(const uint8_t *encoded, size_t len)
 {
     uint64_t hash = UINT64_C(0xcbf29ce484222325);
     for (size_t i = 0; i < len; i++) {
-        hash = (hash ^ place[i]) * UINT64_C(0x100000001b3);
+        hash = (hash ^ encoded[i]) * UINT64_C(0x100000001b3);
     }
     hash ^= hash >> 32;
     return hash != 0 ? hash : 1;
 }
 
-/* Where the hash is, or has its place. */
+/* Returns the slot that holds the hash, or the empty slot where it belongs. */
 static uint64_t *seen_slot(uint64_t *hashes, size_t cap, uint64_t hash)
 {
     size_t at = (size_t)hash & (cap - 1);
@@ -83,7 +86,7 @@ static bool seen_grow(struct seen *seen)
     return true;
 }
 
-/* The word of the filter that has the hash's index-th bit, and that bit. */
+/* Returns the filter word that holds the hash's index-th bit, and sets *bit to the bit's mask. */
 static uint64_t *seen_bit(const struct seen *seen, uint64_t hash, int index, uint64_t *bit)
 {
     uint64_t at = (hash >> (21 * index)) % SEEN_FILTER_BITS;
@@ -91,7 +94,7 @@ static uint64_t *seen_bit(const struct seen *seen, uint64_t hash, int index, uin
     return &seen->filter[at / 64];
 }
 
-/* False: it is surely not committed. */
+/* Returns false if this import has certainly not committed the path. */
 static bool seen_maybe(const struct seen *seen, uint64_t hash)
 {
     bool maybe = seen->lsns_count > 0;
@@ -109,7 +112,8 @@ static int seen_order(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
-/* Did a change of the import write what lives there? With lsn: which change did? */
+/* Sets *before if one of this import's changes wrote a live value at the path. Sets *lsn to the
+ * change of the last sibling examined. */
 static meshsync_status seen_in_store(const struct seen *seen, const meshsync_path *path,
                                      bool *before, uint64_t *lsn, meshsync_error *error)
 {
@@ -133,20 +137,21 @@ static meshsync_status seen_in_store(const struct seen *seen, const meshsync_pat
     return nothing ? MESHSYNC_OK : status;
 }
 
-/* A value of the import at a place above this one would make way for it. */
-static meshsync_status seen_above(struct seen *seen, const meshsync_path *path, bool *before,
-                                  meshsync_error *error)
+/* Sets *before if this import wrote a value at an ancestor of the path, which the new put would
+ * replace. */
+static meshsync_status seen_ancestor(struct seen *seen, const meshsync_path *path, bool *before,
+                                     meshsync_error *error)
 {
-    uint8_t place[SEEN_PLACE_BYTES_MAX];
+    uint8_t encoded[SEEN_PLACE_BYTES_MAX];
     meshsync_status status = MESHSYNC_OK;
     uint64_t lsn = 0;
     for (size_t count = 2; count < path->parts_count && status == MESHSYNC_OK && !*before;
          count++) {
-        const meshsync_path above = {path->parts, count};
-        uint64_t hash = seen_hash(place, seen_place(&above, place));
+        const meshsync_path ancestor = {path->parts, count};
+        uint64_t hash = seen_hash(encoded, seen_encode_path(&ancestor, encoded));
         *before = *seen_slot(seen->hashes, seen->cap, hash) != 0;
         if (!*before && seen_maybe(seen, hash)) {
-            status = seen_in_store(seen, &above, before, &lsn, error);
+            status = seen_in_store(seen, &ancestor, before, &lsn, error);
         }
     }
     return status;
@@ -155,22 +160,22 @@ static meshsync_status seen_above(struct seen *seen, const meshsync_path *path, 
 meshsync_status seen_add(struct seen *seen, const meshsync_path *path, bool *before,
                          meshsync_error *error)
 {
-    uint8_t place[SEEN_PLACE_BYTES_MAX];
-    size_t len = seen_place(path, place);
-    uint64_t hash = seen_hash(place, len);
+    uint8_t encoded[SEEN_PLACE_BYTES_MAX];
+    size_t len = seen_encode_path(path, encoded);
+    uint64_t hash = seen_hash(encoded, len);
     *before = false;
     if (2 * (seen->count + 1) > seen->cap && !seen_grow(seen)) {
         return MESHSYNC_E_NO_MEMORY;
     }
     uint64_t *slot = seen_slot(seen->hashes, seen->cap, hash);
     size_t shorter = len < seen->highest_len ? len : seen->highest_len;
-    int order = memcmp(place, seen->highest, shorter);
+    int order = memcmp(encoded, seen->highest, shorter);
     meshsync_status status = MESHSYNC_OK;
     uint64_t lsn = 0;
-    memcpy(seen->last, place, len);
+    memcpy(seen->last, encoded, len);
     seen->last_len = len;
     if (order > 0 || (order == 0 && len > seen->highest_len)) {
-        memcpy(seen->highest, place, len);
+        memcpy(seen->highest, encoded, len);
         seen->highest_len = len;
     } else if (*slot != 0) {
         *before = true;
@@ -178,14 +183,15 @@ meshsync_status seen_add(struct seen *seen, const meshsync_path *path, bool *bef
         status = seen_in_store(seen, path, before, &lsn, error);
     }
     if (status == MESHSYNC_OK && !*before) {
-        status = seen_above(seen, path, before, error);
+        status = seen_ancestor(seen, path, before, error);
     }
     seen->count += *slot == 0 ? 1 : 0;
     *slot = hash;
     return status;
 }
 
-/* The change that wrote the last place: the newest there, for it took the place of all others. */
+/* Finds the LSN of the transaction just committed, by reading the last path that it wrote. That
+ * write superseded the path's other values. */
 static meshsync_status seen_change(const struct seen *seen, uint64_t *lsn, meshsync_error *error)
 {
     meshsync_bytes parts[MESHSYNC_PATH_PARTS_MAX];
@@ -204,7 +210,7 @@ meshsync_status seen_commit(struct seen *seen, meshsync_error *error)
     uint64_t lsn = 0;
     meshsync_status status = seen->count > 0 ? seen_change(seen, &lsn, error) : MESHSYNC_OK;
     if (status != MESHSYNC_OK || lsn == 0) {
-        return status; /* Nothing was put, or another command removed it at once. */
+        return status; /* Nothing was written, or another command has already deleted it. */
     }
     if (seen->lsns_count == seen->lsns_cap) {
         size_t cap = seen->lsns_cap == 0 ? 64 : seen->lsns_cap * 2;

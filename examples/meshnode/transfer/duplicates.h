@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which places an import has written, so that no row takes the place of another unseen. Memory does
- * not grow with the import: the open transaction is a set of hashes, what is committed is asked
- * from the store, unless a fixed filter of bits, or the order of the rows, shows that it is new.
+ * Tracks the paths that an import has written, so that no row silently overwrites another. The
+ * paths are not kept in memory. Those of the open transaction are in a hash set. Committed paths
+ * are looked up in the store, unless a fixed-size Bloom filter or the order of the rows shows that
+ * a path is new.
  */
 #ifndef MESHNODE_TRANSFER_DUPLICATES_H
 #define MESHNODE_TRANSFER_DUPLICATES_H
@@ -16,23 +17,24 @@ enum { SEEN_PLACE_BYTES_MAX = MESHSYNC_PATH_BYTES_MAX + 2 * MESHSYNC_PATH_PARTS_
 struct seen {
     meshsync_space *space;
     const char *collection;
-    uint64_t *lsns; /* Changes that the import made, ascending; owned. */
+    uint64_t *lsns; /* LSNs of the import's changes, ascending; owned. */
     size_t lsns_count, lsns_cap;
-    uint64_t *hashes; /* Of the open transaction: an open table, 0 is free; owned. */
+    uint64_t *hashes; /* Open-addressing set for the open transaction, with 0 for empty; owned. */
     size_t count, cap;
-    uint64_t *filter;   /* Has bits of every hash that is committed; owned; NULL: no memory. */
-    size_t highest_len; /* The highest place yet: what comes in order need not be looked up. */
+    uint64_t *filter;   /* Bloom filter of the committed paths; owned; NULL if not allocated. */
+    size_t highest_len; /* The greatest path so far. Sorted input needs no lookups. */
     uint8_t highest[SEEN_PLACE_BYTES_MAX];
-    size_t last_len; /* The place that was put last, from which the change is known. */
+    size_t last_len; /* The most recent path, used to find the LSN of a commit. */
     uint8_t last[SEEN_PLACE_BYTES_MAX];
 };
 
 void seen_init(struct seen *seen, meshsync_space *space, const char *collection);
 void seen_fini(struct seen *seen);
-/* Notes a place that was just put into the open transaction; *before: the import had it already. */
+/* Records a path that was just written in the open transaction. Sets *before if the import had
+ * already written it. */
 meshsync_status seen_add(struct seen *seen, const meshsync_path *path, bool *before,
                          meshsync_error *error);
-/* The open transaction is in the store, and another follows. */
+/* Call this after each commit that another transaction may follow. */
 meshsync_status seen_commit(struct seen *seen, meshsync_error *error);
 
 #endif

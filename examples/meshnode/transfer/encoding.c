@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Detects the encoding of a text input and converts it to UTF-8 with iconv. */
 #include "transfer/encoding.h"
 
 #include <errno.h>
@@ -8,26 +9,26 @@
 
 #include "values/values.h"
 
-/* Longest character of any encoding, with what switches between its parts. */
+/* Maximum length of a character in any encoding, including shift sequences. */
 enum { SOURCE_CHARACTER_BYTES_MAX = 8 };
 
-/* What a file begins with. The longer mark stands before the one that it begins with. */
+/* Byte order marks. A mark must precede any shorter mark that is a prefix of it. */
 static const struct {
     uint8_t bytes[4];
     size_t len;
-    const char *encoding; /* NULL: UTF-8. */
+    const char *encoding; /* NULL for UTF-8. */
 } source_marks[] = {
     {{0xef, 0xbb, 0xbf}, 3, NULL},       {{0xff, 0xfe, 0, 0}, 4, "UTF-32LE"},
     {{0, 0, 0xfe, 0xff}, 4, "UTF-32BE"}, {{0xff, 0xfe}, 2, "UTF-16LE"},
     {{0xfe, 0xff}, 2, "UTF-16BE"},
 };
 
-/* Files that hold a table or JSON, but not as text. */
+/* Signatures of binary formats that users may mistake for CSV or JSON. */
 static const struct {
     uint8_t bytes[4];
     size_t len;
     const char *words;
-} source_others[] = {
+} source_binary_formats[] = {
     {{'P', 'K', 3, 4},
      4,
      "the input is a ZIP archive, such as an .xlsx or .ods file: save the "
@@ -52,7 +53,8 @@ void source_fini(struct source *source)
     source->raw = NULL;
 }
 
-/* A name goes to the C library only when it is one: "//" would choose another way to convert. */
+/* Rejects names with a slash, because a suffix such as "//IGNORE" would change how iconv
+ * converts. */
 static bool source_open(const char *encoding, iconv_t *converter)
 {
     if (encoding[0] == '\0' || strchr(encoding, '/') != NULL) {
@@ -85,7 +87,8 @@ static void source_fill(struct source *source)
     }
 }
 
-/* UTF-16 without a mark shows in its zeros: every text that is read here begins with ASCII. */
+/* Detects UTF-16 without a byte order mark by its zero bytes, assuming that the text starts with
+ * ASCII. */
 static const char *source_unmarked(const uint8_t *raw, size_t len)
 {
     if (len >= 4 && raw[0] != 0 && raw[1] == 0 && raw[2] != 0 && raw[3] == 0) {
@@ -97,7 +100,7 @@ static const char *source_unmarked(const uint8_t *raw, size_t len)
     return NULL;
 }
 
-/* Finds out how the text is encoded. */
+/* Reads the first bytes and determines the encoding. */
 static void source_begin(struct source *source)
 {
     source->begun = true;
@@ -109,10 +112,12 @@ static void source_begin(struct source *source)
     while (source->raw_len < sizeof source_marks[0].bytes && !source->ended) {
         source_fill(source);
     }
-    for (size_t i = 0; i < sizeof source_others / sizeof source_others[0]; i++) {
-        if (source->raw_len >= source_others[i].len &&
-            memcmp(source->raw, source_others[i].bytes, source_others[i].len) == 0) {
-            (void)snprintf(source->wrong, sizeof source->wrong, "%s", source_others[i].words);
+    for (size_t i = 0; i < sizeof source_binary_formats / sizeof source_binary_formats[0]; i++) {
+        if (source->raw_len >= source_binary_formats[i].len &&
+            memcmp(source->raw, source_binary_formats[i].bytes, source_binary_formats[i].len) ==
+                0) {
+            (void)snprintf(source->wrong, sizeof source->wrong, "%s",
+                           source_binary_formats[i].words);
             return;
         }
     }
@@ -139,7 +144,7 @@ static void source_begin(struct source *source)
     }
 }
 
-/* The next byte is no text in the encoding at hand. */
+/* Reports that the next byte is invalid in the current encoding. */
 static ssize_t source_refuse(struct source *source)
 {
     const char *encoding = source->converts ? source->encoding : "UTF-8";
@@ -152,7 +157,7 @@ static ssize_t source_refuse(struct source *source)
     return -1;
 }
 
-/* Both of these give 0 when not even one character is whole yet. */
+/* source_copy() and source_convert() return 0 if no complete, valid character is buffered. */
 static ssize_t source_copy(struct source *source, void *data, size_t len)
 {
     size_t left = source->raw_len - source->raw_at;
@@ -168,7 +173,7 @@ static ssize_t source_convert(struct source *source, void *data, size_t len)
     size_t from_left = source->raw_len - source->raw_at;
     char *to = data;
     size_t to_left = len;
-    /* How it ended shows in what is left: a bad character, an unfinished one or no more room. */
+    /* The caller infers why iconv stopped from the input that remains. */
     (void)iconv(source->converter, &from, &from_left, &to, &to_left);
     source->raw_at = source->raw_len - from_left;
     return (ssize_t)(len - to_left);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows that import reads back: {"key","value","type","field"} as JSON lines or CSV. */
+/* The 'export' command, which writes a collection as JSON lines or CSV that 'import' can read
+ * back. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,13 +18,14 @@ struct export_run {
     const char *collection;
     int32_t type; /* enum meshsync_collection_type. */
     struct cell_style style;
-    size_t fields; /* Written of the row at hand. */
-    bool sheet;    /* --spreadsheet. */
+    size_t fields; /* Number of fields written in the current row. */
+    bool sheet;    /* --spreadsheet was given. */
     struct sheet_row row;
-    uint64_t encoded; /* Texts too long to protect otherwise, written as base64url. */
-    bool long_text;   /* One was too long for it. */
-    uint64_t runs;    /* Texts that a spreadsheet would run as formulas. */
-    uint64_t timed;   /* Values whose end CSV has no column for. */
+    uint64_t encoded; /* Number of texts written as base64url because they do not fit in a
+                         formula. */
+    bool long_text;   /* A formula-like text was too long to protect. */
+    uint64_t runs;    /* Number of texts that a spreadsheet would run as formulas. */
+    uint64_t timed;   /* Number of values whose expiry time CSV cannot represent. */
 };
 
 static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
@@ -45,7 +47,7 @@ static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
     return json_line(run->reading.ctx, line);
 }
 
-/* Before each field of a row. */
+/* Writes the separator, unless the next field is the first of its row. */
 static void export_separate(struct export_run *run)
 {
     io_out(&run->reading.ctx->io, &run->style.separator, run->fields++ > 0 ? 1 : 0);
@@ -57,7 +59,7 @@ static void export_field(struct export_run *run, const char *text, size_t len)
     csv_write_field(&run->reading.ctx->io, text, len, run->style.separator);
 }
 
-/* Writes the field as "b64:" and base64url. False: no memory. */
+/* Writes the field as "b64:" followed by base64url. Returns false if out of memory. */
 static bool export_write_base64(struct export_run *run, meshsync_bytes bytes)
 {
     char *encoded = base64_text(bytes.data, bytes.len);
@@ -100,7 +102,8 @@ static bool export_text(struct export_run *run, const char *text, size_t len)
            export_write_base64(run, (meshsync_bytes){(const uint8_t *)text, len});
 }
 
-/* Text as it is; what is no text, or would be taken for base64url, as "b64:" and base64url. */
+/* Writes text unchanged. Binary data, and text that starts with "b64:", are written as "b64:"
+ * followed by base64url. */
 static bool export_cell(struct export_run *run, meshsync_bytes bytes)
 {
     bool marked = bytes.len >= 4 && memcmp(bytes.data, "b64:", 4) == 0;
@@ -131,7 +134,8 @@ static bool export_cell_value(struct export_run *run, const meshsync_value *valu
     if (point != NULL && run->style.decimal != '\0') {
         *point = run->style.decimal;
     }
-    /* Spreadsheets round long integers and run -inf; arrays and rows are text with commas. */
+    /* Protect these as text: spreadsheets round long integers and evaluate -inf, and arrays and
+     * rows contain commas. */
     const bool as_text = (value->type == MESHSYNC_VALUE_INT && strlen(text) > EXPORT_DIGITS_MAX) ||
                          strcmp(text, "-inf") == 0 || text[0] == '{';
     if (run->sheet && as_text) {
@@ -143,12 +147,12 @@ static bool export_cell_value(struct export_run *run, const meshsync_value *valu
     return good;
 }
 
-/* The names of the columns. */
-static void export_names(struct export_run *run)
+/* Writes the header line. */
+static void export_header(struct export_run *run)
 {
     static const char *const names[] = {"key", "field", "value", "type"};
     struct io *io = &run->reading.ctx->io;
-    io_text(io, run->sheet ? "\ufeff" : ""); /* Tells Excel that it is UTF-8. */
+    io_text(io, run->sheet ? "\ufeff" : ""); /* Excel needs the mark to detect UTF-8. */
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (i != 1 || run->type == MESHSYNC_MAP) {
             export_field(run, names[i], strlen(names[i]));
@@ -195,7 +199,7 @@ static bool export_csv(struct export_run *run, const meshsync_entry *entry)
     return good;
 }
 
-/* Why a row could not be written. */
+/* Reports why a row could not be written. */
 static int export_fail(struct export_run *run, const meshsync_entry *entry)
 {
     uint8_t part[MESHSYNC_PATH_BYTES_MAX];
@@ -211,15 +215,15 @@ static int export_fail(struct export_run *run, const meshsync_entry *entry)
                     cell_show((const char *)part, len, shown));
 }
 
-/* Tells how often something was met, if at all. */
+/* Prints a count and a remedy on standard error, unless the count is 0 or --json was given. */
 static void export_note(const struct export_run *run, const char *what, uint64_t count,
-                        const char *cure)
+                        const char *remedy)
 {
     char number[32];
     char line[192];
     if (count > 0 && !run->reading.ctx->json) {
         (void)snprintf(line, sizeof line, "meshnode: export: %s: %s; %s\n", what,
-                       group_digits(count, number), cure);
+                       group_digits(count, number), remedy);
         io_flush(&run->reading.ctx->io);
         io_err(&run->reading.ctx->io, line);
     }
@@ -234,7 +238,7 @@ static int export_all(struct export_run *run, bool csv)
     meshsync_status status = meshsync_scan_open(run->reading.snapshot, run->collection, &options,
                                                 &scan, &run->reading.error);
     if (csv) {
-        export_names(run);
+        export_header(run);
     }
     while (status == MESHSYNC_OK && code == CLI_EXIT_DONE && io_alive(&ctx->io)) {
         meshsync_entry entry;

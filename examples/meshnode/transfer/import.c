@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The 'import' command, which reads rows from JSON lines, JSON or CSV and commits them in
+ * batches. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,9 +17,9 @@
 #include "values/values.h"
 
 enum {
-    IMPORT_ROWS_MAX = 1000,         /* Of one transaction. */
-    IMPORT_OPS_MAX = 16384,         /* The same, for maps of many fields. */
-    IMPORT_BYTES_MAX = 1024 * 1024, /* The same, of input. */
+    IMPORT_ROWS_MAX = 1000,         /* Rows per transaction. */
+    IMPORT_OPS_MAX = 16384,         /* Operations per transaction, for maps with many fields. */
+    IMPORT_BYTES_MAX = 1024 * 1024, /* Input bytes per transaction. */
     IMPORT_PROGRESS_MS = 250
 };
 
@@ -90,7 +92,7 @@ static int import_commit(struct import *import, int32_t ack)
     return CLI_EXIT_DONE;
 }
 
-/* A row that would take the place of another one of the file. */
+/* Reports a row that would overwrite an earlier row of the file. */
 static int import_repeated(struct import *import, const json_t *row)
 {
     char words[MESHSYNC_PATH_BYTES_MAX + 160];
@@ -106,8 +108,9 @@ static int import_repeated(struct import *import, const json_t *row)
     return import_fail(import, MESHSYNC_E_INVALID, words);
 }
 
-/* Later rows are compared with what is in the store, so that must be there. */
-static int import_full(struct import *import)
+/* Commits a full batch. The commit is durable, because the duplicate check for later rows reads it
+ * from the store. */
+static int import_commit_batch(struct import *import)
 {
     int code = import_commit(import, MESHSYNC_ACK_DURABLE);
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -154,7 +157,7 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
     bool full = import->rows_pending >= IMPORT_ROWS_MAX ||
                 import->target.ops_count >= IMPORT_OPS_MAX ||
                 input_bytes - import->bytes_pending_at >= IMPORT_BYTES_MAX;
-    return full ? import_full(import) : CLI_EXIT_DONE;
+    return full ? import_commit_batch(import) : CLI_EXIT_DONE;
 }
 
 static int import_jsonl(struct import *import)
@@ -231,7 +234,7 @@ static int import_json(struct import *import)
     return code;
 }
 
-/* What people should know of a table that was read, on standard error. */
+/* Prints notes about skipped lines, ignored columns and a totals row on standard error. */
 static void import_notes(struct import *import)
 {
     char line[CSV_COLUMNS_BYTES + 128];
@@ -253,7 +256,7 @@ static void import_notes(struct import *import)
     }
 }
 
-static int import_answer(struct import *import)
+static int import_print_result(struct import *import)
 {
     struct cli_context *ctx = import->ctx;
     uint64_t spent_ms = monotonic_ms() - import->begin_ms;
@@ -292,7 +295,8 @@ static int import_answer(struct import *import)
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* "jsonl", "json" or "csv": from --format, or from the end of the file's name. NULL: neither. */
+/* Returns "jsonl", "json" or "csv" according to --format or the file extension, or NULL if the
+ * format is unknown. */
 static const char *import_format(const struct cli_context *ctx, const char *file)
 {
     static const char *const ends[][2] = {{".jsonl", "jsonl"}, {".ndjson", "jsonl"},
@@ -313,7 +317,7 @@ static const char *import_format(const struct cli_context *ctx, const char *file
     return strcmp(file, "-") == 0 ? "jsonl" : NULL;
 }
 
-/* An option that has no meaning for the format is a mistake that should not pass unseen. */
+/* Rejects options that do not apply to the format. */
 static int import_check(struct cli_context *ctx, const char *format)
 {
     const struct cli_args *args = &ctx->args;
@@ -341,7 +345,7 @@ static int import_check(struct cli_context *ctx, const char *format)
     return CLI_EXIT_DONE;
 }
 
-/* Reports options that had no effect, and rows that may not be meant as data. */
+/* Warns about options that had no effect, and about rows that may not be meant as data. */
 static void import_warn(const struct import *import)
 {
     struct cli_context *ctx = import->ctx;
@@ -403,7 +407,7 @@ static int import_file(struct import *import, const char *format)
         import_warn(import);
         code = await_peers(import->ctx, import->space, &import->ack, &import->token);
     }
-    return code == CLI_EXIT_DONE ? import_answer(import) : code;
+    return code == CLI_EXIT_DONE ? import_print_result(import) : code;
 }
 
 int cmd_import(struct cli_context *ctx, int argc, char **argv)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An import under way: import.c commits rows, import_csv.c makes them of a table. */
+/* State of an import in progress, shared by import.c, which commits the rows, and import_csv.c,
+ * which builds rows from CSV records. */
 #ifndef MESHNODE_TRANSFER_IMPORT_H
 #define MESHNODE_TRANSFER_IMPORT_H
 
@@ -16,29 +17,32 @@ struct import {
     struct row_target target;
     struct seen seen;
     struct write_ack ack;
-    meshsync_token token;      /* Of the last transaction. */
-    uint64_t rows_pending;     /* In the open transaction. */
-    uint64_t bytes_pending_at; /* Input bytes when it was begun. */
-    uint64_t line_committed;   /* Everything up to this line is committed. */
-    uint64_t line;             /* Of the row at hand. */
+    meshsync_token token;      /* Version of the last committed transaction. */
+    uint64_t rows_pending;     /* Number of rows in the open transaction. */
+    uint64_t bytes_pending_at; /* Input offset at which the open transaction began. */
+    uint64_t line_committed;   /* Last line that has been committed. */
+    uint64_t line;             /* Line of the current row. */
     uint64_t rows, txns, bytes;
-    uint64_t replaced;         /* Rows that took the place of others, with --replace. */
-    uint64_t titles;           /* Records above the names of the columns, or with these again. */
-    uint64_t commented_rows;   /* Rows that look like comments, below a header with comments. */
-    uint64_t header_like_line; /* Of a row that resembles a header, or 0. */
-    uint64_t merged_line;      /* Of the first quoted field whose lines look like rows, or 0. */
-    bool list_unused;          /* The JSON is an array, so --list had nothing to choose. */
-    bool marked;               /* The input shows its own encoding. */
-    bool untyped;              /* A table without a type column: every field is text. */
-    bool progress_open;        /* The terminal shows a progress line without its newline. */
-    bool sums;                 /* The last row looks like sums of the others. */
-    char unread[CSV_COLUMNS_BYTES]; /* Columns that have no place in the collection. */
+    uint64_t replaced;              /* Number of rows that replaced earlier ones under --replace. */
+    uint64_t titles;                /* Number of title lines and repeated headers skipped. */
+    uint64_t commented_rows;        /* Number of imported rows that look like comments. */
+    uint64_t header_like_line;      /* Line of a row that resembles a header, or 0. */
+    uint64_t merged_line;           /* Line of the first quoted field whose lines look like rows, or
+                                  0. */
+    bool list_unused;               /* The JSON is a top-level array, so --list had no effect. */
+    bool marked;                    /* The encoding was detected from the input. */
+    bool untyped;                   /* The table has no type column, so every field is text. */
+    bool progress_open;             /* The terminal shows an unterminated progress line. */
+    bool sums;                      /* The last row looks like a totals row. */
+    char unread[CSV_COLUMNS_BYTES]; /* Names of the ignored columns, for a message. */
     uint64_t begin_ms, shown_ms;
 };
 
-/* Reports an error at import->line, and how far the import came. */
+/* Aborts the open transaction, and reports an error at import->line with the number of rows already
+ * committed. */
 int import_fail(struct import *import, meshsync_status status, const char *words);
-/* Writes one row; input_bytes: how much of the input was read with it. */
+/* Writes one row, and commits if the batch is full. input_bytes is the amount of input read so
+ * far. */
 int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes);
 
 int import_csv(struct import *import);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tables: the names of their columns, and a row for each record. */
+/* CSV import: reads the header, and converts each record to a JSON row for import_row(). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,31 +9,34 @@
 #include "transfer/import.h"
 #include "transfer/input_budget.h"
 
-/* What 'export' writes, by the names of its columns. */
+/* The columns that 'export' writes. */
 enum table_role { TABLE_KEY, TABLE_VALUE, TABLE_TYPE, TABLE_FIELD, TABLE_ROLES };
 static const char *const table_roles[TABLE_ROLES] = {"key", "value", "type", "field"};
 
 enum {
-    TABLE_FIRST_ROWS = 100,       /* Among these, a bad record may mean a wrong header. */
-    TABLE_COMMENT_BYTES_MAX = 255 /* Of --comment: well within what byte_starts() can compare. */
+    TABLE_FIRST_ROWS = 100,       /* A bad record among this many first rows suggests a wrong
+                                     header. */
+    TABLE_COMMENT_BYTES_MAX = 255 /* Limit for --comment, well within the lookahead of
+                                     byte_starts(). */
 };
 
 struct table {
     struct import *import;
     struct csv_reader csv;
     struct cell_style style;
-    char **names; /* Of the columns, without spaces around them; owned, also each. */
+    char **names; /* Trimmed column names; the array and the strings are owned. */
     size_t count;
-    int roles[TABLE_ROLES];                  /* Columns, or -1. Without --key only. */
-    int key;                                 /* Column of the key. */
-    const char *comments[CLI_GIVEN_MAX + 1]; /* Of --comment, ended by NULL. */
+    int roles[TABLE_ROLES];                  /* Column index of each role, or -1; all -1 with
+                                                --key. */
+    int key;                                 /* Index of the key column. */
+    const char *comments[CLI_GIVEN_MAX + 1]; /* Values of --comment, NULL-terminated. */
     uint64_t skip_lines;
     uint64_t header_line;
     bool short_rows;                                      /* Rows may omit their last fields. */
-    bool quote_given;                                     /* The user has said what quotes mean. */
-    bool literal;                                         /* They are ordinary characters. */
+    bool quote_given;                                     /* --quote was given. */
+    bool literal;                                         /* Quotes are ordinary characters. */
     bool commented;                                       /* There are comments above the header. */
-    char words[2 * CELL_WORDS_BYTES + CSV_COLUMNS_BYTES]; /* Room for what is wrong. */
+    char words[2 * CELL_WORDS_BYTES + CSV_COLUMNS_BYTES]; /* Buffer for error messages. */
 };
 
 static void table_fini(struct table *table)
@@ -45,7 +48,8 @@ static void table_fini(struct table *table)
     csv_reader_fini(&table->csv);
 }
 
-/* Appends the name of a column; seen holds the earlier ones. An error message on failure. */
+/* Appends a column name. `seen` holds the earlier names. Returns an error message, or NULL on
+ * success. */
 static const char *table_name(struct table *table, const struct text *field, json_t *seen)
 {
     const char *text = field->data != NULL ? field->data : "";
@@ -63,7 +67,7 @@ static const char *table_name(struct table *table, const struct text *field, jso
     return json_put(seen, name, json_null()) ? NULL : "out of memory";
 }
 
-/* Takes the names of the record at hand. Words on failure. */
+/* Takes the column names from the current record. Returns an error message, or NULL on success. */
 static const char *table_names(struct table *table)
 {
     const struct csv_reader *csv = &table->csv;
@@ -77,13 +81,16 @@ static const char *table_names(struct table *table)
     return wrong;
 }
 
-/* A stray quote at the start of a field merges all rows up to the next one. Tab-separated files
- * often have no quoting, so such a record is refused there, unless export wrote the table.
- * Elsewhere it is valid RFC 4180 and gets a warning. An error message, or NULL. */
+/*
+ * Detects a stray opening quote, which merges all rows up to the next quote into one field.
+ * Tab-separated files are often unquoted, so such a record is rejected there, unless 'export' wrote
+ * the file. With other separators the record is valid RFC 4180 and only causes a warning. Returns
+ * an error message, or NULL.
+ */
 static const char *table_check_quotes(struct table *table)
 {
     const struct csv_reader *csv = &table->csv;
-    size_t fields = 0; /* Of the current line, if quotes were text. */
+    size_t fields = 0; /* Number of fields on the current line if quotes were ordinary text. */
     size_t lines = 0;
     size_t full = 0;
     size_t exact = 0;
@@ -118,7 +125,7 @@ static const char *table_check_quotes(struct table *table)
     return NULL;
 }
 
-/* Remembers which columns have no place in a collection that is imported without --key. */
+/* Records the columns that an import without --key ignores. */
 static void table_unread(struct table *table)
 {
     for (size_t i = 0; i < table->count; i++) {
@@ -133,7 +140,8 @@ static void table_unread(struct table *table)
     }
 }
 
-/* Says which of the columns at hand mean what. False: one that is needed is missing. */
+/* Finds the key column and the other roles in the current record. Returns false if a required
+ * column is missing. */
 static bool table_find(struct table *table)
 {
     struct import *import = table->import;
@@ -148,7 +156,7 @@ static bool table_find(struct table *table)
     return table->key >= 0 && (import->key != NULL || table->roles[TABLE_VALUE] >= 0);
 }
 
-/* Explains why no line was taken as the header. */
+/* Returns a message that explains why no header was chosen. */
 static const char *table_no_header(struct table *table, const struct csv_layout *layout)
 {
     const char *key = table->import->key;
@@ -190,7 +198,7 @@ static const char *table_no_header(struct table *table, const struct csv_layout 
     return table->words;
 }
 
-/* Reads the header into table->csv. Words on failure. */
+/* Reads the header into table->csv. Returns an error message, or NULL on success. */
 static const char *table_header(struct table *table, struct byte_reader *bytes,
                                 struct csv_layout *layout)
 {
@@ -210,14 +218,14 @@ static const char *table_header(struct table *table, struct byte_reader *bytes,
     }
     *layout = csv_layout_find(bytes, &wanted);
     if (layout->header == CSV_HEADER_COMMENTED && wanted.pinned && layout->line == bytes->line) {
-        wanted.comments = NULL; /* The chosen header starts like the comments. */
+        wanted.comments = NULL; /* The chosen header itself matches --comment. */
         *layout = csv_layout_find(bytes, &wanted);
     }
     import->line = bytes->line;
     if (layout->header == CSV_HEADER_NO_MEMORY) {
         return HELD_WORDS;
     }
-    /* The header may be behind a byte that cannot be decoded. */
+    /* The header may come after a byte that cannot be decoded. */
     const bool undecoded = layout->header == CSV_HEADER_MISSING && bytes->source.wrong[0] != '\0';
     if (layout->header != CSV_HEADER_FOUND && layout->line != 0 && !undecoded) {
         return table_no_header(table, layout);
@@ -243,7 +251,8 @@ static const char *table_header(struct table *table, struct byte_reader *bytes,
                : "a line that names the columns is missing";
 }
 
-/* Comes to the records below the names of the columns. Words on failure. */
+/* Reads and validates the header, leaving the reader at the first row. Returns an error message, or
+ * NULL on success. */
 static const char *table_begin(struct table *table, struct byte_reader *bytes)
 {
     struct import *import = table->import;
@@ -262,7 +271,7 @@ static const char *table_begin(struct table *table, struct byte_reader *bytes)
     if (wrong == NULL && import->key == NULL) {
         table_unread(table);
     } else if (wrong == NULL) {
-        import->key = table->names[table->key]; /* Which may have other letters. */
+        import->key = table->names[table->key]; /* The header's spelling may differ in case. */
     }
     table->csv.spaced = layout.spaced;
     import->untyped = table->roles[TABLE_TYPE] < 0;
@@ -274,7 +283,7 @@ static json_t *table_text(const struct text *field)
     return field->data != NULL ? json_stringn(field->data, field->len) : json_string("");
 }
 
-/* A cell of an exported file: text, or "b64:" and base64url. */
+/* Converts an exported cell to JSON. The cell is either text, or "b64:" followed by base64url. */
 static json_t *table_cell(const struct text *field)
 {
     if (field->data == NULL || field->len < 4 || memcmp(field->data, "b64:", 4) != 0) {
@@ -288,7 +297,7 @@ static json_t *table_cell(const struct text *field)
     return object;
 }
 
-/* The field column: dotted, to an array of parts. */
+/* Converts the dotted path in the field column to an array of parts. */
 static json_t *table_field(const struct text *field)
 {
     json_t *cell = table_cell(field);
@@ -314,7 +323,7 @@ static json_t *table_field(const struct text *field)
     return parts;
 }
 
-/* An array or a row, as export writes it: JSON, or "b64:" and base64url of that. */
+/* Parses an exported array or row value. The cell holds JSON, which may be base64url-encoded. */
 static json_t *table_json(struct table *table, const struct text *field)
 {
     struct json_wrong wrong;
@@ -333,7 +342,8 @@ static json_t *table_json(struct table *table, const struct text *field)
     return json;
 }
 
-/* The value of a cell whose type is told beside it. NULL: words say why. */
+/* Converts a cell according to the row's type column. Returns NULL on failure, with a message in
+ * the table's error buffer. */
 static json_t *table_typed(struct table *table, const struct text *field, int32_t type)
 {
     const char *text = field->data != NULL ? field->data : "";
@@ -368,7 +378,7 @@ static json_t *table_typed(struct table *table, const struct text *field, int32_
     return table_cell(field);
 }
 
-/* Sets value and type by the type column. */
+/* Sets the row's "value" and "type" according to the type column. */
 static bool table_value(struct table *table, json_t *row)
 {
     const struct text *cells = table->csv.fields;
@@ -383,7 +393,7 @@ static bool table_value(struct table *table, json_t *row)
     if (cell_is(name, type_cell->len, "element")) {
         return json_put(row, "value", table_cell(value));
     }
-    if (cell_is(name, type_cell->len, "empty")) { /* A map or set with nothing in it. */
+    if (cell_is(name, type_cell->len, "empty")) { /* An empty map or set. */
         (void)snprintf(table->words, sizeof table->words,
                        "a row of type 'empty' must not have a value");
         return cell_is(value->data, value->len, "");
@@ -399,7 +409,8 @@ static bool table_value(struct table *table, json_t *row)
            json_put(row, "type", json_string(value_type_name(type)));
 }
 
-/* A record of export's columns. Without a type all is text. */
+/* Builds a row from a record with the columns of 'export'. Without a type column, every field is
+ * text. */
 static bool table_exported(struct table *table, json_t *row)
 {
     const struct text *cells = table->csv.fields;
@@ -415,7 +426,8 @@ static bool table_exported(struct table *table, json_t *row)
            table_value(table, row);
 }
 
-/* An object of all columns. One without a name counts where it has something. */
+/* Builds an object from all columns. An unnamed column is included only if its cell is not
+ * empty. */
 static bool table_object(struct table *table, json_t *row)
 {
     for (size_t i = 0; i < table->count; i++) {
@@ -435,7 +447,7 @@ static bool table_object(struct table *table, json_t *row)
     return true;
 }
 
-/* Tables that were put together have the names of the columns again. */
+/* Returns true if the record repeats the header, as in concatenated files. */
 static bool table_repeats(const struct table *table)
 {
     const struct csv_reader *csv = &table->csv;
@@ -446,7 +458,8 @@ static bool table_repeats(const struct table *table)
     return same;
 }
 
-/* Explains a record of the wrong width. mark: by which it looks like a comment, or NULL. */
+/* Returns a message for a record with the wrong number of fields. `mark` is the prefix that makes
+ * the record look like a comment, or NULL. */
 static const char *table_misfit(struct table *table, const char *mark)
 {
     const struct import *import = table->import;
@@ -476,7 +489,7 @@ static int table_record(struct table *table)
     const char *mark = csv_comment_mark(csv->fields[0].data, csv->fields[0].len);
     import->line = csv->line;
     if (csv_blank(csv, 0)) {
-        return CLI_EXIT_DONE; /* An empty row of a spreadsheet. */
+        return CLI_EXIT_DONE; /* Spreadsheets write empty rows as separators only. */
     }
     if (table_repeats(table)) {
         import->titles++;
@@ -523,7 +536,7 @@ static int table_records(struct table *table)
     return code;
 }
 
-/* Reads the options that describe the table. An exit code. */
+/* Parses the CSV options. Returns an exit code. */
 static int table_options(struct table *table)
 {
     struct cli_context *ctx = table->import->ctx;
@@ -564,7 +577,7 @@ int import_csv(struct import *import)
     }
     const char *wrong = table_begin(&table, &bytes);
     code = wrong == NULL ? table_records(&table) : import_fail(import, MESHSYNC_E_INVALID, wrong);
-    import->key = NULL; /* It may be of the table. */
+    import->key = NULL; /* It may point into the table, which is freed below. */
     import->marked = bytes.source.marked;
     table_fini(&table);
     byte_reader_fini(&bytes);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Accounts for large input buffers against a process-wide memory limit. */
 #include "transfer/input_budget.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>
 
-/* Of all inputs that this process reads. */
+/* Total size of the counted buffers in this process. */
 static _Atomic size_t held_bytes;
 
-/* What of a buffer's size counts. */
+/* Returns the number of bytes that a buffer of this capacity counts against the limit. */
 static size_t held_part(size_t cap)
 {
     return cap > HELD_FREE_BYTES ? cap : 0;

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A buffered byte reader with lookahead and line counting, and a growable string, for the import
+ * parsers. */
 #include "transfer/inputs.h"
 
 #include <stdlib.h>
@@ -6,7 +8,7 @@
 
 #include "transfer/input_budget.h"
 
-enum { INPUTS_ROOM_BYTES_MIN = 16 }; /* Less room may not hold one character. */
+enum { INPUTS_ROOM_BYTES_MIN = 16 }; /* A smaller buffer might not hold one character. */
 
 bool byte_reader_init(struct byte_reader *reader, struct io *io, const char *encoding)
 {

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Splits one big JSON array or object into its items, so that only one of them is in memory. The
- * items themselves are read by json_read(), which also judges them.
- */
+/* Splits a large JSON array or object into items, so that only one item is in memory at a time.
+ * json_read() parses and validates each item. */
 #include "transfer/inputs.h"
 
 #include <stdio.h>
@@ -37,8 +35,7 @@ static int items_skip(struct item_reader *reader)
 
 static const char items_too_long[] = "the value is longer than 32 MiB, or memory ran out";
 
-/* Passes one value, collecting its text with keep. Whether it is well formed is seen when it is
- * parsed. */
+/* Consumes one value, and saves its text if `keep` is set. The syntax is not validated here. */
 static const char *items_collect(struct item_reader *reader, bool keep)
 {
     uint64_t depth = 0;
@@ -106,7 +103,8 @@ static const char *items_begin(struct item_reader *reader)
     return NULL;
 }
 
-/* Comes to the next item of what ends with closing: 1, 0 at its end, -1. */
+/* Advances to the next item of the container that ends with `closing`. Returns 1 at an item, 0 at
+ * the container's end, or -1 on error. */
 static int items_step(struct item_reader *reader, int closing, const char **wrong)
 {
     int byte = items_skip(reader);
@@ -127,8 +125,9 @@ static int items_step(struct item_reader *reader, int closing, const char **wron
     return 1;
 }
 
-/* An array that a member of the object holds, its bracket being taken: the way into it when it has
- * the rows. Lists without objects are no rows. 2: look again. */
+/* Handles a member array after its opening bracket: enters it if it holds the rows, and skips it
+ * otherwise. Only an array of objects is chosen automatically. Returns 2 to continue, or -1 on
+ * error. */
 static int items_list(struct item_reader *reader, const char *name, const char **wrong)
 {
     bool wanted = reader->list == NULL || strcmp(reader->list, name) == 0;
@@ -151,8 +150,8 @@ static int items_list(struct item_reader *reader, const char *name, const char *
     return 2;
 }
 
-/* A member of the object: an item of its own, or with inner the way into its array. 2: look
- * again. */
+/* Handles a member of the top-level object. Returns 1 with the member as an item, or -1 on error.
+ * In `inner` mode, enters or skips the member and returns 2 to continue. */
 static int items_member(struct item_reader *reader, json_t **item, const char **wrong)
 {
     json_t *name = NULL;
@@ -176,7 +175,7 @@ static int items_member(struct item_reader *reader, json_t **item, const char **
     if (*wrong != NULL || reader->inner) {
         json_decref(name);
         json_decref(value);
-        return *wrong != NULL ? -1 : 2; /* With inner, other members only describe the array. */
+        return *wrong != NULL ? -1 : 2; /* In `inner` mode, other members are only metadata. */
     }
     *item = json_object();
     bool good = json_put(*item, "key", name);
@@ -185,7 +184,8 @@ static int items_member(struct item_reader *reader, json_t **item, const char **
     return good ? 1 : -1;
 }
 
-/* The object is over: did it have what was looked for? */
+/* At the end of the top-level object, returns an error message if the array of rows was not
+ * found. */
 static const char *items_missed(struct item_reader *reader)
 {
     if (!reader->inner || reader->list_found) {
@@ -200,7 +200,8 @@ static const char *items_missed(struct item_reader *reader)
     return reader->words;
 }
 
-/* The end of what is open: 0 when it was the outermost, 2: look again. */
+/* Handles the end of a container. Returns 0 for the outermost one, 2 to continue, or -1 on
+ * error. */
 static int items_close(struct item_reader *reader, const char **wrong)
 {
     if (reader->place == ITEMS_INNER_ARRAY || reader->place == ITEMS_PASSED) {

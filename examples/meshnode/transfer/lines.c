@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lines of an input of any length, each of bounded length. */
+/* Reads an input of any length line by line, with a bounded line length. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,7 +22,7 @@ void line_reader_fini(struct line_reader *reader)
     reader->cap = 0;
 }
 
-/* A long line is over: others may need the room. */
+/* Frees a large, empty buffer, so that other commands can use the memory budget. */
 static void lines_shrink(struct line_reader *reader)
 {
     if (reader->cap > HELD_FREE_BYTES && reader->len == 0) {
@@ -32,7 +32,8 @@ static void lines_shrink(struct line_reader *reader)
     }
 }
 
-/* Moves what is left to the front and reads more behind it. Words on failure. */
+/* Moves the unread bytes to the front of the buffer and reads more. Returns an error message, or
+ * NULL on success. */
 static const char *lines_fill(struct line_reader *reader)
 {
     if (reader->data != NULL && reader->at > 0) {
@@ -55,7 +56,7 @@ static const char *lines_fill(struct line_reader *reader)
         reader->data = data;
         reader->cap = cap;
     }
-    /* One byte stays free for the zero behind the last line. */
+    /* Reserve one byte for the terminating zero of the last line. */
     ssize_t n =
         source_read(&reader->source, reader->data + reader->len, reader->cap - reader->len - 1);
     if (n < 0) {
@@ -67,7 +68,7 @@ static const char *lines_fill(struct line_reader *reader)
     return NULL;
 }
 
-/* The first line end at or after from, or NULL. */
+/* Returns the first CR or LF in the range, or NULL. */
 static char *lines_end(char *from, size_t len)
 {
     char *feed = len > 0 ? memchr(from, '\n', len) : NULL;

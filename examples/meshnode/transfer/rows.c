@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Converts the JSON rows of 'import' and the JSON lines of 'txn' into writes in a transaction. */
 #include "transfer/rows.h"
 
 #include <inttypes.h>
@@ -8,9 +9,9 @@
 
 #include "transfer/cells.h"
 
-/* Of a list of names in a message. */
+/* Size limit of a list of member names in an error message. */
 enum { ROW_MEMBERS_BYTES = 160 };
-#define ROW_DUE_MS_MIN INT64_C(100000000000) /* In 1973. */
+#define ROW_DUE_MS_MIN INT64_C(100000000000) /* March 1973 in Unix milliseconds. */
 
 bool row_wrong(struct row_error *error, const char *member, const char *words)
 {
@@ -67,15 +68,17 @@ static bool row_delta(const json_t *json, const char *member, int64_t *delta,
     return wrong == NULL || row_wrong(error, member, wrong);
 }
 
-/* Says when the values of the next row end. due: its member "due_ms", or NULL. */
-static bool row_end(const struct row_target *target, const json_t *due, struct row_error *error)
+/* Sets the expiry time for the next row's values. `due` is the row's "due_ms" member, or NULL. */
+static bool row_set_expiry(const struct row_target *target, const json_t *due,
+                           struct row_error *error)
 {
     meshsync_error failure = {.status = MESHSYNC_OK};
     if (due == NULL || json_is_null(due)) {
         return row_check(error, meshsync_txn_set_ttl(target->txn, target->ttl_ms, &failure),
                          &failure);
     }
-    /* Seconds would be a time in 1970, and every such row would be gone at once. */
+    /* Reject Unix seconds. Read as milliseconds, they fall in 1970, and the row would expire
+     * immediately. */
     if (json_integer_value(due) < ROW_DUE_MS_MIN) {
         return row_wrong(error, "due_ms", "must be a whole number of milliseconds since 1970");
     }
@@ -142,7 +145,7 @@ static bool row_delete(struct row_target *target, const struct field_path *field
                      &failure);
 }
 
-/* A member of an object below a map: an object goes on, everything else is a leaf. */
+/* Writes the members of an object as map fields, recursing into nested objects. */
 static bool row_members(struct row_target *target, struct field_path *path, json_t *object,
                         struct row_error *error)
 {
@@ -161,7 +164,7 @@ static bool row_members(struct row_target *target, struct field_path *path, json
         }
         bool good = true;
         if (json_is_object(member)) {
-            good = row_members(target, path, member, error); /* At most 31 deep: see parts. */
+            good = row_members(target, path, member, error); /* Depth is bounded by the path. */
         } else {
             struct owned_value value;
             wrong = value_from_json(member, NULL, &value);
@@ -216,7 +219,7 @@ bool row_apply_exported(struct row_target *target, const json_t *row, struct row
     if (!json_is_object(row)) {
         return row_wrong(error, "row", "is not a JSON object");
     }
-    if (!row_end(target, json_object_get(row, "due_ms"), error)) {
+    if (!row_set_expiry(target, json_object_get(row, "due_ms"), error)) {
         return false;
     }
     struct owned_bytes key;
@@ -259,8 +262,8 @@ static bool row_keyed(struct row_target *target, struct field_path *path, json_t
     return good;
 }
 
-/* The member that should be the key is not there: tells which are. */
-static bool row_keyless(struct row_error *error, const char *key_member, json_t *row)
+/* Reports that the key member is missing, and lists the row's members. */
+static bool row_key_missing(struct row_error *error, const char *key_member, json_t *row)
 {
     char words[ROW_MEMBERS_BYTES + 64] = "is missing; the members are ";
     const size_t at = strlen(words);
@@ -284,7 +287,7 @@ bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_mem
     const char *number = json_number_text(key);
     bool integer = json_is_integer(key) || (number != NULL && strpbrk(number, ".eE") == NULL);
     if (key == NULL) {
-        return row_keyless(error, key_member, row);
+        return row_key_missing(error, key_member, row);
     }
     if (!json_is_text(key) && !integer) {
         return row_wrong(error, key_member, "is neither a string nor an integer");
@@ -300,7 +303,7 @@ bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_mem
     }
     struct field_path path;
     field_path_init(&path, bytes);
-    bool good = row_end(target, NULL, error) && row_keyed(target, &path, row, error);
+    bool good = row_set_expiry(target, NULL, error) && row_keyed(target, &path, row, error);
     field_path_fini(&path);
     return good;
 }
@@ -354,7 +357,7 @@ bool row_apply_op(meshsync_txn *txn, uint64_t ttl_ms, const json_t *line, struct
         return row_wrong(error, "collection",
                          collection == NULL ? "is missing" : "is not a string");
     }
-    if (!row_end(&target, json_object_get(line, "due_ms"), error)) {
+    if (!row_set_expiry(&target, json_object_get(line, "due_ms"), error)) {
         return false;
     }
     struct owned_bytes key;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Texts that a spreadsheet would take for a formula, a number, a date or a truth value. In a table
- * for spreadsheets each of them is the formula that gives exactly this text: ="007".
+ * Protects CSV text that a spreadsheet would interpret as a formula, number, date or boolean. Such
+ * a text is written as a formula that evaluates to exactly that text, such as ="007".
  *
- * A spreadsheet may split on another character than the file's separator. It then ignores the
- * quotes around a field, and starts a cell after each comma, semicolon, tab or line break in it.
- * So no formula sign may follow one of those: a;=b is written as ="a;"&"=b".
+ * A spreadsheet may split on a different character than the file's separator. It then ignores the
+ * quotes around a field, and starts a new cell after each comma, semicolon, tab or line break. A
+ * formula sign must therefore never follow one of these characters: a;=b is written as ="a;"&"=b".
  */
 #include <ctype.h>
 #include <stdint.h>
@@ -14,9 +14,9 @@
 #include "transfer/inputs.h"
 
 enum {
-    SHEET_PIECE_MAX = 255,    /* Characters of a text within a formula, as Excel counts them. */
-    SHEET_FORMULA_MAX = 8192, /* Characters of a formula. */
-    SHEET_LETTERS_MAX = 64    /* Bytes of letters: no date or number in any language has more. */
+    SHEET_PIECE_MAX = 255,    /* Excel's limit on the characters of a string in a formula. */
+    SHEET_FORMULA_MAX = 8192, /* Excel's limit on the characters of a formula. */
+    SHEET_LETTERS_MAX = 64    /* No date or number in any language has more bytes of letters. */
 };
 
 static bool sheet_sign(const char *text, size_t len)
@@ -30,8 +30,8 @@ static bool sheet_sign(const char *text, size_t len)
     return len > 0 && (text[0] == '=' || text[0] == '+' || text[0] == '-' || text[0] == '@');
 }
 
-/* Length of a first character that a spreadsheet may trim: a control, a Unicode space or a byte
- * order mark. 0: it is another. */
+/* Returns the length of the first character if a spreadsheet may trim it (a control character,
+ * Unicode space or byte order mark), or 0 otherwise. */
 static size_t sheet_blank(const char *text, size_t len)
 {
     const uint8_t *at = (const uint8_t *)text;
@@ -48,7 +48,7 @@ static size_t sheet_blank(const char *text, size_t len)
     return len > 0 && at[0] <= ' ' ? 1 : 0;
 }
 
-/* Offset of the first character that is not blank. */
+/* Returns the offset of the first non-blank character. */
 static size_t sheet_start(const char *text, size_t len)
 {
     size_t at = 0;
@@ -64,8 +64,8 @@ bool sheet_runs(const char *text, size_t len)
     return sheet_sign(text + at, len - at);
 }
 
-/* Could a cell still start with the character after the first of text? before: it could with that
- * first one. */
+/* Returns true if a cell could start at the second character of text. `before` is true if a cell
+ * could start at the first. */
 static bool sheet_cell_starts(bool before, const char *text, size_t len)
 {
     const char c = text[0];
@@ -73,7 +73,8 @@ static bool sheet_cell_starts(bool before, const char *text, size_t len)
            (before && (c == '"' || sheet_blank(text, len) > 0));
 }
 
-/* Also those of other scripts, which spreadsheets read, too. */
+/* Returns true if the text starts with a digit. Spreadsheets also parse the digits of other
+ * scripts. */
 static bool sheet_digit(const char *text, size_t len)
 {
     static const char *const zeros[] = {"0", "\uff10", "\u0660", "\u06f0", "\u0966", "\u0e50"};
@@ -87,11 +88,9 @@ static bool sheet_digit(const char *text, size_t len)
     return false;
 }
 
-/*
- * How dates are written depends on the language of the spreadsheet. So every short text with a
- * digit counts, and one with #, as in #N/A. Several lines, or a JSON object, are no number or
- * date.
- */
+/* Returns true if a spreadsheet might reinterpret the text. Date formats depend on the locale, so
+ * this includes every short text with a digit, or with a # as in #N/A. Multi-line text and JSON
+ * objects are never read as numbers or dates. */
 static bool sheet_changes(const char *text, size_t len)
 {
     char words[CELL_WORDS_BYTES];
@@ -110,14 +109,14 @@ static bool sheet_changes(const char *text, size_t len)
            cell_bool(text, len, &truth, words);
 }
 
-/* Bytes of the UTF-8 character that begins with this one. */
+/* Returns the length of the UTF-8 character that starts with this byte. */
 static size_t sheet_step(char first)
 {
     uint8_t byte = (uint8_t)first;
     return byte < 0xc0 ? 1 : byte < 0xe0 ? 2 : byte < 0xf0 ? 3 : 4;
 }
 
-/* Three at most; returns where the next goes. */
+/* Appends up to three syntax characters and returns the new offset. */
 static size_t sheet_signs(char *formula, size_t at, const char *signs)
 {
     for (; *signs != '\0'; signs++) {
@@ -126,13 +125,14 @@ static size_t sheet_signs(char *formula, size_t at, const char *signs)
     return at;
 }
 
-/* Length of the formula that gives the text, 0: it would be too long. */
+/* Builds the formula that evaluates to the text. Returns its length, or 0 if it would be too
+ * long. */
 static size_t sheet_formula(const char *text, size_t len, char formula[3 * SHEET_FORMULA_MAX])
 {
     size_t at = sheet_signs(formula, 0, "=\"");
-    size_t count = 2;    /* Characters, as UTF-16 has them. */
-    size_t piece = 0;    /* Those of the piece at hand. */
-    bool starts = false; /* As sheet_cell_starts() says. */
+    size_t count = 2;    /* Length of the formula in UTF-16 code units. */
+    size_t piece = 0;    /* Length of the current string in UTF-16 code units. */
+    bool starts = false; /* A cell could start here after a wrong split. */
     for (size_t i = 0; i < len;) {
         size_t step = sheet_step(text[i]);
         size_t wide = text[i] == '"' || step == 4 ? 2 : 1;
@@ -144,7 +144,8 @@ static size_t sheet_formula(const char *text, size_t len, char formula[3 * SHEET
         starts = sheet_cell_starts(starts, text + i, len - i);
         piece += wide;
         count += wide;
-        if (count + 4 > SHEET_FORMULA_MAX || step > len - i) { /* Room for &, and the end. */
+        if (count + 4 > SHEET_FORMULA_MAX || step > len - i) { /* Reserve space for "&" and the
+                                                                  end. */
             return 0;
         }
         if (text[i] == '"') {
@@ -158,7 +159,7 @@ static size_t sheet_formula(const char *text, size_t len, char formula[3 * SHEET
     return at;
 }
 
-/* Would a part of the text start a formula after a split on the wrong character? */
+/* Returns true if part of the text would start a formula after a split on the wrong character. */
 static bool sheet_splits(const struct sheet_row *row, const char *text, size_t len)
 {
     bool starts = row->first;
@@ -168,12 +169,14 @@ static bool sheet_splits(const struct sheet_row *row, const char *text, size_t l
         }
         starts = sheet_cell_starts(starts, text + i, len - i);
     }
-    /* Such a cell goes on with the separator and the next field. */
+    /* A cell that starts at the end of the text would continue with the separator and the next
+     * field. */
     return starts && (sheet_blank(&row->separator, 1) > 0 || sheet_sign(&row->separator, 1));
 }
 
-/* After such a split, a formula in the first field takes in the rest of the line. Could this text
- * continue it? Any other makes it a syntax error. */
+/* After a split on the wrong character, a formula in the first field extends over the rest of the
+ * line. Returns true if this text could continue that formula. Any other text makes it a syntax
+ * error. */
 static bool sheet_continues(const struct sheet_row *row, const char *text, size_t len)
 {
     const size_t at = sheet_start(text, len);
@@ -197,7 +200,8 @@ bool sheet_write_field(struct io *io, struct sheet_row *row, const char *text, s
     return formula_len > 0;
 }
 
-/* The text that such a formula gives, which may take its place; NULL: only its length. */
+/* Decodes a formula from sheet_formula(), and returns false for any other input. `text` may alias
+ * `formula`, or be NULL to compute only the length. */
 static bool sheet_text(const char *formula, size_t len, char *text, size_t *text_len)
 {
     *text_len = 0;
@@ -212,7 +216,7 @@ static bool sheet_text(const char *formula, size_t len, char *text, size_t *text
             }
             if (formula[i] == '&' && i + 1 < len && formula[i + 1] == '"') {
                 i++;
-                continue; /* The next piece. */
+                continue; /* Concatenation with the next string. */
             }
             if (formula[i] != '"') {
                 return false;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Arrays of numbers, and rows, between values and JSON. */
+/* Converts numeric array values and row values to and from JSON. */
 #include <inttypes.h>
 #include <math.h>
 #include <stdlib.h>
@@ -11,11 +11,11 @@ static const char array_no_memory[] = "out of memory";
 
 /* ---- Elements ---- */
 
-/* Floats of 16 bits. */
+/* Parameters of a 16-bit floating-point format. */
 struct half_form {
     int mantissa_bits;
     int bias;
-    uint32_t infinite; /* Bits of infinity. */
+    uint32_t infinite; /* Bit pattern of infinity. */
 };
 
 static const struct half_form half_f2 = {10, 15, 0x7c00};
@@ -34,7 +34,7 @@ static double half_read(uint32_t bits, const struct half_form *form)
     return (bits & 0x8000u) != 0 ? -real : real;
 }
 
-/* The nearest; of two the even one. */
+/* Converts to a 16-bit float, rounding to nearest with ties to even. */
 static uint32_t half_write(double real, const struct half_form *form)
 {
     const uint32_t sign = signbit(real) != 0 ? 0x8000u : 0;
@@ -50,7 +50,7 @@ static uint32_t half_write(double real, const struct half_form *form)
     if (exponent > form->bias) {
         return sign | form->infinite;
     }
-    /* The leading one of a normal number adds 1 to the exponent. */
+    /* The implicit leading bit of a normal number carries into the exponent field. */
     const double mantissa = nearbyint(ldexp(fabs(real), form->mantissa_bits - exponent));
     return sign |
            ((uint32_t)mantissa + ((uint32_t)(exponent + form->bias - 1) << form->mantissa_bits));
@@ -97,7 +97,7 @@ static json_t *element_to_json(const uint8_t *at, int32_t dtype)
     return NULL;
 }
 
-/* A whole number, which may be text beyond 2^53. */
+/* Parses an integer element. Integers beyond 2^53 may be given as strings. */
 static bool element_whole(const json_t *json, bool is_signed, uint32_t bytes, uint64_t *bits)
 {
     struct owned_value owned;
@@ -217,7 +217,7 @@ const char *value_of_array(const json_t *json, struct owned_value *out)
     }
     const uint32_t bytes = meshsync_dtype_bytes(array.dtype);
     const size_t count = json_array_size(elements);
-    /* The elements are made where they will be. */
+    /* Write the elements directly into the buffer of the packed value. */
     uint8_t *memory = malloc(MESHSYNC_ARRAY_HEAD_BYTES_MAX + count * bytes);
     if (memory == NULL) {
         return array_no_memory;
@@ -237,7 +237,8 @@ const char *value_of_array(const json_t *json, struct owned_value *out)
 
 /* ---- Rows ---- */
 
-/* A column is its value; {"value","type"} where that would be read as another one. */
+/* Converts a column to its JSON value, or to {"value","type"} if the value alone would be
+ * ambiguous. */
 static json_t *column_to_json(const meshsync_value *value)
 {
     const char *type = NULL;
@@ -257,7 +258,7 @@ static json_t *column_to_json(const meshsync_value *value)
 json_t *json_of_row(const meshsync_value *value)
 {
     meshsync_row row = {.size = sizeof row};
-    /* Without room it tells how many columns there are. */
+    /* Without a buffer, this call only counts the columns. */
     meshsync_status status = meshsync_row_read(value, &row, NULL);
     if (status != MESHSYNC_OK && status != MESHSYNC_E_LIMIT) {
         return NULL;
@@ -291,7 +292,7 @@ static const char *column_from_json(const json_t *json, struct owned_value *out)
 static const char *row_pack(const meshsync_row *row, struct owned_value *out)
 {
     size_t len = 0;
-    /* Without room it tells the length. */
+    /* Without a buffer, this call only computes the length. */
     meshsync_status status = meshsync_row_pack(row, NULL, &len, &out->value, NULL);
     out->memory = malloc(len + 1);
     if (out->memory == NULL) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Paths of map fields: dotted texts with escapes, and arrays of JSON. */
+/* Converts the paths of map fields from dotted text or JSON arrays, and back to dotted text. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -84,7 +84,7 @@ const char *field_path_add_json(struct field_path *path, const json_t *fields)
 
 struct owned_bytes field_dotted(meshsync_bytes key, uint32_t first)
 {
-    /* Each byte may get a backslash, each part a dot. */
+    /* In the worst case, each byte needs a backslash and each part a dot. */
     size_t room = 2 * MESHSYNC_PATH_BYTES_MAX + MESHSYNC_PATH_PARTS_MAX + 1;
     struct owned_bytes out = {.memory = malloc(room)};
     uint8_t part[MESHSYNC_PATH_BYTES_MAX];

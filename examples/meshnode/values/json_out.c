@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Converts meshsync values, keys and IDs to JSON, and prints JSON lines. */
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
@@ -84,7 +85,7 @@ static json_t *json_of_real(double real, const char **type)
     return json_string(isnan(real) ? "nan" : real > 0 ? "inf" : "-inf");
 }
 
-/* True when the JSON is an array or object that stands for itself when it is shown inline. */
+/* Returns true for an array or object that cannot be mistaken for the {"b64":...} form of bytes. */
 static bool json_is_plain(const json_t *json)
 {
     bool b64 =
@@ -92,10 +93,8 @@ static bool json_is_plain(const json_t *json)
     return (json_is_array(json) || json_is_object(json)) && !b64;
 }
 
-/*
- * JSON is shown inline where that loses nothing of its text; otherwise, as with spaces between
- * members, as a string that has the text.
- */
+/* Embeds a stored JSON value directly if that reproduces its exact text. Otherwise, for example if
+ * it has spaces between members, returns the text as a string. */
 static json_t *json_of_json(meshsync_bytes bytes, const char **type)
 {
     struct json_wrong wrong;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A JSON parser that builds jansson trees but preserves the text of numbers. See json_text.h. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,7 +8,7 @@
 #include "cli.h"
 #include "values/json_text.h"
 
-/* Begins the string that holds a number's text. No UTF-8 has this byte. */
+/* First byte of a string that holds the text of a number. This byte never occurs in UTF-8. */
 #define JSON_NUMBER_MARK '\xff'
 
 struct json_in {
@@ -16,7 +17,7 @@ struct json_in {
     struct json_wrong *wrong;
 };
 
-static json_t *read_wrong(struct json_in *in, const char *words)
+static json_t *read_error(struct json_in *in, const char *words)
 {
     char near[24];
     size_t left = (size_t)(in->end - in->at);
@@ -26,7 +27,7 @@ static json_t *read_wrong(struct json_in *in, const char *words)
         len++;
     }
     while (len > 0 && len < left && ((uint8_t)in->at[len] & 0xc0) == 0x80) {
-        len--; /* No character is cut in two. */
+        len--; /* Do not split a UTF-8 character. */
     }
     near[len] = '\0';
     in->wrong->at = (size_t)(in->at - in->begin);
@@ -46,7 +47,7 @@ static int read_peek(struct json_in *in)
     return in->at < in->end ? (uint8_t)*in->at : -1;
 }
 
-/* Takes the character when it comes next. */
+/* Consumes the character if it comes next, after any white space. */
 static bool read_take(struct json_in *in, char wanted)
 {
     bool there = read_peek(in) == wanted;
@@ -54,7 +55,7 @@ static bool read_take(struct json_in *in, char wanted)
     return there;
 }
 
-/* in->at is at the opening quote. Escapes are jansson's work. */
+/* Parses the string whose opening quote is at in->at. jansson decodes any escapes. */
 static json_t *read_string(struct json_in *in)
 {
     const char *from = in->at + 1;
@@ -63,20 +64,20 @@ static json_t *read_string(struct json_in *in)
     while (to < in->end && *to != '"') {
         if ((uint8_t)*to < ' ') {
             in->at = to;
-            return read_wrong(in, "a string contains an unescaped line break or control character");
+            return read_error(in, "a string contains an unescaped line break or control character");
         }
         escaped = escaped || *to == '\\';
         to += *to == '\\' && to + 1 < in->end ? 2 : 1;
     }
     if (to >= in->end) {
-        return read_wrong(in, "a string has no closing quote");
+        return read_error(in, "a string has no closing quote");
     }
     json_error_t error;
     json_t *json = escaped ? json_loadb(in->at, (size_t)(to + 1 - in->at),
                                         JSON_DECODE_ANY | JSON_ALLOW_NUL, &error)
                            : json_stringn(from, (size_t)(to - from));
     if (json == NULL) {
-        return read_wrong(in, "a string contains invalid UTF-8 or an unknown escape");
+        return read_error(in, "a string contains invalid UTF-8 or an unknown escape");
     }
     in->at = to + 1;
     return json;
@@ -98,17 +99,17 @@ static json_t *read_number(struct json_in *in)
     const char *digits = at;
     size_t whole = read_digits(&at, in->end);
     if (whole == 0) {
-        return read_wrong(in, "invalid number");
+        return read_error(in, "invalid number");
     }
     if (whole > 1 && *digits == '0') {
-        return read_wrong(in, "a number begins with 0 (in quotes, it keeps its zeros)");
+        return read_error(in, "a number begins with 0 (in quotes, it keeps its zeros)");
     }
     bool integer = true;
     if (at < in->end && *at == '.') {
         at++;
         integer = false;
         if (read_digits(&at, in->end) == 0) {
-            return read_wrong(in, "a number has no digits after its decimal point");
+            return read_error(in, "a number has no digits after its decimal point");
         }
     }
     if (at < in->end && (*at == 'e' || *at == 'E')) {
@@ -116,7 +117,7 @@ static json_t *read_number(struct json_in *in)
         integer = false;
         at += at < in->end && (*at == '+' || *at == '-') ? 1 : 0;
         if (read_digits(&at, in->end) == 0) {
-            return read_wrong(in, "a number has no digits in its exponent");
+            return read_error(in, "a number has no digits in its exponent");
         }
     }
     size_t len = (size_t)(at - in->at);
@@ -132,14 +133,14 @@ static json_t *read_number(struct json_in *in)
     }
     char *marked = malloc(len + 1);
     if (marked == NULL) {
-        return read_wrong(in, "out of memory");
+        return read_error(in, "out of memory");
     }
     marked[0] = JSON_NUMBER_MARK;
     memcpy(marked + 1, in->at, len);
     json_t *json = json_stringn_nocheck(marked, len + 1);
     free(marked);
     in->at = at;
-    return json != NULL ? json : read_wrong(in, "out of memory");
+    return json != NULL ? json : read_error(in, "out of memory");
 }
 
 static json_t *read_word(struct json_in *in)
@@ -153,24 +154,24 @@ static json_t *read_word(struct json_in *in)
         }
     }
     if (*in->at == '}' || *in->at == ']' || *in->at == ',') {
-        return read_wrong(in, "a value is missing, or there is a comma too many,");
+        return read_error(in, "a value is missing, or there is a comma too many,");
     }
     if (*in->at == '/' || *in->at == '#' || *in->at == '`') {
-        return read_wrong(in, "JSON has no comments or code fences: remove the text");
+        return read_error(in, "JSON has no comments or code fences: remove the text");
     }
     if (in->end - in->at >= 3 && (memcmp(in->at, "NaN", 3) == 0 || memcmp(in->at, "Inf", 3) == 0)) {
-        return read_wrong(in, "JSON has no NaN or Infinity: write null or a string");
+        return read_error(in, "JSON has no NaN or Infinity: write null or a string");
     }
-    return read_wrong(in, "expected a number, a string, true, false, null, [ or {");
+    return read_error(in, "expected a number, a string, true, false, null, [ or {");
 }
 
 static json_t *read_value(struct json_in *in);
 
-/* One member behind { or a comma. */
+/* Parses one member of an object. */
 static bool read_member(struct json_in *in, json_t *object)
 {
     if (read_peek(in) != '"') {
-        (void)read_wrong(in, "a name in quotes is missing, or there is a comma too many,");
+        (void)read_error(in, "a name in quotes is missing, or there is a comma too many,");
         return false;
     }
     const char *begin = in->at;
@@ -178,12 +179,12 @@ static bool read_member(struct json_in *in, json_t *object)
     json_t *value = NULL;
     const char *text = json_string_value(name);
     if (name != NULL && strlen(text) != json_string_length(name)) {
-        (void)read_wrong(in, "a name contains a zero byte");
+        (void)read_error(in, "a name contains a zero byte");
     } else if (name != NULL && json_object_get(object, text) != NULL) {
         in->at = begin;
-        (void)read_wrong(in, "a name occurs twice in one object");
+        (void)read_error(in, "a name occurs twice in one object");
     } else if (name != NULL && !read_take(in, ':')) {
-        (void)read_wrong(in, "a colon is missing");
+        (void)read_error(in, "a colon is missing");
     } else if (name != NULL) {
         value = read_value(in);
     }
@@ -192,7 +193,7 @@ static bool read_member(struct json_in *in, json_t *object)
     return good;
 }
 
-/* in->at is behind the opening bracket. */
+/* Parses an array or object. in->at points just after the opening bracket. */
 static json_t *read_container(struct json_in *in, char closing)
 {
     json_t *json = closing == '}' ? json_object() : json_array();
@@ -207,7 +208,7 @@ static json_t *read_container(struct json_in *in, char closing)
         }
         more = good && read_take(in, ',');
         if (good && !more && !read_take(in, closing)) {
-            (void)read_wrong(in, closing == '}' ? "a comma or } is missing"
+            (void)read_error(in, closing == '}' ? "a comma or } is missing"
                                                 : "a comma or ] is missing");
             good = false;
         }
@@ -219,12 +220,12 @@ static json_t *read_container(struct json_in *in, char closing)
     return json;
 }
 
-/* As deep as JSON_DEPTH_MAX. */
+/* Recursion is limited to JSON_DEPTH_MAX. */
 static json_t *read_value(struct json_in *in)
 {
     int byte = read_peek(in);
     if (byte < 0) {
-        return read_wrong(in, "a value is missing");
+        return read_error(in, "a value is missing");
     }
     if (byte == '"') {
         return read_string(in);
@@ -233,7 +234,7 @@ static json_t *read_value(struct json_in *in)
         return byte == '-' || (byte >= '0' && byte <= '9') ? read_number(in) : read_word(in);
     }
     if (in->depth == JSON_DEPTH_MAX) {
-        return read_wrong(in, "the value is nested deeper than 2,048 levels");
+        return read_error(in, "the value is nested deeper than 2,048 levels");
     }
     in->depth++;
     in->at++;
@@ -248,12 +249,12 @@ json_t *json_read(const char *text, size_t len, struct json_wrong *wrong)
     (void)snprintf(wrong->words, sizeof wrong->words, "out of memory");
     wrong->at = 0;
     if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) {
-        in.at += 3; /* Files that were put together have byte order marks within. */
+        in.at += 3; /* Concatenated files may have a byte order mark on any line. */
     }
     json_t *json = read_value(&in);
     if (json != NULL && read_peek(&in) >= 0) {
         json_decref(json);
-        return read_wrong(&in, "more text follows the end of the value");
+        return read_error(&in, "more text follows the end of the value");
     }
     return json;
 }

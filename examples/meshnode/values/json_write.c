@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A JSON serializer that writes preserved number texts unchanged, and floats in their shortest
+ * form. See json_text.h. */
 #include <float.h>
 #include <inttypes.h>
 #include <math.h>
@@ -15,13 +17,14 @@ struct json_out {
     int depth;
 };
 
-/* Exponents between these are written out as zeros, as jansson does. */
+/* As in jansson, numbers with an exponent in this range are written without exponent notation. */
 enum { REAL_PLAIN_MIN = -4, REAL_PLAIN_MAX = 16 };
 
 const char *real_text(double real, char text[REAL_TEXT_BYTES])
 {
     char digits[REAL_TEXT_BYTES];
-    /* 15 digits are always kept by a double, 17 always tell it; fewer near zero. */
+    /* A double preserves 15 digits and is identified by 17. Subnormal numbers may need fewer than
+     * 15. */
     int precision = fabs(real) < DBL_MIN ? 1 : DBL_DIG;
     do {
         (void)snprintf(digits, sizeof digits, "%.*e", precision - 1, real);
@@ -53,7 +56,7 @@ static void write_text(struct json_out *out, const char *text)
 
 static void write_string(struct json_out *out, const char *text, size_t len)
 {
-    static const char letters[] = "btn\0fr"; /* Of the characters 8 to 13; 11 has none. */
+    static const char letters[] = "btn\0fr"; /* Escape letters for 8 to 13; 11 has none. */
     size_t from = 0;
     write_text(out, "\"");
     for (size_t i = 0; i < len; i++) {
@@ -94,7 +97,7 @@ static void write_object(struct json_out *out, const json_t *json)
     bool first = true;
     write_text(out, "{");
     out->depth++;
-    json_t *object = (json_t *)(uintptr_t)json; /* Walking changes nothing in it. */
+    json_t *object = (json_t *)(uintptr_t)json; /* Iteration does not modify the object. */
     json_object_foreach(object, name, member)
     {
         write_text(out, first ? "" : ",");
@@ -128,7 +131,7 @@ static void write_array(struct json_out *out, const json_t *json)
     write_text(out, "]");
 }
 
-/* As deep as JSON_DEPTH_MAX, or as paths have parts. */
+/* Recursion is bounded by JSON_DEPTH_MAX or by the number of parts in a path. */
 static void write_value(struct json_out *out, const json_t *json)
 {
     char number[REAL_TEXT_BYTES];

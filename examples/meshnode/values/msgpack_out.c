@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Msgpack as JSON, for people and for programs that have no msgpack, such as shell scripts. */
+/* Converts MessagePack values to JSON, for display and for programs without a MessagePack decoder,
+ * such as shell scripts. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "values/values.h"
 
-/* The library takes no value that is nested more deeply. */
+/* The library rejects values that are nested deeper than UNPACK_DEPTH_MAX. */
 enum { UNPACK_DEPTH_MAX = 64, UNPACK_EXT_ARRAY = 5 };
 
 struct unpack_level {
-    json_t *into; /* Belongs to the level above. */
+    json_t *into; /* The container being filled; owned by its parent. */
     uint64_t left;
     bool map;
 };
 struct unpack_item {
     json_t *json;
-    uint64_t count; /* What stands in an array or map; else 0. */
+    uint64_t count; /* Number of entries of an array or map; otherwise 0. */
     bool map;
 };
 
@@ -31,7 +32,7 @@ static const uint8_t *unpack_take(meshsync_bytes *left, uint64_t len)
     return data;
 }
 
-/* A number of 1, 2, 4 or 8 bytes, the highest first. */
+/* Reads a big-endian integer of 1, 2, 4 or 8 bytes. */
 static bool unpack_number(meshsync_bytes *left, int log2, uint64_t *number)
 {
     const size_t width = (size_t)1 << log2;
@@ -50,7 +51,8 @@ static json_t *unpack_data(meshsync_bytes *left, uint64_t len, bool text)
     return data == NULL ? NULL : text ? json_of_bytes(bytes) : json_b64_object(bytes);
 }
 
-/* An array as everywhere; else {"ext": type, "b64": content}: times, and what others have. */
+/* Converts an extension. A numeric array gets its usual JSON form. Any other type, such as a
+ * timestamp, becomes {"ext":type,"b64":data}. */
 static json_t *unpack_ext(meshsync_bytes *left, uint64_t len)
 {
     const uint8_t *type = unpack_take(left, 1);
@@ -104,13 +106,13 @@ static json_t *unpack_scalar(meshsync_bytes *left, int byte)
                                           : NULL;
 }
 
-/* Reads one value; what is in an array or map comes after it. json is NULL when it cannot be. */
+/* Reads one scalar, or the header of an array or map. The result's json is NULL on failure. */
 static struct unpack_item unpack_item(meshsync_bytes *left)
 {
     struct unpack_item item = {.json = NULL};
     const uint8_t *first = unpack_take(left, 1);
     const int byte = first == NULL ? 0xc1 : *first;
-    const bool many = byte >= 0xdc && byte <= 0xdf; /* A count of 2 or 4 bytes. */
+    const bool many = byte >= 0xdc && byte <= 0xdf; /* A 2-byte or 4-byte count follows. */
     if (byte < 0x80 || byte >= 0xe0) {
         item.json = json_integer((int8_t)byte);
     } else if (byte >= 0xa0 && byte < 0xc0) {
@@ -125,14 +127,14 @@ static struct unpack_item unpack_item(meshsync_bytes *left)
     return item;
 }
 
-/* Takes over the item, also on failure. */
+/* Adds json to the container. Takes the reference, even on failure. */
 static bool unpack_into(struct unpack_level *level, const json_t *name, json_t *json)
 {
     level->left -= 1;
     if (!level->map) {
         return json_array_append_new(level->into, json) == 0;
     }
-    const char *text = json_string_value(name); /* NULL: JSON has no such key. */
+    const char *text = json_string_value(name); /* NULL if the key is not a string. */
     if (text == NULL || strlen(text) != json_string_length(name)) {
         json_decref(json);
         return false;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Converts JSON and command-line text to meshsync values, and validates UTF-8. */
 #include "values/values.h"
 
 #include <math.h>
@@ -35,7 +36,8 @@ int32_t value_type_by_name(const char *name)
     return -1;
 }
 
-/* Length of the well-formed sequence at the front, 0: it is none. Unicode 15, table 3-7. */
+/* Returns the length of the well-formed UTF-8 sequence at the start, or 0 if there is none. See
+ * Unicode 15, table 3-7. */
 static size_t utf8_sequence(const uint8_t *at, size_t left)
 {
     uint8_t lead = at[0];
@@ -143,7 +145,7 @@ static const char *value_of_bytes(const json_t *json, int32_t type, struct owned
     return NULL;
 }
 
-/* Text, which may come as base64url of what is text. */
+/* Converts a string value, which may be given in base64url but must be valid UTF-8. */
 static const char *value_of_text(const json_t *json, struct owned_value *out)
 {
     const char *wrong = value_of_bytes(json, MESHSYNC_VALUE_STRING, out);
@@ -153,7 +155,7 @@ static const char *value_of_text(const json_t *json, struct owned_value *out)
     return utf8_valid(out->value.bytes.data, out->value.bytes.len) ? NULL : "is not valid UTF-8";
 }
 
-/* Keeps JSON as its text, without the spaces between its parts. */
+/* Stores JSON as compact text. */
 static const char *value_of_any_json(const json_t *json, struct owned_value *out)
 {
     char *text = json_text(json, JSON_ONE_LINE);
@@ -166,7 +168,8 @@ static const char *value_of_any_json(const json_t *json, struct owned_value *out
     return NULL;
 }
 
-/* A fraction is a float; an integer beyond 64 bits stays text, so that it keeps its digits. */
+/* A number with a fraction or exponent becomes a float. An integer beyond 64 bits becomes a string,
+ * to preserve its digits. */
 static const char *value_of_number_text(const char *text, struct owned_value *out)
 {
     if (strpbrk(text, ".eE") == NULL) {
@@ -210,7 +213,8 @@ static const char *value_implied(const json_t *json, struct owned_value *out)
     return "is not valid JSON";
 }
 
-/* An integer, also with a fraction of zeros: programs that have only floats write 12.0. */
+/* Parses an integer. A zero fraction is allowed, because programs that have only floats write
+ * 12.0. */
 static bool value_whole(const char *text, int64_t *integer)
 {
     char digits[24];
@@ -231,7 +235,7 @@ static const char *value_of_number(const json_t *json, int32_t type, struct owne
     out->value.type = type;
     if (type == MESHSYNC_VALUE_INT) {
         out->value.integer = json_integer_value(json);
-        /* Not in a string, where "1.000" may be a thousand. */
+        /* A string must not have a zero fraction, because "1.000" could mean one thousand. */
         bool good = json_is_integer(json) ||
                     (text != NULL &&
                      (json_is_text(json) ? parse_i64 : value_whole)(text, &out->value.integer));
