@@ -12,7 +12,7 @@
 /* Process exit codes. */
 enum cli_exit {
     CLI_EXIT_DONE = 0,
-    CLI_EXIT_FINDING = 1, /* A negative result: not found, different or not in sync. */
+    CLI_EXIT_NEGATIVE = 1, /* A negative result: not found, different or not in sync. */
     CLI_EXIT_USAGE = 2,
     CLI_EXIT_UNREACHABLE = 3, /* No node is running, or a peer does not respond. */
     CLI_EXIT_STORE = 4,
@@ -34,7 +34,7 @@ enum cli_option {
     CLI_OPT_NO_REMEMBER,
     CLI_OPT_NO_CREATE,
     CLI_OPT_ANYWAY,
-    CLI_OPT_WITH_OLD,
+    CLI_OPT_UPGRADE_ANYWAY,
     CLI_OPT_RATE,
     CLI_OPT_PEER_RATE,
     CLI_OPT_BURST,
@@ -95,7 +95,7 @@ enum cli_option {
     CLI_OPT_GUARD,
     CLI_OPT_MASS,
     CLI_OPT_TTL,
-    CLI_OPT_OF,
+    CLI_OPT_ALIAS_OF,
     CLI_OPT_NOTE,
     CLI_OPT_DELETE,
     CLI_OPT_CHECK,
@@ -111,7 +111,7 @@ enum cli_option {
     CLI_OPT_WITHDRAW,
     CLI_OPT_KEEP_SPAN,
     CLI_OPT_HISTORY,
-    CLI_OPT_KEEPS,
+    CLI_OPT_RETENTION,
     CLI_OPT_TRUST,
     CLI_OPT_FIELD,
     CLI_OPT_COUNT
@@ -126,16 +126,16 @@ __extension__ typedef unsigned __int128 cli_options;
 _Static_assert(CLI_OPT_COUNT <= 128, "each option has a bit");
 
 enum cli_flag {
-    CLI_WRITES = 1,    /* Opens the store for writing if no node is running. */
-    CLI_CREATES = 2,   /* Creates the node if it does not exist. */
-    CLI_LOCAL = 4,     /* Always runs in the user's process; the dispatcher opens no node. */
-    CLI_RUNNING = 8,   /* Requires a running node. */
-    CLI_STDIN = 16,    /* Reads standard input, or the file given by --file or FILE. */
-    CLI_ANY_ARGS = 32, /* Accepts any number of arguments; args_max is ignored. */
-    CLI_FILE_0 = 64,   /* The first argument is a file name. */
-    CLI_FILE_1 = 128,  /* The second argument is a file name. */
-    CLI_STAYS = 256,   /* May run indefinitely. */
-    CLI_PRINTS = 512   /* Its purpose is its output, so it is useless if the output is lost. */
+    CLI_WRITES = 1,         /* Opens the store for writing if no node is running. */
+    CLI_CREATES = 2,        /* Creates the node if it does not exist. */
+    CLI_LOCAL = 4,          /* Always runs in the user's process; the dispatcher opens no node. */
+    CLI_RUNNING = 8,        /* Requires a running node. */
+    CLI_STDIN = 16,         /* Reads standard input, or the file given by --file or FILE. */
+    CLI_ANY_ARGS = 32,      /* Accepts any number of arguments; args_max is ignored. */
+    CLI_FILE_0 = 64,        /* The first argument is a file name. */
+    CLI_FILE_1 = 128,       /* The second argument is a file name. */
+    CLI_LONG_RUNNING = 256, /* May run indefinitely. */
+    CLI_PRINTS = 512        /* Its purpose is its output, so it is useless if the output is lost. */
 };
 
 struct cli_context;
@@ -199,7 +199,7 @@ const struct cli_command *cli_find_to_run(int argc, char **argv, int *used);
 const struct cli_command *cli_command_at(size_t index); /* Returns NULL past the end of the
                                                            table. */
 /* Writes the subcommands of `word` to text as a comma-separated list, which may be empty. */
-void cli_second_words(const char *word, char text[CLI_MESSAGE_BYTES_MAX]);
+void cli_subcommands(const char *word, char text[CLI_MESSAGE_BYTES_MAX]);
 /* Returns true if the command prints a secret that cannot be shown again. */
 bool cli_prints_secret(const struct cli_context *ctx);
 /* Returns true if the command is useless when its output is lost. */

@@ -104,7 +104,7 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
     for (;;) {
         int fd = control_socket(ctx->dir, false);
         if (fd >= 0) {
-            int code = control_ask(ctx, fd, in_fd);
+            int code = control_run_command(ctx, fd, in_fd);
             (void)close(fd);
             return code;
         }

@@ -39,7 +39,7 @@ int read_input(struct cli_context *ctx, size_t max, uint8_t **data, size_t *len)
 int read_encoding(struct cli_context *ctx, const char **encoding)
 {
     *encoding = cli_text(&ctx->args, CLI_OPT_ENCODING);
-    return *encoding == NULL || source_knows(*encoding)
+    return *encoding == NULL || source_supports(*encoding)
                ? CLI_EXIT_DONE
                : cli_usage(
                      ctx,
@@ -73,7 +73,7 @@ static int text_convert(struct cli_context *ctx, meshsync_bytes bytes, char *tex
         *len += (size_t)n;
     }
     text[*len] = '\0';
-    int code = n == 0 ? CLI_EXIT_DONE : cli_fail(ctx, MESHSYNC_E_INVALID, "%s", source.wrong);
+    int code = n == 0 ? CLI_EXIT_DONE : cli_fail(ctx, MESHSYNC_E_INVALID, "%s", source.problem);
     source_fini(&source);
     return code;
 }

@@ -49,12 +49,12 @@ static void io_append(struct io *io, const void *data, size_t len)
 {
     const char *at = data;
     while (len > 0) {
-        size_t room = IO_BUFFER_BYTES - io->buffer_len;
-        if (room == 0) {
+        size_t available = IO_BUFFER_BYTES - io->buffer_len;
+        if (available == 0) {
             io_flush(io);
             continue;
         }
-        size_t part = len < room ? len : room;
+        size_t part = len < available ? len : available;
         memcpy(io->buffer + io->buffer_len, at, part);
         io->buffer_len += part;
         at += part;

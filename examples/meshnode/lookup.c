@@ -66,20 +66,20 @@ const char *collection_type_name(int32_t type)
     return type >= MESHSYNC_REGISTER && type <= MESHSYNC_MAP ? collection_types[type] : "unknown";
 }
 
-const char *collection_clash(const meshsync_collection_info *info, char *words, size_t size)
+const char *collection_clash(const meshsync_collection_info *info, char *text, size_t size)
 {
     size_t len = 0;
-    words[0] = '\0';
+    text[0] = '\0';
     for (int32_t type = MESHSYNC_REGISTER; type <= MESHSYNC_MAP; type++) {
         if ((info->clash >> type & 1) != 0) {
-            len += (size_t)snprintf(words + len, size - len, "%salso created as a %s",
+            len += (size_t)snprintf(text + len, size - len, "%salso created as a %s",
                                     len > 0 ? "; " : "", collection_type_name(type));
         }
     }
     if ((info->clash & MESHSYNC_CLASH_VIEW) != 0) {
-        (void)snprintf(words + len, size - len, "%sits view was reverted", len > 0 ? "; " : "");
+        (void)snprintf(text + len, size - len, "%sits view was reverted", len > 0 ? "; " : "");
     }
-    return words;
+    return text;
 }
 
 const char *collection_view_name(int32_t view)

@@ -78,7 +78,7 @@ static bool main_wants_json(int argc, char **argv)
 static int main_unknown(struct cli_context *ctx, const char *word)
 {
     char more[CLI_MESSAGE_BYTES_MAX];
-    cli_second_words(word, more);
+    cli_subcommands(word, more);
     return more[0] != '\0'
                ? cli_usage(ctx, "'%s' needs one of these subcommands: %s", word, more)
                : cli_usage(ctx, "unknown command '%s'; 'meshnode --help' lists the commands", word);

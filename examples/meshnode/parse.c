@@ -56,8 +56,8 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
                         "create the node even if an earlier one was lost, its disk is missing, or "
                         "the file system is remote",
                         0},
-    [CLI_OPT_WITH_OLD] = {"anyway", NULL,
-                          "upgrade even if some members run a release that is too old", 0},
+    [CLI_OPT_UPGRADE_ANYWAY] = {"anyway", NULL,
+                                "upgrade even if some members run a release that is too old", 0},
     [CLI_OPT_RATE] = {"rate", "BYTES", "send at most BYTES of changes per second in total", 0},
     [CLI_OPT_PEER_RATE] = {"peer-rate", "BYTES",
                            "send at most BYTES of changes per second to each peer", 0},
@@ -156,8 +156,8 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
                       0},
     [CLI_OPT_TTL] = {"ttl", "SPAN", "time to live of values (e.g. 90s, 15min, 12h, 30d), or 'off'",
                      0},
-    [CLI_OPT_OF] = {"as", "OTHER",
-                    "create or move the alias NAME so that it refers to the tag OTHER", 0},
+    [CLI_OPT_ALIAS_OF] = {"as", "OTHER",
+                          "create or move the alias NAME so that it refers to the tag OTHER", 0},
     [CLI_OPT_NOTE] = {"note", "TEXT", "description of the tag", 0},
     [CLI_OPT_DELETE] = {"delete", NULL, "delete the tag or alias, but no data", 0},
     [CLI_OPT_CHECK] = {"check", NULL,
@@ -185,10 +185,11 @@ static const struct parse_option parse_options[CLI_OPT_COUNT] = {
                            "keep all versions from this period, e.g. 30d, 12h or 90min", 0},
     [CLI_OPT_HISTORY] = {"history", "SPAN",
                          "periodically run 'space compact --keep SPAN' (default: never)", 0},
-    [CLI_OPT_KEEPS] = {"history", "SPAN",
-                       "retention period: a duration such as 30d, 'all', 'live' (no history), or "
-                       "'off' (each node decides)",
-                       0},
+    [CLI_OPT_RETENTION] =
+        {"history", "SPAN",
+         "retention period: a duration such as 30d, 'all', 'live' (no history), or "
+         "'off' (each node decides)",
+         0},
     [CLI_OPT_KEEP] = {"keep", NULL, "keep the data directories afterwards", 0},
 };
 
@@ -510,7 +511,7 @@ void cli_help(const struct cli_command *command, struct io *io)
         io_text(io, command->details);
     }
     char more[CLI_MESSAGE_BYTES_MAX];
-    cli_second_words(command->name, more);
+    cli_subcommands(command->name, more);
     if (more[0] != '\0') {
         io_printf(io, "Add a subcommand to run another command: %s.\n", more);
     }

@@ -74,7 +74,7 @@ bool print_below_key(struct cli_context *ctx, int32_t type, meshsync_bytes path)
     return true;
 }
 
-void print_stamp(struct cli_context *ctx, uint64_t hlc)
+void print_timestamp(struct cli_context *ctx, uint64_t hlc)
 {
     const uint64_t ms = hlc >> 16;
     const time_t seconds = (time_t)(ms / 1000);

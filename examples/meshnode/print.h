@@ -18,7 +18,7 @@ void print_value_short(struct cli_context *ctx, const meshsync_value *value);
  * element. type is the collection type. Returns false if out of memory. */
 bool print_below_key(struct cli_context *ctx, int32_t type, meshsync_bytes path);
 /* Prints an HLC timestamp as a UTC time with milliseconds. */
-void print_stamp(struct cli_context *ctx, uint64_t hlc);
+void print_timestamp(struct cli_context *ctx, uint64_t hlc);
 void print_hex(struct cli_context *ctx, const uint8_t *data, size_t len);
 
 #endif

@@ -118,9 +118,10 @@ static struct decoded decode_pair(iconv_t converter, uint32_t pair)
     struct decoded result = {.left = sizeof bytes};
     char *in = bytes;
     char *out = result.text;
-    size_t room = sizeof result.text;
+    size_t available = sizeof result.text;
     (void)iconv(converter, NULL, NULL, NULL, NULL); /* A reset cannot fail. */
-    result.failure = iconv(converter, &in, &result.left, &out, &room) == (size_t)-1 ? errno : 0;
+    result.failure =
+        iconv(converter, &in, &result.left, &out, &available) == (size_t)-1 ? errno : 0;
     return result;
 }
 
@@ -131,7 +132,7 @@ static bool same_encoding(const char *a, const char *b)
     if (strcasecmp(a, b) == 0) {
         return true;
     }
-    if (!source_knows(a) || !source_knows(b)) {
+    if (!source_supports(a) || !source_supports(b)) {
         return false;
     }
     iconv_t converters[2] = {iconv_open("UTF-8", a), iconv_open("UTF-8", b)};
@@ -159,7 +160,7 @@ bool cli_same_value(enum cli_option option, const char *a, const char *b)
                                 OPT(SPACE_VERSION) | OPT(LEVEL) | OPT(USES);
     const cli_options sizes =
         OPT(RATE) | OPT(PEER_RATE) | OPT(BURST) | OPT(DAY_BYTES) | OPT(BUDGET);
-    const cli_options spans = OPT(TTL) | OPT(KEEP_SPAN) | OPT(HISTORY) | OPT(KEEPS);
+    const cli_options spans = OPT(TTL) | OPT(KEEP_SPAN) | OPT(HISTORY) | OPT(RETENTION);
     const cli_options times = OPT(AT) | OPT(TO) | OPT(SINCE_TIME) | OPT(UNTIL) | OPT(EXPIRES);
     return strcmp(a, b) == 0 || ((bit & numbers) != 0 && same_number(a, b)) ||
            ((bit & sizes) != 0 && same_bytes(a, b)) ||

@@ -16,10 +16,10 @@ struct report_row {
 /* Statuses that are not listed map to CLI_EXIT_STORE. */
 static const struct report_row report_rows[] = {
     {MESHSYNC_OK, CLI_EXIT_DONE},
-    {MESHSYNC_E_NOT_FOUND, CLI_EXIT_FINDING},
-    {MESHSYNC_E_CONFLICT, CLI_EXIT_FINDING},
-    {MESHSYNC_E_TIMEOUT, CLI_EXIT_FINDING},
-    {MESHSYNC_E_END, CLI_EXIT_FINDING},
+    {MESHSYNC_E_NOT_FOUND, CLI_EXIT_NEGATIVE},
+    {MESHSYNC_E_CONFLICT, CLI_EXIT_NEGATIVE},
+    {MESHSYNC_E_TIMEOUT, CLI_EXIT_NEGATIVE},
+    {MESHSYNC_E_END, CLI_EXIT_NEGATIVE},
     {MESHSYNC_E_INVALID, CLI_EXIT_USAGE},
     {MESHSYNC_E_LIMIT, CLI_EXIT_USAGE},
     {MESHSYNC_E_TYPE, CLI_EXIT_USAGE},
@@ -52,16 +52,16 @@ int cli_exit_code(meshsync_status status)
 static void report_json(struct cli_context *ctx, meshsync_status status, const char *message,
                         const meshsync_token *token)
 {
-    json_t *words = json_string(message);
-    if (words == NULL) {
+    json_t *json_message = json_string(message);
+    if (json_message == NULL) {
         char *escaped = escape_line(message); /* The message is not valid UTF-8. */
-        words = json_string(escaped != NULL ? escaped : meshsync_strerror(status));
+        json_message = json_string(escaped != NULL ? escaped : meshsync_strerror(status));
         free(escaped);
     }
     json_t *error = json_object();
     (void)json_object_set_new(error, "code", json_integer(status));
     (void)json_object_set_new(error, "name", json_string(meshsync_status_name(status)));
-    (void)json_object_set_new(error, "message", words);
+    (void)json_object_set_new(error, "message", json_message);
     if (token != NULL) {
         char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
         meshsync_token_format(token, text);
@@ -133,8 +133,9 @@ int cli_usage(struct cli_context *ctx, const char *format, ...)
 
 int cli_error(struct cli_context *ctx, meshsync_status status, const meshsync_error *error)
 {
-    bool worded = error != NULL && error->status == status && error->message[0] != '\0';
-    return cli_error_token(ctx, status, worded ? error->message : meshsync_strerror(status), NULL);
+    bool has_message = error != NULL && error->status == status && error->message[0] != '\0';
+    return cli_error_token(ctx, status, has_message ? error->message : meshsync_strerror(status),
+                           NULL);
 }
 
 int cli_error_open(struct cli_context *ctx, meshsync_status status, const meshsync_error *error)

@@ -97,7 +97,8 @@ static const struct rule rules[] = {
 
     {RULE_WARN, OPT(COMPACTABLE), 0, 0, rule_not_strict,
      "has no effect without --version 2: every other space is compactable"},
-    {RULE_WARN, OPT(WITH_OLD) | OPT(WHY), OPT(DRY_RUN), 0, NULL, "has no effect in a dry run"},
+    {RULE_WARN, OPT(UPGRADE_ANYWAY) | OPT(WHY), OPT(DRY_RUN), 0, NULL,
+     "has no effect in a dry run"},
     {RULE_REFUSE, TICKET_OPTIONS, OPT(INVITES) | OPT(WITHDRAW), 0, NULL,
      "applies only to a new ticket: omit it with --list and --withdraw"},
     {RULE_REFUSE, OPT(WITHDRAW), OPT(INVITES), 0, NULL,
@@ -160,7 +161,7 @@ static int rules_apply(struct cli_context *ctx, enum rule_verdict verdict)
 
 /* Returns true if neither of an option's two values has an effect, so that the conflict is
  * harmless. */
-static bool rules_both_idle(const struct cli_context *ctx, const struct cli_use *use)
+static bool rules_both_ignored(const struct cli_context *ctx, const struct cli_use *use)
 {
     for (size_t r = 0; use->option != CLI_OPT_DIR && r < sizeof rules / sizeof rules[0]; r++) {
         if (rules[r].verdict != RULE_REFUSE &&
@@ -176,7 +177,7 @@ int cli_check(struct cli_context *ctx)
 {
     for (int i = 0; i < ctx->args.given_count; i++) {
         const struct cli_use *use = &ctx->args.given[i];
-        if (use->other != NULL && !rules_both_idle(ctx, use)) {
+        if (use->other != NULL && !rules_both_ignored(ctx, use)) {
             return cli_usage(ctx,
                              "--%s was given twice, as '%.64s' and as '%.64s': give only one value",
                              cli_option_name(use->option), use->other, use->text);
@@ -214,8 +215,8 @@ int cli_execute(struct cli_context *ctx)
     }
     (void)rules_apply(ctx, RULE_WARN); /* Warnings never fail. */
     code = ctx->command->handler(ctx, ctx->args.argc, ctx->args.argv);
-    /* An erasure that awaits an administrator exits with CLI_EXIT_FINDING, but was written. */
-    if (code == CLI_EXIT_DONE || (code == CLI_EXIT_FINDING && ctx->io.buffer_len > 0)) {
+    /* An erasure that awaits an administrator exits with CLI_EXIT_NEGATIVE, but was written. */
+    if (code == CLI_EXIT_DONE || (code == CLI_EXIT_NEGATIVE && ctx->io.buffer_len > 0)) {
         warn_if_write_stays_local(ctx);
     }
     cli_warn_end(ctx, code);

@@ -88,10 +88,10 @@ static json_t *access_json(const struct cli_context *ctx, const meshsync_access 
 /* Prints the device's role, the reason for it, and its administrator level if it has one. */
 static void access_print_rights(struct cli_context *ctx, const meshsync_access *access)
 {
-    const char *words = access->rights == 0                      ? "nothing"
-                        : access->rights == MESHSYNC_ROLE_MEMBER ? "everything"
-                                                                 : role_name(access->rights);
-    io_printf(&ctx->io, "  %-10s  %s", words, access_reason_name(access->reason));
+    const char *role = access->rights == 0                      ? "nothing"
+                       : access->rights == MESHSYNC_ROLE_MEMBER ? "everything"
+                                                                : role_name(access->rights);
+    io_printf(&ctx->io, "  %-10s  %s", role, access_reason_name(access->reason));
     if (access->level > 1) {
         io_printf(&ctx->io, ", administrator of level %u,", (unsigned)access->level);
     }
@@ -104,7 +104,7 @@ static void access_print(struct cli_context *ctx, const meshsync_access *access)
     access_print_rights(ctx, access);
     if (at_ms != 0) {
         io_text(&ctx->io, " on ");
-        print_stamp(ctx, at_ms << 16);
+        print_timestamp(ctx, at_ms << 16);
     }
     if (access->decided_ms != 0 || access->invited_ms != 0) {
         io_text(&ctx->io, " by ");
@@ -192,8 +192,8 @@ int cmd_access_name(struct cli_context *ctx, int argc, char **argv)
 
 /* ---- access explain ---- */
 
-int access_who(struct cli_context *ctx, meshsync_space *space, const char *who,
-               uint8_t device[MESHSYNC_NODE_ID_BYTES])
+int access_find_device(struct cli_context *ctx, meshsync_space *space, const char *who,
+                       uint8_t device[MESHSYNC_NODE_ID_BYTES])
 {
     char text[2 * MESHSYNC_NODE_ID_BYTES + 1];
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -256,7 +256,7 @@ int cmd_access_explain(struct cli_context *ctx, int argc, char **argv)
                         argv[2]);
     }
     if (code == CLI_EXIT_DONE) {
-        code = access_who(ctx, space, argv[1], device);
+        code = access_find_device(ctx, space, argv[1], device);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
@@ -276,5 +276,5 @@ int cmd_access_explain(struct cli_context *ctx, int argc, char **argv)
     } else if (!json_line(ctx, access_json(ctx, &access, &allowed))) {
         return no_memory(ctx);
     }
-    return allowed ? CLI_EXIT_DONE : CLI_EXIT_FINDING;
+    return allowed ? CLI_EXIT_DONE : CLI_EXIT_NEGATIVE;
 }

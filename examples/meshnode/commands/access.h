@@ -7,8 +7,8 @@
 
 /* Resolves who, which is a full device ID or a unique ID prefix of a device in the space. Returns
  * an exit code. */
-int access_who(struct cli_context *ctx, meshsync_space *space, const char *who,
-               uint8_t device[MESHSYNC_NODE_ID_BYTES]);
+int access_find_device(struct cli_context *ctx, meshsync_space *space, const char *who,
+                       uint8_t device[MESHSYNC_NODE_ID_BYTES]);
 /* Prints the device's abbreviated ID, and its name if it has one. */
 void access_print_device(struct cli_context *ctx, const meshsync_access *access);
 /* Returns an array with the names of the permissions in the bit mask, or NULL if out of memory. */

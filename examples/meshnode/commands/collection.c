@@ -15,7 +15,7 @@
 #include "refusals.h"
 #include "values/values.h"
 
-enum { VERIFY_SAY_MS = 5000, CLASH_BYTES = 200 };
+enum { VERIFY_PROGRESS_MS = 5000, CLASH_BYTES = 200 };
 
 static json_t *collection_json(meshsync_space *space, const meshsync_collection_info *info)
 {
@@ -35,8 +35,8 @@ static json_t *collection_json(meshsync_space *space, const meshsync_collection_
     }
     good = good && policy_put(line, space, info->name);
     if (good && info->clash != 0) {
-        char words[CLASH_BYTES];
-        good = json_put(line, "clash", json_string(collection_clash(info, words, sizeof words)));
+        char text[CLASH_BYTES];
+        good = json_put(line, "clash", json_string(collection_clash(info, text, sizeof text)));
     }
     if (!good) {
         json_decref(line);
@@ -62,11 +62,11 @@ static int collection_list(struct cli_context *ctx, meshsync_space *space)
         }
         if (!ctx->json) {
             print_bytes(ctx, meshsync_bytes_of(info.name));
-            char words[CLASH_BYTES];
+            char text[CLASH_BYTES];
             io_printf(
                 &ctx->io, ": %s (%s), %s, %" PRIu64 " entries%s%s", collection_type_name(info.type),
                 collection_view_name(info.view), priority_name(info.priority), info.entries,
-                info.clash != 0 ? "; clash: " : "", collection_clash(&info, words, sizeof words));
+                info.clash != 0 ? "; clash: " : "", collection_clash(&info, text, sizeof text));
             columns_print(ctx, space, info.name);
             policy_print(ctx, space, info.name);
             io_text(&ctx->io, "\n");
@@ -322,7 +322,7 @@ static json_t *verify_json(const char *space, const meshsync_verify_report *repo
  * if the client disconnects. */
 struct verify_run {
     struct cli_context *ctx;
-    uint64_t said_ms;
+    uint64_t printed_ms;
 };
 
 static int32_t verify_progress(void *user, uint32_t permille)
@@ -330,8 +330,8 @@ static int32_t verify_progress(void *user, uint32_t permille)
     struct verify_run *run = user;
     char line[64];
     uint64_t now_ms = monotonic_ms();
-    if (now_ms - run->said_ms >= VERIFY_SAY_MS && !run->ctx->json) {
-        run->said_ms = now_ms;
+    if (now_ms - run->printed_ms >= VERIFY_PROGRESS_MS && !run->ctx->json) {
+        run->printed_ms = now_ms;
         (void)snprintf(line, sizeof line, "meshnode: verify: %u %% done\n", permille / 10);
         io_err(&run->ctx->io, line);
     }
@@ -348,7 +348,7 @@ int cmd_verify(struct cli_context *ctx, int argc, char **argv)
     }
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_verify_report report = {.size = sizeof report};
-    struct verify_run run = {.ctx = ctx, .said_ms = monotonic_ms()};
+    struct verify_run run = {.ctx = ctx, .printed_ms = monotonic_ms()};
     meshsync_status status =
         meshsync_space_verify_watched(space, verify_progress, &run, &report, &error);
     if (status == MESHSYNC_E_STORE_CORRUPT) {

@@ -85,7 +85,7 @@ static bool column_read(const char *text, size_t len, meshsync_field *field)
     return utf8_valid(text, len);
 }
 
-bool columns_good(const char *text)
+bool columns_valid(const char *text)
 {
     meshsync_field field;
     for (;;) {
@@ -122,8 +122,8 @@ bool columns_include(const char *list, const char *part)
     }
 }
 
-/* Parses a text that columns_good() accepts. Returns an array that the caller frees, or NULL if out
- * of memory. */
+/* Parses a text that columns_valid() accepts. Returns an array that the caller frees, or NULL if
+ * out of memory. */
 static meshsync_field *columns_parse(const char *text, size_t *count)
 {
     *count = 1;
@@ -172,7 +172,7 @@ int columns_check(struct cli_context *ctx, meshsync_space *space, const char *co
                   const char *text)
 {
     size_t count = 0;
-    if (!columns_good(text)) {
+    if (!columns_valid(text)) {
         return cli_usage(ctx, "--fields takes NAME:TYPE,... in UTF-8, with names of 1 to %d bytes",
                          MESHSYNC_NAME_BYTES_MAX);
     }

@@ -14,7 +14,7 @@ bool columns_set_row(json_t *line, meshsync_space *space, const char *collection
 /* Prints "; columns NAME:TYPE,...", or nothing if the collection declares no columns. */
 void columns_print(struct cli_context *ctx, meshsync_space *space, const char *collection);
 /* Returns true if text is a well-formed list NAME:TYPE,... */
-bool columns_good(const char *text);
+bool columns_valid(const char *text);
 /* Returns true if list contains all columns of part, in the same order. */
 bool columns_include(const char *list, const char *part);
 /* Reports an error if columns_set() would reject text. The collection need not exist yet. Returns

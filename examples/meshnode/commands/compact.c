@@ -8,7 +8,7 @@
 #include "print.h"
 #include "values/values.h"
 
-static const char *compact_holder(int32_t held_by)
+static const char *compact_blocker(int32_t held_by)
 {
     switch (held_by) {
     case MESHSYNC_HELD_BY_HISTORY: return "history";
@@ -31,7 +31,7 @@ static json_t *compact_json(const meshsync_compact_report *report)
         json_put(line, "readable_ms",
                  report->readable_ms != 0 ? json_of_u64(report->readable_ms) : json_null()) &&
         json_put(line, "held_by",
-                 held ? json_string(compact_holder(report->held_by)) : json_null()) &&
+                 held ? json_string(compact_blocker(report->held_by)) : json_null()) &&
         json_put(line, "held_ms", held ? json_of_u64(report->held_ms) : json_null()) &&
         (report->name[0] == '\0' ||
          json_put(line, "name", json_of_bytes(meshsync_bytes_of(report->name)))) &&
@@ -55,7 +55,7 @@ static void compact_print_device(struct cli_context *ctx, const meshsync_compact
 }
 
 /* Prints the reason that blocks further compaction, and the remedy. */
-static void compact_print_holder(struct cli_context *ctx, const meshsync_compact_report *report)
+static void compact_print_blocker(struct cli_context *ctx, const meshsync_compact_report *report)
 {
     const uint64_t stamp = report->held_ms << 16;
     switch (report->held_by) {
@@ -66,7 +66,7 @@ static void compact_print_holder(struct cli_context *ctx, const meshsync_compact
         print_bytes(ctx, meshsync_bytes_of(report->name));
         if (stamp != 0) {
             io_text(&ctx->io, " since ");
-            print_stamp(ctx, stamp);
+            print_timestamp(ctx, stamp);
         }
         io_text(&ctx->io, report->name[0] != '\0' ? ", as required by its --history\n"
                                                   : ", as required by --keep\n");
@@ -75,21 +75,21 @@ static void compact_print_holder(struct cli_context *ctx, const meshsync_compact
         io_text(&ctx->io, "kept:       changes after the tag ");
         print_bytes(ctx, meshsync_bytes_of(report->name));
         io_text(&ctx->io, ", created ");
-        print_stamp(ctx, stamp);
+        print_timestamp(ctx, stamp);
         io_text(&ctx->io, "; delete the tag to discard more\n");
         return;
     case MESHSYNC_HELD_BY_PEER:
         io_text(&ctx->io, "kept:       changes that device ");
         compact_print_device(ctx, report);
         io_text(&ctx->io, " lacks, written since ");
-        print_stamp(ctx, stamp);
+        print_timestamp(ctx, stamp);
         io_text(&ctx->io, "; sync that device, or wait until 14 days have passed\n");
         return;
     case MESHSYNC_HELD_BY_ADMINISTRATOR:
         io_text(&ctx->io, "kept:       changes that administrator ");
         compact_print_device(ctx, report);
         io_text(&ctx->io, " has not confirmed, written since ");
-        print_stamp(ctx, stamp);
+        print_timestamp(ctx, stamp);
         io_text(&ctx->io, "; compact again after that administrator has synced\n");
         return;
     default:
@@ -121,10 +121,10 @@ static void compact_print(struct cli_context *ctx, const meshsync_compact_report
     } else {
         const bool longer = report->held_by == MESHSYNC_HELD_BY_HISTORY && report->name[0] != '\0';
         io_text(&ctx->io, longer ? "of all collections can be read from " : "can be read from ");
-        print_stamp(ctx, report->readable_ms << 16);
+        print_timestamp(ctx, report->readable_ms << 16);
         io_text(&ctx->io, " on\n");
     }
-    compact_print_holder(ctx, report);
+    compact_print_blocker(ctx, report);
 }
 
 bool cmd_space_compact_reads(const struct cli_args *args)

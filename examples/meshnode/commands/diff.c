@@ -7,10 +7,10 @@
 #include "values/values.h"
 
 /* Returns the name of an enum meshsync_difference_type value. */
-static const char *diff_word(int32_t type)
+static const char *diff_type_name(int32_t type)
 {
-    static const char *const words[] = {"", "added", "changed", "removed"};
-    return words[type];
+    static const char *const names[] = {"", "added", "changed", "removed"};
+    return names[type];
 }
 
 /* Builds "before" or "after": a row in the format of 'export', without its key and field. */
@@ -36,7 +36,7 @@ static json_t *diff_json(const meshsync_difference *difference)
     json_t *line = json_object();
     bool good =
         json_put(line, "collection", json_of_bytes(meshsync_bytes_of(difference->collection))) &&
-        json_put(line, "change", json_string(diff_word(difference->type))) &&
+        json_put(line, "change", json_string(diff_type_name(difference->type))) &&
         json_put(line, "key", json_of_part(difference->key, 0)) &&
         (difference->collection_type != MESHSYNC_MAP ||
          json_put(line, "field", json_of_parts(difference->key, 1)));
@@ -74,7 +74,7 @@ static bool diff_print(struct cli_context *ctx, const meshsync_difference *diffe
     if (meshsync_entry_part(difference->key, 0, key, &len) != MESHSYNC_OK) {
         return false; /* Every path has a key. */
     }
-    io_printf(&ctx->io, "%-7s  %s ", diff_word(difference->type), difference->collection);
+    io_printf(&ctx->io, "%-7s  %s ", diff_type_name(difference->type), difference->collection);
     print_bytes(ctx, (meshsync_bytes){key, len});
     if (!print_below_key(ctx, difference->collection_type, difference->key)) {
         return false;
@@ -93,7 +93,7 @@ static bool diff_print(struct cli_context *ctx, const meshsync_difference *diffe
 /* Maps errors away from exit code 1, which must always mean that the versions differ. */
 static int diff_failed(int code)
 {
-    return code == CLI_EXIT_FINDING ? CLI_EXIT_USAGE : code;
+    return code == CLI_EXIT_NEGATIVE ? CLI_EXIT_USAGE : code;
 }
 
 int cmd_diff(struct cli_context *ctx, int argc, char **argv)
@@ -125,5 +125,5 @@ int cmd_diff(struct cli_context *ctx, int argc, char **argv)
     if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
         return diff_failed(cli_error(ctx, status, &error));
     }
-    return code == CLI_EXIT_DONE && differs ? CLI_EXIT_FINDING : code;
+    return code == CLI_EXIT_DONE && differs ? CLI_EXIT_NEGATIVE : code;
 }

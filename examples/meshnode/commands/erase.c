@@ -62,7 +62,7 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
     } else if (!json_line(ctx, erase_json(&report))) {
         return no_memory(ctx);
     }
-    return report.held_by == MESHSYNC_HELD_BY_NOTHING ? CLI_EXIT_DONE : CLI_EXIT_FINDING;
+    return report.held_by == MESHSYNC_HELD_BY_NOTHING ? CLI_EXIT_DONE : CLI_EXIT_NEGATIVE;
 }
 
 /* Erases every combination of a key and a field path. */
@@ -81,16 +81,16 @@ static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
                                       .paths = paths,
                                       .paths_count = count,
                                       .why = cli_text(&ctx->args, CLI_OPT_WHY)};
-    const bool room = paths != NULL && parts != NULL;
+    const bool allocated = paths != NULL && parts != NULL;
     meshsync_bytes *own = parts;
-    for (size_t i = 0; i < count && room; i++) {
+    for (size_t i = 0; i < count && allocated; i++) {
         const struct field_path *below = &fields[i % fields_count];
         memcpy(own, below->parts, below->count * sizeof *own);
         own[0] = meshsync_bytes_of(argv[2 + i / fields_count]);
         paths[i] = (meshsync_path){own, below->count};
         own += below->count;
     }
-    const int code = room ? erase_run(ctx, argv[0], &erasure) : no_memory(ctx);
+    const int code = allocated ? erase_run(ctx, argv[0], &erasure) : no_memory(ctx);
     free(parts);
     free(paths);
     return code;
@@ -109,16 +109,18 @@ int cmd_erase(struct cli_context *ctx, int argc, char **argv)
     if (fields == NULL) {
         return no_memory(ctx);
     }
-    const char *wrong = NULL;
+    const char *problem = NULL;
     int count = 0;
     do { /* Without --field, the only path is the key itself. */
         const char *field = cli_text_at(args, CLI_OPT_FIELD, count);
         field_path_init(&fields[count], meshsync_bytes_of(argv[2]));
-        wrong = field != NULL ? field_path_add_dotted(&fields[count], field, strlen(field)) : NULL;
+        problem =
+            field != NULL ? field_path_add_dotted(&fields[count], field, strlen(field)) : NULL;
         count++;
-    } while (wrong == NULL && cli_text_at(args, CLI_OPT_FIELD, count) != NULL);
-    const int code = wrong != NULL ? cli_usage(ctx, "--field: %s", wrong)
-                                   : erase_keys(ctx, (size_t)argc - 2, argv, fields, (size_t)count);
+    } while (problem == NULL && cli_text_at(args, CLI_OPT_FIELD, count) != NULL);
+    const int code = problem != NULL
+                         ? cli_usage(ctx, "--field: %s", problem)
+                         : erase_keys(ctx, (size_t)argc - 2, argv, fields, (size_t)count);
     for (int i = 0; i < count; i++) {
         field_path_fini(&fields[i]);
     }

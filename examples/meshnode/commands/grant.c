@@ -13,24 +13,24 @@
 #include "values/values.h"
 
 enum {
-    DECIDE_LEVEL_DEFAULT = 2,      /* Default administrator level. */
-    DECIDE_KEY_BYTES_MAX = 4096,   /* Size limit of the input that holds a recovery key. */
-    DECIDE_LOG_LINES_MAX = 1000000 /* Far more than the few decisions expected per device. */
+    GRANT_LEVEL_DEFAULT = 2,      /* Default administrator level. */
+    GRANT_KEY_BYTES_MAX = 4096,   /* Size limit of the input that holds a recovery key. */
+    GRANT_LOG_LINES_MAX = 1000000 /* Far more than the few decisions expected per device. */
 };
 
 static const struct {
     const char *name;
     uint64_t rights;
-} decide_roles[] = {{"reader", MESHSYNC_ROLE_READER},
-                    {"writer", MESHSYNC_ROLE_WRITER},
-                    {"member", MESHSYNC_ROLE_MEMBER}};
-enum { DECIDE_ROLES_COUNT = sizeof decide_roles / sizeof decide_roles[0] };
+} grant_roles[] = {{"reader", MESHSYNC_ROLE_READER},
+                   {"writer", MESHSYNC_ROLE_WRITER},
+                   {"member", MESHSYNC_ROLE_MEMBER}};
+enum { GRANT_ROLES_COUNT = sizeof grant_roles / sizeof grant_roles[0] };
 
 uint64_t role_by_name(const char *name)
 {
-    for (size_t i = 0; i < DECIDE_ROLES_COUNT; i++) {
-        if (strcmp(decide_roles[i].name, name) == 0) {
-            return decide_roles[i].rights;
+    for (size_t i = 0; i < GRANT_ROLES_COUNT; i++) {
+        if (strcmp(grant_roles[i].name, name) == 0) {
+            return grant_roles[i].rights;
         }
     }
     return 0;
@@ -38,15 +38,15 @@ uint64_t role_by_name(const char *name)
 
 const char *role_name(uint64_t rights)
 {
-    for (size_t i = 0; i < DECIDE_ROLES_COUNT; i++) {
-        if (decide_roles[i].rights == rights) {
-            return decide_roles[i].name;
+    for (size_t i = 0; i < GRANT_ROLES_COUNT; i++) {
+        if (grant_roles[i].rights == rights) {
+            return grant_roles[i].name;
         }
     }
     return "some rights";
 }
 
-static const char *decide_a_role(uint64_t rights)
+static const char *grant_role_phrase(uint64_t rights)
 {
     return rights == MESHSYNC_ROLE_READER   ? "a reader"
            : rights == MESHSYNC_ROLE_WRITER ? "a writer"
@@ -54,21 +54,21 @@ static const char *decide_a_role(uint64_t rights)
 }
 
 /* Looks up the space and the device given as the first two arguments. */
-static int decide_find(struct cli_context *ctx, char **argv, meshsync_space **space,
-                       uint8_t device[MESHSYNC_NODE_ID_BYTES])
+static int grant_find(struct cli_context *ctx, char **argv, meshsync_space **space,
+                      uint8_t device[MESHSYNC_NODE_ID_BYTES])
 {
     int code = find_space(ctx, argv[0], space);
-    return code == CLI_EXIT_DONE ? access_who(ctx, *space, argv[1], device) : code;
+    return code == CLI_EXIT_DONE ? access_find_device(ctx, *space, argv[1], device) : code;
 }
 
 /* ---- access grant ---- */
 
-static int decide_read_grant(struct cli_context *ctx, const char *role, meshsync_grant *grant)
+static int grant_read_options(struct cli_context *ctx, const char *role, meshsync_grant *grant)
 {
     const char *level = cli_text(&ctx->args, CLI_OPT_LEVEL);
     const bool admin = strcmp(role, "admin") == 0;
     grant->rights = admin ? MESHSYNC_ROLE_MEMBER : role_by_name(role);
-    grant->level = admin ? DECIDE_LEVEL_DEFAULT : 0;
+    grant->level = admin ? GRANT_LEVEL_DEFAULT : 0;
     if (grant->rights == 0) {
         return cli_usage(ctx, "unknown role '%.80s': expected reader, writer, member or admin",
                          role);
@@ -77,7 +77,7 @@ static int decide_read_grant(struct cli_context *ctx, const char *role, meshsync
         return cli_usage(ctx, "--level applies only to the admin role");
     }
     if (level != NULL && (!parse_u64(level, MESHSYNC_LEVEL_MAX, &grant->level) ||
-                          grant->level < DECIDE_LEVEL_DEFAULT)) {
+                          grant->level < GRANT_LEVEL_DEFAULT)) {
         return cli_usage(ctx, "--level takes 2 to %d, not '%.80s'", MESHSYNC_LEVEL_MAX, level);
     }
     return CLI_EXIT_DONE;
@@ -90,9 +90,9 @@ int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
     meshsync_space *space = NULL;
     meshsync_grant grant = {.size = sizeof grant, .device = device};
     (void)argc;
-    int code = decide_read_grant(ctx, argv[2], &grant);
+    int code = grant_read_options(ctx, argv[2], &grant);
     if (code == CLI_EXIT_DONE) {
-        code = decide_find(ctx, argv, &space, device);
+        code = grant_find(ctx, argv, &space, device);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
@@ -104,7 +104,7 @@ int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
     if (!ctx->json) {
         print_hex(ctx, device, 8);
         io_printf(&ctx->io, " is now %s of '%s'\n",
-                  grant.level != 0 ? "an administrator" : decide_a_role(grant.rights), argv[0]);
+                  grant.level != 0 ? "an administrator" : grant_role_phrase(grant.rights), argv[0]);
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
@@ -119,8 +119,8 @@ int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
 
 /* ---- access revoke ---- */
 
-static meshsync_status decide_explain(meshsync_space *space, const uint8_t *device,
-                                      meshsync_access *access, meshsync_error *error)
+static meshsync_status grant_explain(meshsync_space *space, const uint8_t *device,
+                                     meshsync_access *access, meshsync_error *error)
 {
     const meshsync_access_question question = {
         .size = sizeof question, .device = device, .action = MESHSYNC_ACTION_READ};
@@ -128,7 +128,7 @@ static meshsync_status decide_explain(meshsync_space *space, const uint8_t *devi
     return meshsync_access_explain(space, &question, access, error);
 }
 
-static bool decide_add(struct removed_devices *removed, const meshsync_access *access)
+static bool grant_add(struct removed_devices *removed, const meshsync_access *access)
 {
     void *grown = realloc(removed->items, (removed->count + 1) * sizeof *removed->items);
     if (grown == NULL) {
@@ -141,15 +141,15 @@ static bool decide_add(struct removed_devices *removed, const meshsync_access *a
 
 /* Collects the devices to revoke: the given device and, with --with-invited, those that it invited
  * or admitted. */
-static int decide_who_goes(struct cli_context *ctx, meshsync_space *space,
-                           const uint8_t device[MESHSYNC_NODE_ID_BYTES],
-                           struct removed_devices *removed)
+static int grant_collect_revoked(struct cli_context *ctx, meshsync_space *space,
+                                 const uint8_t device[MESHSYNC_NODE_ID_BYTES],
+                                 struct removed_devices *removed)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_access access;
-    meshsync_status status = decide_explain(space, device, &access, &error);
+    meshsync_status status = grant_explain(space, device, &access, &error);
     while (status == MESHSYNC_OK) {
-        if (!decide_add(removed, &access)) {
+        if (!grant_add(removed, &access)) {
             return no_memory(ctx);
         }
         if (removed->count == 1) {
@@ -163,8 +163,8 @@ static int decide_who_goes(struct cli_context *ctx, meshsync_space *space,
 }
 
 /* A dry run must not announce a revocation that would be refused. */
-static int decide_check_dry(struct cli_context *ctx, meshsync_space *space, const char *name,
-                            const struct removed_devices *removed)
+static int grant_check_dry(struct cli_context *ctx, meshsync_space *space, const char *name,
+                           const struct removed_devices *removed)
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     char text[17];
@@ -177,7 +177,7 @@ static int decide_check_dry(struct cli_context *ctx, meshsync_space *space, cons
         status = meshsync_node_id(ctx->node, id);
     }
     if (status == MESHSYNC_OK) {
-        status = decide_explain(space, id, &self, &error);
+        status = grant_explain(space, id, &self, &error);
     }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
@@ -202,8 +202,8 @@ static int decide_check_dry(struct cli_context *ctx, meshsync_space *space, cons
     return CLI_EXIT_DONE;
 }
 
-static int decide_print_gone(struct cli_context *ctx, const char *space, bool done,
-                             const struct removed_devices *removed)
+static int grant_print_revoked(struct cli_context *ctx, const char *space, bool done,
+                               const struct removed_devices *removed)
 {
     for (size_t i = 0; i < removed->count; i++) {
         const meshsync_access *access = &removed->items[i];
@@ -246,19 +246,19 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
                                      ? MESHSYNC_REVOKE_INVITED
                                      : MESHSYNC_REVOKE_DEVICE;
     (void)argc;
-    int code = decide_find(ctx, argv, &space, device);
+    int code = grant_find(ctx, argv, &space, device);
     if (code == CLI_EXIT_DONE) {
-        code = decide_who_goes(ctx, space, device, &removed);
+        code = grant_collect_revoked(ctx, space, device, &removed);
     }
     if (code == CLI_EXIT_DONE && dry && removed.count > 0) {
-        code = decide_check_dry(ctx, space, argv[0], &removed);
+        code = grant_check_dry(ctx, space, argv[0], &removed);
     }
     if (code == CLI_EXIT_DONE && !dry) {
         meshsync_status status = meshsync_access_revoke(space, device, what, &error);
         code = status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
     }
     if (code == CLI_EXIT_DONE) {
-        code = decide_print_gone(ctx, argv[0], !dry, &removed);
+        code = grant_print_revoked(ctx, argv[0], !dry, &removed);
     }
     if (code == CLI_EXIT_DONE) {
         code = open_tickets_report(ctx, space, argv[0], &removed);
@@ -270,8 +270,8 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
 /* ---- access replace, access recover ---- */
 
 /* `old` is the replaced device, or NULL. */
-static int decide_print_new(struct cli_context *ctx, const char *space, const uint8_t *device,
-                            const uint8_t *old)
+static int grant_print_replacement(struct cli_context *ctx, const char *space,
+                                   const uint8_t *device, const uint8_t *old)
 {
     if (!ctx->json) {
         print_hex(ctx, device, 8);
@@ -295,17 +295,17 @@ static int decide_print_new(struct cli_context *ctx, const char *space, const ui
 }
 
 /* Reports a replacement and the tickets that remain open. `old` is the replaced device, or NULL. */
-static int decide_report_new(struct cli_context *ctx, meshsync_space *space, const char *name,
-                             const uint8_t *device, const uint8_t *old)
+static int grant_report_replacement(struct cli_context *ctx, meshsync_space *space,
+                                    const char *name, const uint8_t *device, const uint8_t *old)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_access access;
     const struct removed_devices removed = {.items = &access, .count = 1};
-    int code = decide_print_new(ctx, name, device, old);
+    int code = grant_print_replacement(ctx, name, device, old);
     if (code != CLI_EXIT_DONE || old == NULL) {
         return code;
     }
-    meshsync_status status = decide_explain(space, old, &access, &error);
+    meshsync_status status = grant_explain(space, old, &access, &error);
     return status == MESHSYNC_OK ? open_tickets_report(ctx, space, name, &removed)
                                  : cli_error(ctx, status, &error);
 }
@@ -317,16 +317,17 @@ int cmd_access_replace(struct cli_context *ctx, int argc, char **argv)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
     (void)argc;
-    int code = decide_find(ctx, argv, &space, old_device);
+    int code = grant_find(ctx, argv, &space, old_device);
     if (code == CLI_EXIT_DONE) {
-        code = access_who(ctx, space, argv[2], new_device);
+        code = access_find_device(ctx, space, argv[2], new_device);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     meshsync_status status = meshsync_access_replace(space, old_device, new_device, &error);
-    return status == MESHSYNC_OK ? decide_report_new(ctx, space, argv[0], new_device, old_device)
-                                 : cli_error(ctx, status, &error);
+    return status == MESHSYNC_OK
+               ? grant_report_replacement(ctx, space, argv[0], new_device, old_device)
+               : cli_error(ctx, status, &error);
 }
 
 int cmd_access_recover(struct cli_context *ctx, int argc, char **argv)
@@ -339,16 +340,16 @@ int cmd_access_recover(struct cli_context *ctx, int argc, char **argv)
     char *key = NULL;
     size_t len = 0;
     int code =
-        argc > 1 ? decide_find(ctx, argv, &space, old_device) : find_space(ctx, argv[0], &space);
+        argc > 1 ? grant_find(ctx, argv, &space, old_device) : find_space(ctx, argv[0], &space);
     if (code == CLI_EXIT_DONE) {
-        code = read_text(ctx, DECIDE_KEY_BYTES_MAX, &key, &len);
+        code = read_text(ctx, GRANT_KEY_BYTES_MAX, &key, &len);
     }
     if (code == CLI_EXIT_DONE) {
         meshsync_status status = meshsync_access_recover(space, key, instead, &error);
         if (status == MESHSYNC_OK) {
             status = meshsync_node_id(ctx->node, own);
         }
-        code = status == MESHSYNC_OK ? decide_report_new(ctx, space, argv[0], own, instead)
+        code = status == MESHSYNC_OK ? grant_report_replacement(ctx, space, argv[0], own, instead)
                                      : cli_error(ctx, status, &error);
     }
     if (key != NULL) {
@@ -360,7 +361,7 @@ int cmd_access_recover(struct cli_context *ctx, int argc, char **argv)
 
 /* ---- access log ---- */
 
-static int decide_order(const void *a, const void *b)
+static int grant_order(const void *a, const void *b)
 {
     const meshsync_decision *left = a;
     const meshsync_decision *right = b;
@@ -370,11 +371,11 @@ static int decide_order(const void *a, const void *b)
     return left->place < right->place ? -1 : left->place > right->place;
 }
 
-static int decide_print_past(struct cli_context *ctx, const meshsync_decision *decision)
+static int grant_print_decision(struct cli_context *ctx, const meshsync_decision *decision)
 {
     const bool removed = decision->rights == 0;
     if (!ctx->json) {
-        print_stamp(ctx, decision->decided_ms << 16);
+        print_timestamp(ctx, decision->decided_ms << 16);
         io_text(&ctx->io, "  ");
         print_hex(ctx, decision->author, 8);
         io_text(&ctx->io, removed ? " removed " : " granted ");
@@ -413,7 +414,7 @@ int cmd_access_log(struct cli_context *ctx, int argc, char **argv)
     size_t cap = 0;
     (void)argc;
     int code = find_space(ctx, argv[0], &space);
-    while (code == CLI_EXIT_DONE && count < DECIDE_LOG_LINES_MAX &&
+    while (code == CLI_EXIT_DONE && count < GRANT_LOG_LINES_MAX &&
            (status = meshsync_decision_next(space, &at, &error)) == MESHSYNC_OK) {
         if (count == cap) {
             cap = cap == 0 ? 64 : 2 * cap;
@@ -430,10 +431,10 @@ int cmd_access_log(struct cli_context *ctx, int argc, char **argv)
         code = cli_error(ctx, status, &error);
     }
     if (count > 0) {
-        qsort(found, count, sizeof *found, decide_order);
+        qsort(found, count, sizeof *found, grant_order);
     }
     for (size_t i = 0; i < count && code == CLI_EXIT_DONE; i++) {
-        code = decide_print_past(ctx, &found[i]);
+        code = grant_print_decision(ctx, &found[i]);
     }
     free(found);
     return code;

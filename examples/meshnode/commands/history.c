@@ -56,7 +56,7 @@ static json_t *history_json(const struct history_run *run, const meshsync_histor
     json_t *line = json_object();
     json_t *ops = json_array();
     bool good = json_put(line, "version", json_of_token(&change->version)) &&
-                json_put(line, "hlc", json_of_stamp(change->hlc)) &&
+                json_put(line, "hlc", json_of_hlc(change->hlc)) &&
                 json_put(line, "device", json_of_hex(change->device, sizeof change->device)) &&
                 json_put(line, "local", json_boolean(change->local != 0)) &&
                 (change->excluded == 0 || json_put(line, "excluded", json_true())) &&
@@ -90,7 +90,7 @@ static bool history_print_op(const struct history_run *run, const meshsync_histo
 {
     struct cli_context *ctx = run->ctx;
     const struct shown_op op = history_op(run, at);
-    io_printf(&ctx->io, "    %s", op_word(&op));
+    io_printf(&ctx->io, "    %s", op_name(&op));
     if (!print_below_key(ctx, run->type, at->key)) {
         return false;
     }
@@ -111,7 +111,7 @@ static bool history_print(const struct history_run *run, const meshsync_history_
         return json_line(ctx, history_json(run, change));
     }
     meshsync_token_format(&change->version, version);
-    print_stamp(ctx, change->hlc);
+    print_timestamp(ctx, change->hlc);
     io_text(&ctx->io, "  device ");
     print_hex(ctx, change->device, 4);
     if (change->device_name[0] != '\0') {
@@ -178,13 +178,13 @@ static int history_all(const struct history_run *run, const char *collection, co
  * dots. */
 static int history_path(struct history_run *run, int argc, char **argv)
 {
-    const char *wrong = NULL;
+    const char *problem = NULL;
     if (argc > 3 && run->type == MESHSYNC_SET) {
         run->at.parts[run->at.count++] = meshsync_bytes_of(argv[3]);
     } else if (argc > 3) {
-        wrong = field_path_add_dotted(&run->at, argv[3], strlen(argv[3]));
+        problem = field_path_add_dotted(&run->at, argv[3], strlen(argv[3]));
     }
-    return wrong == NULL ? CLI_EXIT_DONE : cli_usage(run->ctx, "FIELD '%s' %s", argv[3], wrong);
+    return problem == NULL ? CLI_EXIT_DONE : cli_usage(run->ctx, "FIELD '%s' %s", argv[3], problem);
 }
 
 int cmd_history(struct cli_context *ctx, int argc, char **argv)

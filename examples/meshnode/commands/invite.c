@@ -31,25 +31,26 @@ static int invite_print_text(struct cli_context *ctx, const char *name, const ch
 
 /* ---- Creating a ticket ---- */
 
-static int invite_read_wish(struct cli_context *ctx, meshsync_invite *wish)
+static int invite_read_options(struct cli_context *ctx, meshsync_invite *request)
 {
     const char *expires = cli_text(&ctx->args, CLI_OPT_EXPIRES);
     const char *role = cli_text(&ctx->args, CLI_OPT_ROLE);
     const char *uses = cli_text(&ctx->args, CLI_OPT_USES);
-    *wish = (meshsync_invite){.size = sizeof *wish, .own = cli_given(&ctx->args, CLI_OPT_MINE)};
+    *request =
+        (meshsync_invite){.size = sizeof *request, .own = cli_given(&ctx->args, CLI_OPT_MINE)};
     if (expires != NULL) {
-        int code = read_deadline(ctx, "--expires", expires, &wish->expires_ms);
+        int code = read_deadline(ctx, "--expires", expires, &request->expires_ms);
         if (code != CLI_EXIT_DONE) {
             return code;
         }
     }
     if (role != NULL) {
-        wish->rights = role_by_name(role);
-        if (wish->rights == 0) {
+        request->rights = role_by_name(role);
+        if (request->rights == 0) {
             return cli_usage(ctx, "--role takes reader, writer or member, not '%.80s'", role);
         }
     }
-    if (uses != NULL && (!parse_u64(uses, UINT32_MAX, &wish->uses) || wish->uses == 0)) {
+    if (uses != NULL && (!parse_u64(uses, UINT32_MAX, &request->uses) || request->uses == 0)) {
         return cli_usage(ctx, "--uses takes a number of devices, not '%.80s'", uses);
     }
     return CLI_EXIT_DONE;
@@ -73,13 +74,13 @@ static void invite_mix_ids(struct cli_context *ctx, meshsync_space *space, uint8
  * computed as the difference between the lists of invitations before and after. If a list cannot be
  * read, the result matches no invitation. */
 static meshsync_status invite_create(struct cli_context *ctx, meshsync_space *space,
-                                     const meshsync_invite *wish, char *text, uint8_t *id,
+                                     const meshsync_invite *request, char *text, uint8_t *id,
                                      meshsync_error *error)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Excludes other clients. */
     (void)pthread_mutex_lock(&lock);
     invite_mix_ids(ctx, space, id);
-    const meshsync_status status = meshsync_invite_create(space, wish, text, error);
+    const meshsync_status status = meshsync_invite_create(space, request, text, error);
     invite_mix_ids(ctx, space, id);
     (void)pthread_mutex_unlock(&lock);
     return status;
@@ -100,8 +101,8 @@ static int invite_roll_back(struct cli_context *ctx, meshsync_space *space, cons
 static int invite_make(struct cli_context *ctx, meshsync_space *space)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_invite wish;
-    int code = invite_read_wish(ctx, &wish);
+    meshsync_invite request;
+    int code = invite_read_options(ctx, &request);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
@@ -110,7 +111,7 @@ static int invite_make(struct cli_context *ctx, meshsync_space *space)
         return no_memory(ctx);
     }
     uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
-    meshsync_status status = invite_create(ctx, space, &wish, text, id, &error);
+    meshsync_status status = invite_create(ctx, space, &request, text, id, &error);
     code = status == MESHSYNC_OK ? invite_print_text(ctx, "ticket", text)
                                  : cli_error(ctx, status, &error);
     explicit_bzero(text, MESHSYNC_TICKET_TEXT_BYTES_MAX); /* The ticket is secret. */
@@ -125,7 +126,7 @@ static void invite_print(struct cli_context *ctx, const meshsync_invite *invite)
     print_hex(ctx, invite->id, 8);
     io_printf(&ctx->io, "  %s  %s, made on ", invite->open != 0 ? "open  " : "closed",
               role_name(invite->rights));
-    print_stamp(ctx, invite->made_ms << 16);
+    print_timestamp(ctx, invite->made_ms << 16);
     io_text(&ctx->io, " by ");
     print_hex(ctx, invite->inviter, 8);
     io_printf(&ctx->io, ", admitted %" PRIu64, invite->used);
@@ -134,7 +135,7 @@ static void invite_print(struct cli_context *ctx, const meshsync_invite *invite)
     }
     if (invite->expires_ms != 0) {
         io_text(&ctx->io, ", until ");
-        print_stamp(ctx, invite->expires_ms << 16);
+        print_timestamp(ctx, invite->expires_ms << 16);
     }
     io_text(&ctx->io, invite->own != 0 ? ", for the issuer's own devices\n" : "\n");
 }

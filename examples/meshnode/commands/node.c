@@ -14,7 +14,8 @@
 #include "values/values.h"
 
 /* Prints {"id","path"} with one additional member. Takes the reference to `more`. */
-static int node_answer(struct cli_context *ctx, const uint8_t *id, const char *name, json_t *more)
+static int node_print_json(struct cli_context *ctx, const uint8_t *id, const char *name,
+                           json_t *more)
 {
     json_t *line = json_object();
     bool good = json_put(line, "id", json_of_hex(id, MESHSYNC_NODE_ID_BYTES));
@@ -41,7 +42,7 @@ int cmd_init(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     if (ctx->json) {
-        return node_answer(ctx, id, "created", json_boolean(ctx->created));
+        return node_print_json(ctx, id, "created", json_boolean(ctx->created));
     }
     io_printf(&ctx->io, "%s in %s, id ", ctx->created ? "a new node" : "there is a node already",
               ctx->dir);
@@ -60,7 +61,7 @@ int cmd_id(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     if (ctx->json) {
-        return node_answer(ctx, id, "running", json_boolean(ctx->running));
+        return node_print_json(ctx, id, "running", json_boolean(ctx->running));
     }
     print_hex(ctx, id, sizeof id);
     io_text(&ctx->io, "\n");
@@ -88,7 +89,8 @@ int cmd_version(struct cli_context *ctx, int argc, char **argv)
 }
 
 /* Prints a one-line result: `label` followed by text, or {"NAME":text} with --json. */
-static int node_say(struct cli_context *ctx, const char *name, const char *text, const char *label)
+static int node_print_result(struct cli_context *ctx, const char *name, const char *text,
+                             const char *label)
 {
     if (!ctx->json) {
         io_printf(&ctx->io, "%s %s\n", label, text);
@@ -107,7 +109,7 @@ int cmd_peer_add(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status = meshsync_peer_add(ctx->node, argv[0], &error);
-    return status == MESHSYNC_OK ? node_say(ctx, "added", argv[0], "dialing")
+    return status == MESHSYNC_OK ? node_print_result(ctx, "added", argv[0], "dialing")
                                  : cli_error(ctx, status, &error);
 }
 
@@ -121,7 +123,7 @@ int cmd_peer_remove(struct cli_context *ctx, int argc, char **argv)
                         "'%s' is not a configured peer; 'meshnode peers' lists the addresses",
                         argv[0]);
     }
-    return status == MESHSYNC_OK ? node_say(ctx, "removed", argv[0], "no longer dialing")
+    return status == MESHSYNC_OK ? node_print_result(ctx, "removed", argv[0], "no longer dialing")
                                  : cli_error(ctx, status, &error);
 }
 
@@ -179,11 +181,11 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
                  "the restored node knows no peer; unless peers connect to it, start it with 'run "
                  "--peer ADDR:PORT' or 'run --lan all'");
     }
-    return node_say(ctx, "path", ctx->dir, "restored to");
+    return node_print_result(ctx, "path", ctx->dir, "restored to");
 }
 
 /* Returns false if verification finds damage in any space. */
-static bool repair_sound(meshsync_node *node)
+static bool repair_is_intact(meshsync_node *node)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status = MESHSYNC_OK;
@@ -209,19 +211,19 @@ int cmd_repair(struct cli_context *ctx, int argc, char **argv)
     options.path = ctx->dir;
     options.create = 0;
     meshsync_status status = meshsync_node_open(&options, &node, &error);
-    bool sound = status == MESHSYNC_OK && repair_sound(node);
+    bool sound = status == MESHSYNC_OK && repair_is_intact(node);
     if (node != NULL) {
         (void)meshsync_node_close(node); /* Nothing was written, so errors do not matter. */
     }
     if (sound) {
-        return node_say(ctx, "sound", ctx->dir, "nothing to repair in");
+        return node_print_result(ctx, "sound", ctx->dir, "nothing to repair in");
     }
     if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT) {
         return cli_error(ctx, status, &error);
     }
     status = meshsync_set_aside(ctx->dir, &error);
     return status == MESHSYNC_OK
-               ? node_say(
+               ? node_print_result(
                      ctx, "aside", ctx->dir,
                      "rejoin each space with 'space join'; the damaged store was moved aside in")
                : cli_error(ctx, status, &error);

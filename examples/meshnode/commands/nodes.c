@@ -56,7 +56,7 @@ static void member_print(struct cli_context *ctx, const meshsync_member_info *in
 {
     print_hex(ctx, info->id, 8);
     io_printf(&ctx->io, "  %-7s since ", member_state_name(info->state));
-    print_stamp(ctx, info->since_ms << 16);
+    print_timestamp(ctx, info->since_ms << 16);
     io_text(&ctx->io, info->self != 0         ? "  this node"
                       : info->in_session != 0 ? "  in session"
                                               : "");

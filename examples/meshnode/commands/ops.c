@@ -2,7 +2,7 @@
 /* Converts log operations to the operation names and JSON members that 'txn' accepts. */
 #include "commands/ops.h"
 
-const char *op_word(const struct shown_op *op)
+const char *op_name(const struct shown_op *op)
 {
     uint8_t part[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
@@ -45,6 +45,6 @@ static bool op_set_content(json_t *line, const struct shown_op *op)
 
 bool op_set(json_t *line, const struct shown_op *op)
 {
-    return json_put(line, "op", json_string(op_word(op))) &&
+    return json_put(line, "op", json_string(op_name(op))) &&
            json_put(line, "key", json_of_part(op->key, 0)) && op_set_content(line, op);
 }

@@ -13,7 +13,7 @@ struct shown_op {
     int32_t type;  /* enum meshsync_collection_type, or 0 if unknown. */
 };
 /* Returns the operation's name, such as "put" or "incr". */
-const char *op_word(const struct shown_op *op);
+const char *op_name(const struct shown_op *op);
 /* Adds "op", "key" and the operation's other members to line. Returns false if out of memory. */
 bool op_set(json_t *line, const struct shown_op *op);
 

@@ -18,7 +18,7 @@ int read_ttl(struct cli_context *ctx, uint64_t *ttl_ms)
 
 static int policy_read_history(struct cli_context *ctx, uint64_t *ms)
 {
-    const char *text = cli_text(&ctx->args, CLI_OPT_KEEPS);
+    const char *text = cli_text(&ctx->args, CLI_OPT_RETENTION);
     if (text == NULL || strcmp(text, "off") == 0) {
         return CLI_EXIT_DONE;
     }
@@ -54,7 +54,7 @@ static int policy_read_guard(struct cli_context *ctx, const char *percent, meshs
 bool policy_given(const struct cli_context *ctx)
 {
     return cli_given(&ctx->args, CLI_OPT_GUARD) || cli_given(&ctx->args, CLI_OPT_TTL) ||
-           cli_given(&ctx->args, CLI_OPT_KEEPS);
+           cli_given(&ctx->args, CLI_OPT_RETENTION);
 }
 
 int policy_read(struct cli_context *ctx, const char *percent, meshsync_policy *requested)
@@ -82,7 +82,7 @@ int policy_set(struct cli_context *ctx, meshsync_space *space, const char *colle
     if (cli_given(&ctx->args, CLI_OPT_TTL)) {
         policy.ttl_ms = requested->ttl_ms;
     }
-    if (cli_given(&ctx->args, CLI_OPT_KEEPS)) {
+    if (cli_given(&ctx->args, CLI_OPT_RETENTION)) {
         policy.history_ms = requested->history_ms;
     }
     if (status == MESHSYNC_OK) {

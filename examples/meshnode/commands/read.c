@@ -244,7 +244,7 @@ static int members_ask(struct reading *reading, char **argv, int argc)
         if (!members_print(reading->ctx, element, status == MESHSYNC_OK)) {
             return no_memory(reading->ctx);
         }
-        code = status == MESHSYNC_OK ? code : CLI_EXIT_FINDING;
+        code = status == MESHSYNC_OK ? code : CLI_EXIT_NEGATIVE;
     }
     return code;
 }
@@ -334,10 +334,10 @@ int cmd_mget(struct cli_context *ctx, int argc, char **argv)
     struct field_path path;
     field_path_init(&path, meshsync_bytes_of(argv[2]));
     if (argc > 3) {
-        const char *wrong = field_path_add_dotted(&path, argv[3], strlen(argv[3]));
-        if (wrong != NULL) {
+        const char *problem = field_path_add_dotted(&path, argv[3], strlen(argv[3]));
+        if (problem != NULL) {
             field_path_fini(&path);
-            return cli_usage(ctx, "FIELD '%s' %s", argv[3], wrong);
+            return cli_usage(ctx, "FIELD '%s' %s", argv[3], problem);
         }
     }
     struct reading reading;

@@ -34,15 +34,15 @@ int reading_fail(struct reading *reading, meshsync_status status)
     return cli_error(reading->ctx, status, &reading->error);
 }
 
-uint64_t reading_due(struct reading *reading)
+uint64_t reading_expiry(struct reading *reading)
 {
     uint64_t due_ms = 0;
     return meshsync_entry_due(reading->snapshot, &due_ms, NULL) == MESHSYNC_OK ? due_ms : 0;
 }
 
-bool reading_set_due(struct reading *reading, json_t *line)
+bool reading_set_expiry(struct reading *reading, json_t *line)
 {
-    const uint64_t due_ms = reading_due(reading);
+    const uint64_t due_ms = reading_expiry(reading);
     return due_ms == 0 || json_put(line, "due_ms", json_of_u64(due_ms));
 }
 
@@ -52,7 +52,7 @@ static json_t *sibling_json(const meshsync_sibling *sibling)
     bool good = json_set_value(item, &sibling->value) &&
                 json_put(item, "actor", json_of_hex(sibling->actor, sizeof sibling->actor)) &&
                 json_put(item, "device", json_of_hex(sibling->device, sizeof sibling->device)) &&
-                json_put(item, "hlc", json_of_stamp(sibling->hlc));
+                json_put(item, "hlc", json_of_hlc(sibling->hlc));
     if (!good) {
         json_decref(item);
         return NULL;
@@ -92,7 +92,7 @@ bool reading_set_entry(struct reading *reading, json_t *line, const meshsync_ent
         entry->value.type == MESHSYNC_VALUE_MSGPACK ? json_of_msgpack(entry->value.bytes) : NULL;
     bool good = json_set_value(line, &entry->value) &&
                 (unpacked == NULL || json_put(line, "unpacked", unpacked)) &&
-                reading_set_due(reading, line) &&
+                reading_set_expiry(reading, line) &&
                 json_put(line, "conflict", json_boolean(conflict && entry->kind == ENTRY_VALUE));
     json_t *siblings = reading_siblings(reading, entry->siblings_count, status);
     if (siblings == NULL) {
@@ -118,7 +118,7 @@ meshsync_status reading_print_siblings(struct reading *reading, uint32_t count)
         io_text(&ctx->io, "    ");
         print_value(ctx, &sibling.value);
         io_text(&ctx->io, "   (");
-        print_stamp(ctx, sibling.hlc);
+        print_timestamp(ctx, sibling.hlc);
         io_text(&ctx->io, ", device ");
         print_hex(ctx, sibling.device, 4);
         io_text(&ctx->io, ")\n");

@@ -24,9 +24,9 @@ int reading_fail(struct reading *reading, meshsync_status status);
 
 /* Returns the expiry time of the last value read in Unix milliseconds, or 0 if it does not
  * expire. */
-uint64_t reading_due(struct reading *reading);
+uint64_t reading_expiry(struct reading *reading);
 /* Adds "due_ms" to line if the last value read expires. Returns false if out of memory. */
-bool reading_set_due(struct reading *reading, json_t *line);
+bool reading_set_expiry(struct reading *reading, json_t *line);
 /* Returns the siblings of the last entry read as a JSON array. On failure, returns NULL and sets
  * *status. */
 json_t *reading_siblings(struct reading *reading, uint32_t count, meshsync_status *status);

@@ -45,8 +45,8 @@ static int space_get_info(struct cli_context *ctx, meshsync_space *space, meshsy
 /* Prints the result of 'space create' or 'space join'. Also reports if a new node was created,
  * because the user may have expected an existing node on a disk that is not mounted. `key` is the
  * recovery key, or "" if there is none. */
-static int space_answer(struct cli_context *ctx, meshsync_space *space, const char *verb,
-                        const char *key)
+static int space_print_result(struct cli_context *ctx, meshsync_space *space, const char *verb,
+                              const char *key)
 {
     meshsync_space_info info;
     int code = space_get_info(ctx, space, &info);
@@ -126,7 +126,7 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
     int code =
         status == MESHSYNC_OK ? space_get_info(ctx, space, &info) : cli_error(ctx, status, &error);
     if (code == CLI_EXIT_DONE) {
-        code = space_answer(ctx, space, "created", key);
+        code = space_print_result(ctx, space, "created", key);
     }
     if (code == CLI_EXIT_DONE && !ctx->json && plan.version == 2 && plan.compactable == 0) {
         io_text(&ctx->io, "\nThe space keeps all history forever. To allow compaction, create it "
@@ -254,7 +254,7 @@ static int space_join_text(struct cli_context *ctx, const char *text)
             error = later; /* If both forms are malformed, the first error is more useful. */
         }
     }
-    return status == MESHSYNC_OK ? space_answer(ctx, space, "joined", "")
+    return status == MESHSYNC_OK ? space_print_result(ctx, space, "joined", "")
                                  : cli_error(ctx, error.status, &error);
 }
 
@@ -263,14 +263,14 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     char *text = NULL;
     size_t len = 0;
-    struct json_wrong wrong;
+    struct json_wrong problem;
     int code = CLI_EXIT_DONE;
     if (strcmp(argv[0], "-") == 0) {
         code = read_text(ctx, SPACE_TICKET_FILE_BYTES_MAX, &text, &len);
     }
     if (code == CLI_EXIT_DONE) {
         const char *given = text != NULL ? text : argv[0];
-        json_t *json = json_read(given, strlen(given), &wrong); /* Output of 'space invite
+        json_t *json = json_read(given, strlen(given), &problem); /* Output of 'space invite
                                                                    --json'. */
         const char *ticket = json_string_value(json_object_get(json, "ticket"));
         code = space_join_text(ctx, ticket != NULL ? ticket : given);

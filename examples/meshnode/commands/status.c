@@ -27,7 +27,7 @@ struct stat_row {
     size_t offset; /* Offset in meshsync_stats. */
 };
 
-#define STAT_ROW(name, kind, words) {#name, offsetof(meshsync_stats, name)},
+#define STAT_ROW(name, kind, message) {#name, offsetof(meshsync_stats, name)},
 
 static const struct stat_row stat_rows[] = {MESHSYNC_STATS_MAP(STAT_ROW)};
 
@@ -56,12 +56,12 @@ static json_t *peer_error(const meshsync_peer_info *info)
     if (info->last_error == MESHSYNC_OK) {
         return json_null();
     }
-    const char *words = info->last_error_text[0] != '\0' ? info->last_error_text
-                                                         : meshsync_strerror(info->last_error);
+    const char *message = info->last_error_text[0] != '\0' ? info->last_error_text
+                                                           : meshsync_strerror(info->last_error);
     json_t *error = json_object();
     if (!json_put(error, "code", json_integer(info->last_error)) ||
         !json_put(error, "name", json_string(meshsync_status_name(info->last_error))) ||
-        !json_put(error, "message", json_of_bytes(meshsync_bytes_of(words)))) {
+        !json_put(error, "message", json_of_bytes(meshsync_bytes_of(message)))) {
         json_decref(error);
         return NULL;
     }

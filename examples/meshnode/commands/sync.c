@@ -65,7 +65,7 @@ static int sync_start(struct cli_context *ctx)
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-static int sync_say(struct cli_context *ctx, const meshsync_sync_report *report)
+static int sync_print_result(struct cli_context *ctx, const meshsync_sync_report *report)
 {
     char in[32];
     char out[32];
@@ -111,7 +111,8 @@ int cmd_sync(struct cli_context *ctx, int argc, char **argv)
     }
     if (code == CLI_EXIT_DONE) {
         meshsync_status status = meshsync_node_sync(ctx->node, budget, timeout_ms, &report, &error);
-        code = status == MESHSYNC_OK ? sync_say(ctx, &report) : cli_error(ctx, status, &error);
+        code = status == MESHSYNC_OK ? sync_print_result(ctx, &report)
+                                     : cli_error(ctx, status, &error);
     }
     meshsync_space *space = NULL;
     for (uint32_t i = 0;

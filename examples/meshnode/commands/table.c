@@ -113,7 +113,7 @@ static const char invite_details[] =
     "By default, a ticket admits any number of devices and never expires. --role,\n"
     "--uses, --mine and --withdraw require a version 2 space.\n";
 
-static const char decide_details[] =
+static const char grant_details[] =
     "Requires an administrator of a version 2 space. Specify a device by its ID or a\n"
     "unique prefix of it ('access SPACE' lists the devices).\n";
 
@@ -172,10 +172,10 @@ static const struct cli_command commands[] = {
     {"space leave", "NAME", "Stop syncing a space, but keep its local data", NULL,
      CLI_BIT(CLI_OPT_ERASE), CLI_WRITES, 1, 1, cmd_space_leave},
     {"space compact", "NAME", "Discard obsolete history to free disk space", compact_details,
-     CLI_BIT(CLI_OPT_KEEP_SPAN) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES | CLI_STAYS, 1, 1,
+     CLI_BIT(CLI_OPT_KEEP_SPAN) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES | CLI_LONG_RUNNING, 1, 1,
      cmd_space_compact},
     {"space upgrade", "NAME", "Upgrade a space to version 2, which can revoke devices",
-     upgrade_details, CLI_BIT(CLI_OPT_WITH_OLD) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES, 1, 1,
+     upgrade_details, CLI_BIT(CLI_OPT_UPGRADE_ANYWAY) | CLI_BIT(CLI_OPT_DRY_RUN), CLI_WRITES, 1, 1,
      cmd_space_upgrade},
     {"space invite", "NAME", "Print a ticket: a secret that lets its holder join", invite_details,
      CLI_BIT(CLI_OPT_EXPIRES) | CLI_BIT(CLI_OPT_ROLE) | CLI_BIT(CLI_OPT_USES) |
@@ -185,13 +185,13 @@ static const struct cli_command commands[] = {
      "Explain whether a device may read, write, delete, tag or invite", access_details, 0, 0, 3, 5,
      cmd_access_explain},
     {"access grant", "SPACE WHO ROLE", "Set a device's role: reader, writer, member or admin",
-     decide_details, CLI_BIT(CLI_OPT_LEVEL), CLI_WRITES, 3, 3, cmd_access_grant},
+     grant_details, CLI_BIT(CLI_OPT_LEVEL), CLI_WRITES, 3, 3, cmd_access_grant},
     {"access revoke", "SPACE WHO", "Revoke a device, so that all nodes ignore its further writes",
-     decide_details,
+     grant_details,
      CLI_BIT(CLI_OPT_WITH_INVITED) | CLI_BIT(CLI_OPT_WITHDRAW_TICKETS) | CLI_BIT(CLI_OPT_DRY_RUN),
      CLI_WRITES, 2, 2, cmd_access_revoke},
     {"access replace", "SPACE OLD NEW",
-     "Give a new device the role of an old one, and revoke the old one", decide_details,
+     "Give a new device the role of an old one, and revoke the old one", grant_details,
      CLI_BIT(CLI_OPT_WITHDRAW_TICKETS), CLI_WRITES, 3, 3, cmd_access_replace},
     {"access recover", "SPACE [OLD]", "Regain the founder's rank with the recovery key",
      recover_details, CLI_BIT(CLI_OPT_WITHDRAW_TICKETS), CLI_WRITES | CLI_STDIN, 1, 2,
@@ -208,13 +208,13 @@ static const struct cli_command commands[] = {
      NULL,
      CLI_BIT(CLI_OPT_TYPE) | CLI_BIT(CLI_OPT_VIEW) | CLI_BIT(CLI_OPT_PRIORITY) |
          CLI_BIT(CLI_OPT_FIELDS) | CLI_BIT(CLI_OPT_GUARD) | CLI_BIT(CLI_OPT_TTL) |
-         CLI_BIT(CLI_OPT_KEEPS),
+         CLI_BIT(CLI_OPT_RETENTION),
      CLI_WRITES, 2, 3, cmd_collection},
     {"meter", "off|critical|notes", "Set which data syncs automatically over metered links", NULL,
      0, CLI_RUNNING, 1, 1, cmd_meter},
     {"sync", "", "Sync a metered or stopped node once", sync_details,
      CLI_BIT(CLI_OPT_BUDGET) | CLI_BIT(CLI_OPT_TIMEOUT) | CLI_BIT(CLI_OPT_PEER),
-     CLI_WRITES | CLI_STAYS, 0, 0, cmd_sync},
+     CLI_WRITES | CLI_LONG_RUNNING, 0, 0, cmd_sync},
     {"peer add", "ADDR:PORT", "Add a peer for the running node to connect to", NULL, 0, CLI_RUNNING,
      1, 1, cmd_peer_add},
     {"peer remove", "ADDR:PORT", "Disconnect from a peer and stop dialing it", NULL, 0, CLI_RUNNING,
@@ -248,51 +248,51 @@ static const struct cli_command commands[] = {
      cmd_mdel},
     {"txn", "SPACE", "Apply JSON lines from standard input as one transaction", txn_details,
      REMOVE_OPTIONS | CLI_BIT(CLI_OPT_ENCODING) | CLI_BIT(CLI_OPT_TTL),
-     CLI_WRITES | CLI_STDIN | CLI_STAYS, 1, 1, cmd_txn},
+     CLI_WRITES | CLI_STDIN | CLI_LONG_RUNNING, 1, 1, cmd_txn},
     {"import", "SPACE COLLECTION FILE", "Import rows from a file into a collection", import_details,
      REMOVE_OPTIONS | CLI_BIT(CLI_OPT_TTL) | CLI_BIT(CLI_OPT_FORMAT_IN) | CLI_BIT(CLI_OPT_KEY) |
          CLI_BIT(CLI_OPT_ENCODING) | CLI_BIT(CLI_OPT_SEPARATOR) | CLI_BIT(CLI_OPT_DECIMAL) |
          CLI_BIT(CLI_OPT_SKIP_LINES) | CLI_BIT(CLI_OPT_COMMENT) | CLI_BIT(CLI_OPT_QUOTE) |
          CLI_BIT(CLI_OPT_SHORT_ROWS) | CLI_BIT(CLI_OPT_LIST) | CLI_BIT(CLI_OPT_REPLACE) |
          CLI_BIT(CLI_OPT_SPREADSHEET) | CLI_BIT(CLI_OPT_VERBOSE),
-     CLI_WRITES | CLI_STDIN | CLI_STAYS, 3, 3, cmd_import},
+     CLI_WRITES | CLI_STDIN | CLI_LONG_RUNNING, 3, 3, cmd_import},
     {"export", "SPACE COLLECTION", "Print a collection in a format that 'import' can read", NULL,
      CLI_BIT(CLI_OPT_FORMAT_OUT) | CLI_BIT(CLI_OPT_SPREADSHEET) | CLI_BIT(CLI_OPT_SEPARATOR) |
          CLI_BIT(CLI_OPT_DECIMAL) | CLI_BIT(CLI_OPT_AT),
-     CLI_STAYS | CLI_PRINTS, 2, 2, cmd_export},
+     CLI_LONG_RUNNING | CLI_PRINTS, 2, 2, cmd_export},
     {"watch", "SPACE", "Print local and remote writes as they are applied", watch_details,
      CLI_BIT(CLI_OPT_FROM_CURSOR) | CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_LIMIT) |
          CLI_BIT(CLI_OPT_TIMEOUT),
-     CLI_STAYS | CLI_PRINTS, 1, 1, cmd_watch},
+     CLI_LONG_RUNNING | CLI_PRINTS, 1, 1, cmd_watch},
     {"conflicts", "SPACE", "List the keys and fields that have concurrent values", NULL,
      CLI_BIT(CLI_OPT_AT), CLI_PRINTS, 1, 1, cmd_conflicts},
     {"history", "SPACE COLLECTION KEY [FIELD[.FIELD...]]",
      "Show who changed a key, when, how and why, newest first", NULL, CLI_BIT(CLI_OPT_LIMIT),
      CLI_PRINTS, 3, 4, cmd_history},
     {"diff", "SPACE VERSION [VERSION]", "Show the differences between two versions", diff_details,
-     CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX), CLI_STAYS, 2, 3, cmd_diff},
+     CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX), CLI_LONG_RUNNING, 2, 3, cmd_diff},
     {"tag", "SPACE [NAME]", "Tag the current version for all nodes, or list the tags", tag_details,
-     CLI_BIT(CLI_OPT_OF) | CLI_BIT(CLI_OPT_NOTE) | CLI_BIT(CLI_OPT_AT) | CLI_BIT(CLI_OPT_DELETE) |
-         CLI_BIT(CLI_OPT_CHECK),
+     CLI_BIT(CLI_OPT_ALIAS_OF) | CLI_BIT(CLI_OPT_NOTE) | CLI_BIT(CLI_OPT_AT) |
+         CLI_BIT(CLI_OPT_DELETE) | CLI_BIT(CLI_OPT_CHECK),
      CLI_WRITES, 1, 2, cmd_tag},
     {"undo", "SPACE [VERSION]", "Undo a commit, a device's writes, or all writes since a version",
      undo_details,
      CLI_BIT(CLI_OPT_BY) | CLI_BIT(CLI_OPT_SINCE_TIME) | CLI_BIT(CLI_OPT_UNTIL) |
          CLI_BIT(CLI_OPT_TO) | CLI_BIT(CLI_OPT_COLLECTION) | CLI_BIT(CLI_OPT_PREFIX) |
          CLI_BIT(CLI_OPT_DRY_RUN) | CLI_BIT(CLI_OPT_WHY) | CLI_BIT(CLI_OPT_MASS),
-     CLI_WRITES | CLI_STAYS, 1, 2, cmd_undo},
+     CLI_WRITES | CLI_LONG_RUNNING, 1, 2, cmd_undo},
     {"erase", "SPACE [COLLECTION KEY...]",
      "Permanently erase all current and past values of keys on all nodes", erase_details,
-     CLI_BIT(CLI_OPT_FIELD) | CLI_BIT(CLI_OPT_WHY), CLI_WRITES | CLI_STAYS | CLI_ANY_ARGS, 1, 1,
-     cmd_erase},
+     CLI_BIT(CLI_OPT_FIELD) | CLI_BIT(CLI_OPT_WHY), CLI_WRITES | CLI_LONG_RUNNING | CLI_ANY_ARGS, 1,
+     1, cmd_erase},
     {"wait", "SPACE", "Wait until a version has reached this node or K peers", NULL,
      CLI_BIT(CLI_OPT_VERSION) | CLI_BIT(CLI_OPT_PEERS) | CLI_BIT(CLI_OPT_AGREED) |
          CLI_BIT(CLI_OPT_TIMEOUT),
-     CLI_STAYS, 1, 1, cmd_wait},
+     CLI_LONG_RUNNING, 1, 1, cmd_wait},
     {"digest", "SPACE", "Print a digest for comparing the data of two nodes", NULL, 0, CLI_PRINTS,
      1, 1, cmd_digest},
     {"verify", "SPACE", "Check the stored state against the log, and check all signatures", NULL, 0,
-     CLI_STAYS, 1, 1, cmd_verify},
+     CLI_LONG_RUNNING, 1, 1, cmd_verify},
     {"backup", "FILE", "Write a consistent copy of the node, including its secret key",
      file_out_details, 0, CLI_WRITES | CLI_FILE_0, 1, 1, cmd_backup},
     {"bundle create", "SPACE FILE", "Write changes to a file for offline transfer to another node",
@@ -383,7 +383,7 @@ const struct cli_command *cli_find_to_run(int argc, char **argv, int *used)
     return command;
 }
 
-void cli_second_words(const char *word, char text[CLI_MESSAGE_BYTES_MAX])
+void cli_subcommands(const char *word, char text[CLI_MESSAGE_BYTES_MAX])
 {
     const struct cli_command *command = NULL;
     size_t len = strlen(word);

@@ -17,7 +17,7 @@ static json_t *tag_json(const meshsync_tag *tag)
     json_t *line = json_object();
     bool good = tag_set_text(line, "name", tag->name) && tag_set_text(line, "of", tag->of) &&
                 tag_set_text(line, "note", tag->note) &&
-                json_put(line, "hlc", json_of_stamp(tag->hlc)) &&
+                json_put(line, "hlc", json_of_hlc(tag->hlc)) &&
                 json_put(line, "device", json_of_hex(tag->device, sizeof tag->device)) &&
                 tag_set_text(line, "device_name", tag->device_name) &&
                 (tag->of[0] != '\0' ||
@@ -39,7 +39,7 @@ static void tag_print(struct cli_context *ctx, const meshsync_tag *tag)
         print_bytes(ctx, meshsync_bytes_of(tag->of));
     }
     io_text(&ctx->io, "  ");
-    print_stamp(ctx, tag->hlc);
+    print_timestamp(ctx, tag->hlc);
     io_text(&ctx->io, "  device ");
     print_hex(ctx, tag->device, 4);
     if (tag->device_name[0] != '\0') {
@@ -105,7 +105,7 @@ static int tag_check(struct cli_context *ctx, meshsync_space *space, const char 
 
 static int tag_write(struct cli_context *ctx, meshsync_space *space, const char *name)
 {
-    const char *of = cli_text(&ctx->args, CLI_OPT_OF);
+    const char *of = cli_text(&ctx->args, CLI_OPT_ALIAS_OF);
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_token token = {.len = 0};
     meshsync_status status =
@@ -136,7 +136,7 @@ int cmd_tag(struct cli_context *ctx, int argc, char **argv)
 {
     const struct cli_args *args = &ctx->args;
     const bool made = cli_given(args, CLI_OPT_AT) || cli_given(args, CLI_OPT_NOTE);
-    const int kinds = (made ? 1 : 0) + (cli_given(args, CLI_OPT_OF) ? 1 : 0) +
+    const int kinds = (made ? 1 : 0) + (cli_given(args, CLI_OPT_ALIAS_OF) ? 1 : 0) +
                       (cli_given(args, CLI_OPT_DELETE) ? 1 : 0) +
                       (cli_given(args, CLI_OPT_CHECK) ? 1 : 0);
     meshsync_space *space = NULL;

@@ -16,8 +16,8 @@
 /* State for validating the lines of a transaction and printing each warning only once. */
 struct txn_tally {
     meshsync_space *space;
-    bool expires; /* Some line wrote a value that can expire. */
-    bool stays;   /* Some line wrote to a counter or set, which cannot expire. */
+    bool expires;   /* Some line wrote a value that can expire. */
+    bool permanent; /* Some line wrote to a counter or set, which cannot expire. */
     bool warned;
     bool warned_of_unknown;
 };
@@ -45,25 +45,25 @@ static int txn_check_line(struct cli_context *ctx, const json_t *line, uint64_t 
     const bool counts = strcmp(op, "incr") == 0;
     const bool adds = strcmp(op, "add") == 0;
     const bool element = adds || strcmp(op, "remove") == 0;
-    const char *wrong = NULL;
+    const char *problem = NULL;
     tally->expires = tally->expires || puts;
-    tally->stays = tally->stays || counts || adds;
+    tally->permanent = tally->permanent || counts || adds;
     if ((counts || adds) && txn_has(line, "due_ms")) {
-        wrong = "counters and sets do not expire: omit due_ms";
+        problem = "counters and sets do not expire: omit due_ms";
     } else if (counts && txn_has(line, "value") && !txn_has(line, "delta") &&
                json_integer_value(json_object_get(line, "value")) != 1) {
-        wrong = "incr takes its amount as delta, not as value";
+        problem = "incr takes its amount as delta, not as value";
     } else if (element && json_array_size(json_object_get(line, "field")) +
                                   json_string_length(json_object_get(line, "field")) >
                               0) {
-        wrong = "a set has no fields: omit field, and give the element as value";
+        problem = "a set has no fields: omit field, and give the element as value";
     } else if (strcmp(op, "del") == 0 && txn_has(line, "value") && !txn_has(line, "field") &&
                txn_is_set(tally->space, line)) {
-        wrong = "del would delete the whole set: omit value, or use remove for one element";
+        problem = "del would delete the whole set: omit value, or use remove for one element";
     }
-    if (wrong != NULL) {
+    if (problem != NULL) {
         return cli_fail(ctx, MESHSYNC_E_INVALID, "line %" PRIu64 ": %s; nothing was written",
-                        number, wrong);
+                        number, problem);
     }
     const char *unread = !puts && txn_has(line, "due_ms")    ? "due_ms"
                          : !counts && txn_has(line, "delta") ? "delta"
@@ -112,10 +112,10 @@ static int txn_check_members(struct cli_context *ctx, json_t *line, uint64_t num
 static int txn_check_ttl(struct cli_context *ctx, uint64_t ttl_ms, const struct txn_tally *tally)
 {
     const bool limited = ttl_ms != 0 && ttl_ms != MESHSYNC_TTL_NONE;
-    if (limited && tally->stays && !tally->expires) {
+    if (limited && tally->permanent && !tally->expires) {
         return cli_usage(ctx, "counters and sets do not expire: omit --ttl; nothing was written");
     }
-    if ((limited && tally->stays) || (ttl_ms != 0 && !tally->expires)) {
+    if ((limited && tally->permanent) || (ttl_ms != 0 && !tally->expires)) {
         cli_warn(ctx, "--ttl has an effect only on put and mset lines");
     }
     return CLI_EXIT_DONE;
@@ -128,13 +128,13 @@ static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_spac
     struct line_reader reader;
     char *line = NULL;
     size_t len = 0;
-    const char *wrong = NULL;
+    const char *problem = NULL;
     uint64_t ttl_ms = 0;
     int code = read_ttl(ctx, &ttl_ms);
     int got = 0;
     struct txn_tally tally = {.space = space};
     line_reader_init(&reader, &ctx->io, encoding);
-    while (code == CLI_EXIT_DONE && (got = line_reader_next(&reader, &line, &len, &wrong)) > 0) {
+    while (code == CLI_EXIT_DONE && (got = line_reader_next(&reader, &line, &len, &problem)) > 0) {
         if (strspn(line, " \t") == len) {
             continue;
         }
@@ -157,13 +157,14 @@ static int txn_read(struct cli_context *ctx, const char *encoding, meshsync_spac
     }
     if (code == CLI_EXIT_DONE && got < 0) {
         code = cli_fail(ctx, MESHSYNC_E_INVALID, "line %" PRIu64 ": %s; nothing was written",
-                        reader.number, wrong);
+                        reader.number, problem);
     }
     line_reader_fini(&reader);
     return code == CLI_EXIT_DONE ? txn_check_ttl(ctx, ttl_ms, &tally) : code;
 }
 
-static int txn_answer(struct cli_context *ctx, const meshsync_token *token, uint64_t ops_count)
+static int txn_print_result(struct cli_context *ctx, const meshsync_token *token,
+                            uint64_t ops_count)
 {
     if (!ctx->json) {
         return CLI_EXIT_DONE;
@@ -216,5 +217,5 @@ int cmd_txn(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         code = await_peers(ctx, space, &ack, &token);
     }
-    return code == CLI_EXIT_DONE ? txn_answer(ctx, &token, ops_count) : code;
+    return code == CLI_EXIT_DONE ? txn_print_result(ctx, &token, ops_count) : code;
 }

@@ -94,7 +94,7 @@ int cmd_undo(struct cli_context *ctx, int argc, char **argv)
     }
     int code = find_space(ctx, argv[0], &space);
     if (code == CLI_EXIT_DONE && by != NULL) {
-        code = access_who(ctx, space, by, device);
+        code = access_find_device(ctx, space, by, device);
     }
     if (code != CLI_EXIT_DONE) {
         return code;

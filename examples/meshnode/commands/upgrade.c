@@ -57,7 +57,7 @@ static int upgrade_run(struct cli_context *ctx, const char *name, json_t *line)
     meshsync_space_info info = {.size = sizeof info};
     meshsync_space *space = NULL;
     const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
-    const meshsync_upgrade when = cli_given(&ctx->args, CLI_OPT_WITH_OLD)
+    const meshsync_upgrade when = cli_given(&ctx->args, CLI_OPT_UPGRADE_ANYWAY)
                                       ? MESHSYNC_UPGRADE_ANYWAY
                                       : MESHSYNC_UPGRADE_IF_READY;
     int code = find_space(ctx, name, &space);

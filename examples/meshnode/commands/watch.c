@@ -55,7 +55,7 @@ static json_t *watch_json(struct watch_run *run, const meshsync_event *event)
     bool good = json_put(line, "space", json_string(run->space_name)) &&
                 json_put(line, "collection", json_string(collection)) && op_set(line, &op) &&
                 json_put(line, "actor", json_of_hex(event->actor, sizeof event->actor)) &&
-                json_put(line, "hlc", json_of_stamp(event->hlc)) &&
+                json_put(line, "hlc", json_of_hlc(event->hlc)) &&
                 json_put(line, "version", json_of_token(&event->version)) &&
                 json_put(line, "cursor", json_of_b64(event->cursor.bytes, event->cursor.len));
     if (!good) {

@@ -145,12 +145,12 @@ static int write_value(struct cli_context *ctx, const char *text, struct owned_v
         return CLI_EXIT_DONE;
     }
     struct json_wrong more;
-    const char *wrong =
+    const char *problem =
         value_from_json_text(data != NULL ? (char *)data : text, len, type, out, &more);
     free(data);
-    return wrong == NULL ? CLI_EXIT_DONE
-                         : cli_usage(ctx, "the value %s%s%s", wrong,
-                                     more.words[0] != '\0' ? ": " : "", more.words);
+    return problem == NULL ? CLI_EXIT_DONE
+                           : cli_usage(ctx, "the value %s%s%s", problem,
+                                       more.words[0] != '\0' ? ": " : "", more.words);
 }
 
 static int write_put(struct write_run *run, const char *text)
@@ -183,8 +183,8 @@ static int write_delete(struct write_run *run)
 
 static int write_fields(struct write_run *run, const char *text)
 {
-    const char *wrong = field_path_add_dotted(&run->path, text, strlen(text));
-    return wrong == NULL ? CLI_EXIT_DONE : cli_usage(run->ctx, "FIELD '%s' %s", text, wrong);
+    const char *problem = field_path_add_dotted(&run->path, text, strlen(text));
+    return problem == NULL ? CLI_EXIT_DONE : cli_usage(run->ctx, "FIELD '%s' %s", text, problem);
 }
 
 int cmd_put(struct cli_context *ctx, int argc, char **argv)

@@ -46,10 +46,11 @@ enum {
     CONTROL_ARGS_BYTES_MAX = 4 * 1024 * 1024, /* Larger than any command line. */
     CONTROL_WORDS_MAX = 65536,
     CONTROL_CLIENTS_MAX = 256,
-    CONTROL_STAYING_MAX = 192,   /* Limit for CLI_STAYS commands, which leaves slots for short
+    CONTROL_LONG_RUNNING_MAX =
+        192, /* Limit for CLI_LONG_RUNNING commands, which leaves slots for short
                                     ones. */
-    CONTROL_ASK_MS_MAX = 10000,  /* Time for a client to send its request. */
-    CONTROL_DRAIN_MS_MAX = 3000, /* Time for a client to read its output at shutdown. */
+    CONTROL_REQUEST_MS_MAX = 10000, /* Time for a client to send its request. */
+    CONTROL_DRAIN_MS_MAX = 3000,    /* Time for a client to read its output at shutdown. */
     CONTROL_POLL_MS = 100
 };
 
@@ -64,7 +65,7 @@ void control_remove(const char *dir);
 
 /* Runs the parsed command in the node connected to fd, and returns its exit code. in_fd is the
  * command's input, or -1. */
-int control_ask(struct cli_context *ctx, int fd, int in_fd);
+int control_run_command(struct cli_context *ctx, int fd, int in_fd);
 
 /* The server, which runs each client's command on its own thread. */
 struct control_server {
@@ -76,9 +77,9 @@ struct control_server {
     pthread_t thread;
     atomic_bool stop;
     pthread_mutex_t lock; /* Protects the two counts. */
-    pthread_cond_t one_less;
+    pthread_cond_t client_ended;
     uint32_t clients_count;
-    uint32_t staying_count; /* Number of clients that run a CLI_STAYS command. */
+    uint32_t long_running_count; /* Number of clients that run a CLI_LONG_RUNNING command. */
 };
 /* Returns false and sets errno on failure. */
 bool control_server_start(struct control_server *server, meshsync_node *node, const char *dir);

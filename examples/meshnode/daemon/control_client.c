@@ -211,7 +211,7 @@ static bool client_poll(struct control_client *client)
     return fds[1].revents == 0 || client_feed(client);
 }
 
-int control_ask(struct cli_context *ctx, int fd, int in_fd)
+int control_run_command(struct cli_context *ctx, int fd, int in_fd)
 {
     struct control_client client = {
         .ctx = ctx, .fd = fd, .in_fd = in_fd, .confirms = cli_prints_secret(ctx)};

@@ -168,22 +168,22 @@ static const struct io_ops session_ops = {session_write, session_read, session_a
 static int session_command(struct control_session *session, struct cli_context *ctx)
 {
     struct control_server *server = session->server;
-    if ((ctx->command->flags & CLI_STAYS) == 0) {
+    if ((ctx->command->flags & CLI_LONG_RUNNING) == 0) {
         return cli_run(ctx);
     }
     (void)pthread_mutex_lock(&server->lock);
-    bool room = server->staying_count < CONTROL_STAYING_MAX;
-    server->staying_count += room ? 1 : 0;
+    bool has_slot = server->long_running_count < CONTROL_LONG_RUNNING_MAX;
+    server->long_running_count += has_slot ? 1 : 0;
     (void)pthread_mutex_unlock(&server->lock);
-    if (!room) {
+    if (!has_slot) {
         return cli_fail(ctx, MESHSYNC_E_BUSY,
                         "the node is already serving %d long-running commands, such as 'watch' or "
                         "'wait'; stop some, or try again later",
-                        (int)CONTROL_STAYING_MAX);
+                        (int)CONTROL_LONG_RUNNING_MAX);
     }
     int code = cli_run(ctx);
     (void)pthread_mutex_lock(&server->lock);
-    server->staying_count--;
+    server->long_running_count--;
     (void)pthread_mutex_unlock(&server->lock);
     return code;
 }
@@ -219,7 +219,7 @@ static int session_run(struct control_session *session, struct cli_context *ctx,
 static void session_serve(struct control_session *session)
 {
     uint8_t head[CONTROL_HEAD_BYTES];
-    uint64_t deadline_ms = monotonic_ms() + CONTROL_ASK_MS_MAX;
+    uint64_t deadline_ms = monotonic_ms() + CONTROL_REQUEST_MS_MAX;
     if (!session_receive(session, head, sizeof head, deadline_ms) || head[0] != CONTROL_ARGS ||
         control_head_len(head) > CONTROL_ARGS_BYTES_MAX) {
         return;
@@ -251,7 +251,7 @@ static void *session_thread(void *user)
     free(session);
     (void)pthread_mutex_lock(&server->lock);
     server->clients_count--;
-    (void)pthread_cond_signal(&server->one_less);
+    (void)pthread_cond_signal(&server->client_ended);
     (void)pthread_mutex_unlock(&server->lock);
     return NULL;
 }
@@ -277,16 +277,16 @@ static bool server_spawn(struct control_server *server, int fd)
     session->server = server;
     session->fd = fd;
     (void)pthread_mutex_lock(&server->lock);
-    bool room = server->clients_count < CONTROL_CLIENTS_MAX;
-    server->clients_count += room ? 1 : 0;
+    bool has_slot = server->clients_count < CONTROL_CLIENTS_MAX;
+    server->clients_count += has_slot ? 1 : 0;
     (void)pthread_mutex_unlock(&server->lock);
     (void)pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
-    bool good = room && pthread_create(&thread, &attributes, session_thread, session) == 0;
+    bool good = has_slot && pthread_create(&thread, &attributes, session_thread, session) == 0;
     (void)pthread_attr_destroy(&attributes);
     if (good) {
         return true;
     }
-    if (room) {
+    if (has_slot) {
         (void)pthread_mutex_lock(&server->lock);
         server->clients_count--;
         (void)pthread_mutex_unlock(&server->lock);
@@ -343,7 +343,7 @@ bool control_server_start(struct control_server *server, meshsync_node *node, co
         return false;
     }
     (void)pthread_mutex_init(&server->lock, NULL);
-    (void)pthread_cond_init(&server->one_less, NULL);
+    (void)pthread_cond_init(&server->client_ended, NULL);
     error = pthread_create(&server->thread, NULL, server_thread, server);
     if (error != 0) {
         (void)close(server->listen_fd);
@@ -364,11 +364,11 @@ void control_server_stop(struct control_server *server)
     control_remove(server->dir);
     (void)pthread_mutex_lock(&server->lock);
     while (server->clients_count > 0) {
-        (void)pthread_cond_wait(&server->one_less, &server->lock);
+        (void)pthread_cond_wait(&server->client_ended, &server->lock);
     }
     (void)pthread_mutex_unlock(&server->lock);
     (void)close(server->wake[0]);
     (void)close(server->wake[1]);
-    (void)pthread_cond_destroy(&server->one_less);
+    (void)pthread_cond_destroy(&server->client_ended);
     (void)pthread_mutex_destroy(&server->lock);
 }

@@ -87,15 +87,15 @@ static void run_on_log(void *user, int32_t level, const char *component, const c
 __attribute__((format(printf, 2, 3))) static void run_log_info(struct run_log *log,
                                                                const char *format, ...)
 {
-    char words[512];
+    char message[512];
     va_list list;
     if (!log->verbose) {
         return;
     }
     va_start(list, format);
-    (void)vsnprintf(words, sizeof words, format, list);
+    (void)vsnprintf(message, sizeof message, format, list);
     va_end(list);
-    run_on_log(log, MESHSYNC_LOG_INFO, "node", words);
+    run_on_log(log, MESHSYNC_LOG_INFO, "node", message);
 }
 
 /* Parses the rate limit options. */
@@ -162,16 +162,16 @@ static int run_history(struct cli_context *ctx, meshsync_options *options)
 /* Parses the peer discovery options --exchange and --no-remember. */
 static int run_discovery(struct cli_context *ctx, meshsync_options *options)
 {
-    static const char *const words[] = {[MESHSYNC_EXCHANGE_ALL] = "all",
+    static const char *const names[] = {[MESHSYNC_EXCHANGE_ALL] = "all",
                                         [MESHSYNC_EXCHANGE_OWN] = "own",
                                         [MESHSYNC_EXCHANGE_NONE] = "none"};
     const char *text = cli_text(&ctx->args, CLI_OPT_EXCHANGE);
     size_t whose = MESHSYNC_EXCHANGE_ALL;
-    while (text != NULL && whose < sizeof words / sizeof words[0] &&
-           strcmp(text, words[whose]) != 0) {
+    while (text != NULL && whose < sizeof names / sizeof names[0] &&
+           strcmp(text, names[whose]) != 0) {
         whose++;
     }
-    if (whose == sizeof words / sizeof words[0]) {
+    if (whose == sizeof names / sizeof names[0]) {
         return cli_usage(ctx, "--exchange takes all, own or none, not '%s'", text);
     }
     options->exchange = whose;
@@ -184,13 +184,13 @@ static int run_discovery(struct cli_context *ctx, meshsync_options *options)
 static void run_log_new_node(const struct cli_context *ctx, const struct run_log *log)
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
-    char words[512];
+    char message[512];
     if (meshsync_node_id(ctx->node, id) == MESHSYNC_OK) {
-        (void)snprintf(words, sizeof words,
+        (void)snprintf(message, sizeof message,
                        "there was no node in '%.300s': a new one was made, id %02x%02x%02x%02x... "
                        "If you expected an existing node, check that its disk is mounted",
                        ctx->dir, id[0], id[1], id[2], id[3]);
-        run_on_log((void *)(uintptr_t)log, MESHSYNC_LOG_INFO, "node", words);
+        run_on_log((void *)(uintptr_t)log, MESHSYNC_LOG_INFO, "node", message);
     }
 }
 
@@ -259,11 +259,11 @@ static int run_open(struct cli_context *ctx, struct run_log *log, const sigset_t
 }
 
 /* Prints `label` and the address on standard output, or {key:address} with --json. */
-static int run_print_address(struct cli_context *ctx, const char *words, const char *key,
+static int run_print_address(struct cli_context *ctx, const char *label, const char *key,
                              const char *address)
 {
     if (!ctx->json) {
-        io_printf(&ctx->io, "%s %s\n", words, address);
+        io_printf(&ctx->io, "%s %s\n", label, address);
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();

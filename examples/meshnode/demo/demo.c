@@ -11,7 +11,7 @@
 typedef bool (*demo_part_fn)(struct demo *demo);
 
 static const demo_part_fn demo_parts[] = {
-    demo_part_nodes, demo_part_data, demo_part_travel, demo_part_cut,
+    demo_part_nodes, demo_part_data, demo_part_replicate, demo_part_partition,
     demo_part_kill,  demo_part_heal, demo_part_verify,
 };
 
@@ -53,7 +53,7 @@ int cmd_demo(struct cli_context *ctx, int argc, char **argv)
     if (!demo_has_data(&demo)) {
         return ctx->json ? cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
                                     "the demo data is missing; install the package iso-codes")
-                         : CLI_EXIT_FINDING;
+                         : CLI_EXIT_NEGATIVE;
     }
     if (demo_folder_make(&demo)) {
         for (size_t i = 0; i < sizeof demo_parts / sizeof demo_parts[0] && !demo.failed; i++) {

@@ -64,7 +64,7 @@ bool demo_spawn(struct demo *demo, const struct demo_node *node, const char *con
                 struct demo_child *child);
 json_t *demo_collect(struct demo *demo, struct demo_child *child, int *code);
 /* Waits up to timeout_ms for the child to produce output. */
-bool demo_child_speaks(const struct demo_child *child, int timeout_ms);
+bool demo_child_has_output(const struct demo_child *child, int timeout_ms);
 void demo_child_kill(struct demo_child *child);
 bool demo_interrupted(void);
 
@@ -80,8 +80,8 @@ bool demo_fail(struct demo *demo, const char *format, ...) __attribute__((format
 bool demo_has_data(struct demo *demo);
 bool demo_part_nodes(struct demo *demo);
 bool demo_part_data(struct demo *demo);
-bool demo_part_travel(struct demo *demo);
-bool demo_part_cut(struct demo *demo);
+bool demo_part_replicate(struct demo *demo);
+bool demo_part_partition(struct demo *demo);
 bool demo_part_kill(struct demo *demo);
 bool demo_part_heal(struct demo *demo);
 bool demo_part_verify(struct demo *demo);

@@ -221,7 +221,7 @@ json_t *demo_collect(struct demo *demo, struct demo_child *child, int *code)
     return lines;
 }
 
-bool demo_child_speaks(const struct demo_child *child, int timeout_ms)
+bool demo_child_has_output(const struct demo_child *child, int timeout_ms)
 {
     struct pollfd one = {.fd = child->out_fd, .events = POLLIN};
     return poll(&one, 1, timeout_ms) > 0 && (one.revents & POLLIN) != 0;

@@ -162,7 +162,7 @@ bool demo_part_data(struct demo *demo)
                       (double)ms / 1000, group_digits(demo->entries, entries));
 }
 
-bool demo_part_travel(struct demo *demo)
+bool demo_part_replicate(struct demo *demo)
 {
     struct demo_child watch;
     const char *const words[] = {"watch",   "world",     "--limit", "1", "--collection",
@@ -179,14 +179,14 @@ bool demo_part_travel(struct demo *demo)
         return false;
     }
     uint64_t written_ms = monotonic_ms() - begin_ms;
-    bool seen = demo_child_speaks(&watch, 20000);
-    uint64_t seen_ms = monotonic_ms() - begin_ms;
+    bool seen = demo_child_has_output(&watch, 20000);
+    uint64_t duplicates_ms = monotonic_ms() - begin_ms;
     int code = 0;
     json_decref(demo_collect(demo, &watch, &code));
     return demo_check(demo, seen && code == 0,
                       "a put on amber took %" PRIu64 " ms, including process start and disk sync; "
                       "cedar saw it %" PRIu64 " ms after the start",
-                      written_ms, seen_ms);
+                      written_ms, duplicates_ms);
 }
 
 /* Removes every address that the node dials. A learned address cannot be removed directly, so each
@@ -278,7 +278,7 @@ static bool demo_write_cedar(struct demo *demo)
            demo_add_many(demo, cedar, DEMO_CEDAR_ADDS);
 }
 
-bool demo_part_cut(struct demo *demo)
+bool demo_part_partition(struct demo *demo)
 {
     demo_title(demo, "4. Partition the network: cedar is isolated, and both sides keep writing");
     if (!demo_before_partition(demo)) {

@@ -105,26 +105,28 @@ void cell_list(char *list, size_t list_size, const char *text, size_t len)
 
 bool cell_is_sum(const char *text, size_t len)
 {
-    static const char *const words[] = {"total",  "totals", "grand total", "sum",    "summe",
-                                        "gesamt", "somme",  "suma",        "totale", "totaal"};
+    static const char *const labels[] = {"total",  "totals", "grand total", "sum",    "summe",
+                                         "gesamt", "somme",  "suma",        "totale", "totaal"};
     len = cell_trim(&text, len);
     len -= len > 0 && text[len - 1] == ':' ? 1 : 0;
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-        if (cell_is(text, len, words[i])) {
+    for (size_t i = 0; i < sizeof labels / sizeof labels[0]; i++) {
+        if (cell_is(text, len, labels[i])) {
             return true;
         }
     }
     return false;
 }
 
-static bool cell_refuse(char words[CELL_WORDS_BYTES], const char *text, size_t len, const char *why)
+static bool cell_refuse(char message[CELL_WORDS_BYTES], const char *text, size_t len,
+                        const char *why)
 {
     char shown[CELL_SHOWN_BYTES];
-    (void)snprintf(words, CELL_WORDS_BYTES, "the value '%s' %s", cell_show(text, len, shown), why);
+    (void)snprintf(message, CELL_WORDS_BYTES, "the value '%s' %s", cell_show(text, len, shown),
+                   why);
     return false;
 }
 
-bool cell_bool(const char *text, size_t len, bool *value, char words[CELL_WORDS_BYTES])
+bool cell_bool(const char *text, size_t len, bool *value, char message[CELL_WORDS_BYTES])
 {
     for (size_t i = 0; i < sizeof cell_bools / sizeof cell_bools[0]; i++) {
         for (int k = 0; k < 2; k++) {
@@ -134,7 +136,7 @@ bool cell_bool(const char *text, size_t len, bool *value, char words[CELL_WORDS_
             }
         }
     }
-    return cell_refuse(words, text, len, "is neither true nor false");
+    return cell_refuse(message, text, len, "is neither true nor false");
 }
 
 /* ---- Numbers ---- */
@@ -257,17 +259,17 @@ static enum number_form number_read(const char *text, size_t len, const struct c
 }
 
 static bool number_refuse(enum number_form form, const char *text, size_t len,
-                          char words[CELL_WORDS_BYTES])
+                          char message[CELL_WORDS_BYTES])
 {
     return cell_refuse(
-        words, text, len,
+        message, text, len,
         form == NUMBER_AMBIGUOUS
             ? "is ambiguous: give the decimal separator with '--decimal .' or '--decimal ,'"
             : "is not a number");
 }
 
 bool cell_float(const char *text, size_t len, const struct cell_style *style,
-                char number[CELL_NUMBER_BYTES_MAX], char words[CELL_WORDS_BYTES])
+                char number[CELL_NUMBER_BYTES_MAX], char message[CELL_WORDS_BYTES])
 {
     static const char *const others[] = {"nan", "inf", "-inf"};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
@@ -277,15 +279,15 @@ bool cell_float(const char *text, size_t len, const struct cell_style *style,
         }
     }
     enum number_form form = number_read(text, len, style, number);
-    return form == NUMBER_GOOD || number_refuse(form, text, len, words);
+    return form == NUMBER_GOOD || number_refuse(form, text, len, message);
 }
 
 bool cell_int(const char *text, size_t len, const struct cell_style *style,
-              char number[CELL_NUMBER_BYTES_MAX], char words[CELL_WORDS_BYTES])
+              char number[CELL_NUMBER_BYTES_MAX], char message[CELL_WORDS_BYTES])
 {
     enum number_form form = number_read(text, len, style, number);
     if (form != NUMBER_GOOD) {
-        return number_refuse(form, text, len, words);
+        return number_refuse(form, text, len, message);
     }
     char *point = strpbrk(number, ".eE");
     if (point == NULL) {
@@ -298,7 +300,7 @@ bool cell_int(const char *text, size_t len, const struct cell_style *style,
         (void)snprintf(number, CELL_NUMBER_BYTES_MAX, "%.0f", value);
         return true;
     }
-    return cell_refuse(words, text, len,
+    return cell_refuse(message, text, len,
                        short_enough ? "is not a whole number"
                                     : "was shortened by a spreadsheet: write all its digits");
 }

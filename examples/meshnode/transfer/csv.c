@@ -19,7 +19,7 @@ void csv_reader_fini(struct csv_reader *reader)
     for (size_t i = 0; i < reader->fields_cap; i++) {
         text_fini(&reader->fields[i]);
     }
-    held_free(reader->fields, reader->fields_cap * sizeof *reader->fields);
+    budget_free(reader->fields, reader->fields_cap * sizeof *reader->fields);
     reader->fields = NULL;
 }
 
@@ -28,8 +28,8 @@ static struct text *csv_field(struct csv_reader *reader)
 {
     if (reader->fields_count == reader->fields_cap) {
         size_t cap = reader->fields_cap == 0 ? 16 : reader->fields_cap * 2;
-        struct text *fields =
-            held_resize(reader->fields, reader->fields_cap * sizeof *fields, cap * sizeof *fields);
+        struct text *fields = budget_resize(reader->fields, reader->fields_cap * sizeof *fields,
+                                            cap * sizeof *fields);
         if (fields == NULL) {
             return NULL;
         }
@@ -106,11 +106,11 @@ static const char *csv_read_field(struct csv_reader *reader, struct text *field)
     }
     const size_t opening = field->len;
     bool plain = true;
-    const char *wrong = csv_quoted(reader, field, &plain);
+    const char *problem = csv_quoted(reader, field, &plain);
     const size_t end = field->len;
-    wrong = wrong != NULL ? wrong : csv_rest(reader, field);
-    if (wrong != NULL) {
-        return wrong;
+    problem = problem != NULL ? problem : csv_rest(reader, field);
+    if (problem != NULL) {
+        return problem;
     }
     if (end + strspn(field->data + end, " ") == field->len) {
         csv_unquote(field, opening, end - 1);
@@ -125,30 +125,30 @@ static const char *csv_read_field(struct csv_reader *reader, struct text *field)
                  "add --quote none if quotes are ordinary text";
 }
 
-static int csv_record(struct csv_reader *reader, const char **wrong)
+static int csv_record(struct csv_reader *reader, const char **problem)
 {
     reader->fields_count = 0;
     reader->multiline = false;
     for (;;) {
         if (reader->fields_count == CSV_FIELDS_MAX) {
-            *wrong = csv_too_wide;
+            *problem = csv_too_wide;
             return -1;
         }
         struct text *field = csv_field(reader);
         if (field == NULL) {
-            *wrong = HELD_WORDS;
+            *problem = BUDGET_MESSAGE;
             return -1;
         }
         if (reader->spaced && reader->fields_count > 1 && byte_peek(reader->in) == ' ') {
             (void)byte_take(reader->in);
         }
-        *wrong = csv_read_field(reader, field);
-        if (*wrong == NULL && byte_peek(reader->in) == BYTES_END) {
-            *wrong = byte_wrong(reader->in);
-            return *wrong == NULL ? 1 : -1;
+        *problem = csv_read_field(reader, field);
+        if (*problem == NULL && byte_peek(reader->in) == BYTES_END) {
+            *problem = byte_error(reader->in);
+            return *problem == NULL ? 1 : -1;
         }
-        if (*wrong != NULL) {
-            *wrong = byte_wrong(reader->in) != NULL ? byte_wrong(reader->in) : *wrong;
+        if (*problem != NULL) {
+            *problem = byte_error(reader->in) != NULL ? byte_error(reader->in) : *problem;
             return -1;
         }
         if (byte_peek(reader->in) != (uint8_t)reader->separator) {
@@ -169,19 +169,19 @@ bool csv_at_comment(const struct csv_reader *reader)
     return false;
 }
 
-int csv_reader_next(struct csv_reader *reader, const char **wrong)
+int csv_reader_next(struct csv_reader *reader, const char **problem)
 {
-    *wrong = NULL;
+    *problem = NULL;
     while (byte_peek(reader->in) == '\n' || byte_peek(reader->in) == '\r' ||
            csv_at_comment(reader)) {
         byte_skip_line(reader->in);
     }
     reader->line = reader->in->line;
     if (byte_peek(reader->in) != BYTES_END) {
-        return csv_record(reader, wrong);
+        return csv_record(reader, problem);
     }
-    *wrong = byte_wrong(reader->in);
-    return *wrong == NULL ? 0 : -1;
+    *problem = byte_error(reader->in);
+    return *problem == NULL ? 0 : -1;
 }
 
 bool csv_blank(const struct csv_reader *reader, size_t from)

@@ -165,7 +165,7 @@ static bool layout_read(struct layout_scan *scan, struct layout_record *record)
     struct byte_reader *in = &scan->in;
     const size_t at = in->at;
     const size_t len = in->len;
-    const char *wrong = NULL;
+    const char *problem = NULL;
     *record =
         (struct layout_record){.text = in->chunk + at, .line = in->line, .above = scan->records};
     record->comment = csv_comment_mark((const char *)record->text, len - at) != NULL;
@@ -177,13 +177,13 @@ static bool layout_read(struct layout_scan *scan, struct layout_record *record)
     in->at = at;
     in->line = record->line;
     in->last = 0;
-    const int got = csv_reader_next(&scan->csv, &wrong);
+    const int got = csv_reader_next(&scan->csv, &problem);
     in->len = len;
     if (in->at == len && !scan->whole) {
         return false;
     }
     layout_measure(scan, record);
-    record->too_wide = wrong == csv_too_wide;
+    record->too_wide = problem == csv_too_wide;
     if (got < 0 || (record->comment && !record->names)) {
         scan->single_until = in->at > scan->single_until ? in->at : scan->single_until;
         in->at = line_end;
@@ -421,14 +421,14 @@ static void layout_columns(struct csv_layout *layout, const struct byte_reader *
 {
     struct byte_reader text = byte_ahead(in);
     struct csv_reader csv;
-    const char *wrong = NULL;
+    const char *problem = NULL;
     if (record->line == 0) {
         return;
     }
     text.at = (size_t)(record->text - text.chunk);
     text.len = text.at + record->len;
     csv_reader_init(&csv, &text, separator);
-    (void)csv_reader_next(&csv, &wrong); /* After an error, list the fields read so far. */
+    (void)csv_reader_next(&csv, &problem); /* After an error, list the fields read so far. */
     for (size_t i = 0; i < csv.fields_count; i++) {
         const char *name = csv.fields[i].data != NULL ? csv.fields[i].data : "";
         size_t len = cell_trim(&name, csv.fields[i].len);

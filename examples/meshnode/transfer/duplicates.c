@@ -7,17 +7,17 @@
 #include <string.h>
 
 enum {
-    SEEN_HASHES_MIN = 256,
-    SEEN_FILTER_BITS = 1 << 21, /* Few false positives for up to half a million paths. */
-    SEEN_FILTER_PROBES = 3
+    DUPLICATES_HASHES_MIN = 256,
+    DUPLICATES_FILTER_BITS = 1 << 21, /* Few false positives for up to half a million paths. */
+    DUPLICATES_FILTER_PROBES = 3
 };
 
-void seen_init(struct seen *seen, meshsync_space *space, const char *collection)
+void duplicates_init(struct duplicates *seen, meshsync_space *space, const char *collection)
 {
-    *seen = (struct seen){.space = space, .collection = collection};
+    *seen = (struct duplicates){.space = space, .collection = collection};
 }
 
-void seen_fini(struct seen *seen)
+void duplicates_fini(struct duplicates *seen)
 {
     free(seen->hashes);
     free(seen->filter);
@@ -29,12 +29,13 @@ void seen_fini(struct seen *seen)
 
 /* Encodes a path with a length before each part, so that numeric keys also sort in numeric
  * order. */
-static size_t seen_encode_path(const meshsync_path *path, uint8_t encoded[SEEN_PLACE_BYTES_MAX])
+static size_t duplicates_encode_path(const meshsync_path *path,
+                                     uint8_t encoded[DUPLICATES_PATH_BYTES_MAX])
 {
     size_t len = 0;
     for (size_t i = 0; i < path->parts_count; i++) {
         const meshsync_bytes part = path->parts[i];
-        if (len + 2 + part.len > SEEN_PLACE_BYTES_MAX) {
+        if (len + 2 + part.len > DUPLICATES_PATH_BYTES_MAX) {
             break; /* The put would have rejected a path this long. */
         }
         encoded[len++] = (uint8_t)(part.len >> 8);
@@ -48,7 +49,7 @@ static size_t seen_encode_path(const meshsync_path *path, uint8_t encoded[SEEN_P
 }
 
 /* FNV-1a with a final mixing step. Never returns 0. */
-static uint64_t seen_hash(const uint8_t *encoded, size_t len)
+static uint64_t duplicates_hash(const uint8_t *encoded, size_t len)
 {
     uint64_t hash = UINT64_C(0xcbf29ce484222325);
     for (size_t i = 0; i < len; i++) {
@@ -59,7 +60,7 @@ static uint64_t seen_hash(const uint8_t *encoded, size_t len)
 }
 
 /* Returns the slot that holds the hash, or the empty slot where it belongs. */
-static uint64_t *seen_slot(uint64_t *hashes, size_t cap, uint64_t hash)
+static uint64_t *duplicates_slot(uint64_t *hashes, size_t cap, uint64_t hash)
 {
     size_t at = (size_t)hash & (cap - 1);
     while (hashes[at] != 0 && hashes[at] != hash) {
@@ -68,16 +69,16 @@ static uint64_t *seen_slot(uint64_t *hashes, size_t cap, uint64_t hash)
     return &hashes[at];
 }
 
-static bool seen_grow(struct seen *seen)
+static bool duplicates_grow(struct duplicates *seen)
 {
-    size_t cap = seen->cap == 0 ? SEEN_HASHES_MIN : seen->cap * 2;
+    size_t cap = seen->cap == 0 ? DUPLICATES_HASHES_MIN : seen->cap * 2;
     uint64_t *hashes = calloc(cap, sizeof *hashes);
     if (hashes == NULL) {
         return false;
     }
     for (size_t i = 0; i < seen->cap; i++) {
         if (seen->hashes[i] != 0) {
-            *seen_slot(hashes, cap, seen->hashes[i]) = seen->hashes[i];
+            *duplicates_slot(hashes, cap, seen->hashes[i]) = seen->hashes[i];
         }
     }
     free(seen->hashes);
@@ -87,25 +88,26 @@ static bool seen_grow(struct seen *seen)
 }
 
 /* Returns the filter word that holds the hash's index-th bit, and sets *bit to the bit's mask. */
-static uint64_t *seen_bit(const struct seen *seen, uint64_t hash, int index, uint64_t *bit)
+static uint64_t *duplicates_bit(const struct duplicates *seen, uint64_t hash, int index,
+                                uint64_t *bit)
 {
-    uint64_t at = (hash >> (21 * index)) % SEEN_FILTER_BITS;
+    uint64_t at = (hash >> (21 * index)) % DUPLICATES_FILTER_BITS;
     *bit = UINT64_C(1) << (at % 64);
     return &seen->filter[at / 64];
 }
 
 /* Returns false if this import has certainly not committed the path. */
-static bool seen_maybe(const struct seen *seen, uint64_t hash)
+static bool duplicates_in_filter(const struct duplicates *seen, uint64_t hash)
 {
     bool maybe = seen->lsns_count > 0;
-    for (int i = 0; i < SEEN_FILTER_PROBES && maybe && seen->filter != NULL; i++) {
+    for (int i = 0; i < DUPLICATES_FILTER_PROBES && maybe && seen->filter != NULL; i++) {
         uint64_t bit = 0;
-        maybe = (*seen_bit(seen, hash, i, &bit) & bit) != 0;
+        maybe = (*duplicates_bit(seen, hash, i, &bit) & bit) != 0;
     }
     return maybe;
 }
 
-static int seen_order(const void *a, const void *b)
+static int duplicates_order(const void *a, const void *b)
 {
     uint64_t left = *(const uint64_t *)a;
     uint64_t right = *(const uint64_t *)b;
@@ -114,8 +116,8 @@ static int seen_order(const void *a, const void *b)
 
 /* Sets *before if one of this import's changes wrote a live value at the path. Sets *lsn to the
  * change of the last sibling examined. */
-static meshsync_status seen_in_store(const struct seen *seen, const meshsync_path *path,
-                                     bool *before, uint64_t *lsn, meshsync_error *error)
+static meshsync_status duplicates_in_store(const struct duplicates *seen, const meshsync_path *path,
+                                           bool *before, uint64_t *lsn, meshsync_error *error)
 {
     meshsync_snapshot *snapshot = NULL;
     meshsync_entry entry;
@@ -128,8 +130,8 @@ static meshsync_status seen_in_store(const struct seen *seen, const meshsync_pat
         status = meshsync_sibling_at(snapshot, i, &sibling, error);
         if (status == MESHSYNC_OK) {
             *lsn = sibling.lsn;
-            *before = seen->lsns_count > 0 &&
-                      bsearch(lsn, seen->lsns, seen->lsns_count, sizeof *lsn, seen_order) != NULL;
+            *before = seen->lsns_count > 0 && bsearch(lsn, seen->lsns, seen->lsns_count,
+                                                      sizeof *lsn, duplicates_order) != NULL;
         }
     }
     meshsync_snapshot_close(snapshot);
@@ -139,35 +141,35 @@ static meshsync_status seen_in_store(const struct seen *seen, const meshsync_pat
 
 /* Sets *before if this import wrote a value at an ancestor of the path, which the new put would
  * replace. */
-static meshsync_status seen_ancestor(struct seen *seen, const meshsync_path *path, bool *before,
-                                     meshsync_error *error)
+static meshsync_status duplicates_ancestor(struct duplicates *seen, const meshsync_path *path,
+                                           bool *before, meshsync_error *error)
 {
-    uint8_t encoded[SEEN_PLACE_BYTES_MAX];
+    uint8_t encoded[DUPLICATES_PATH_BYTES_MAX];
     meshsync_status status = MESHSYNC_OK;
     uint64_t lsn = 0;
     for (size_t count = 2; count < path->parts_count && status == MESHSYNC_OK && !*before;
          count++) {
         const meshsync_path ancestor = {path->parts, count};
-        uint64_t hash = seen_hash(encoded, seen_encode_path(&ancestor, encoded));
-        *before = *seen_slot(seen->hashes, seen->cap, hash) != 0;
-        if (!*before && seen_maybe(seen, hash)) {
-            status = seen_in_store(seen, &ancestor, before, &lsn, error);
+        uint64_t hash = duplicates_hash(encoded, duplicates_encode_path(&ancestor, encoded));
+        *before = *duplicates_slot(seen->hashes, seen->cap, hash) != 0;
+        if (!*before && duplicates_in_filter(seen, hash)) {
+            status = duplicates_in_store(seen, &ancestor, before, &lsn, error);
         }
     }
     return status;
 }
 
-meshsync_status seen_add(struct seen *seen, const meshsync_path *path, bool *before,
-                         meshsync_error *error)
+meshsync_status duplicates_add(struct duplicates *seen, const meshsync_path *path, bool *before,
+                               meshsync_error *error)
 {
-    uint8_t encoded[SEEN_PLACE_BYTES_MAX];
-    size_t len = seen_encode_path(path, encoded);
-    uint64_t hash = seen_hash(encoded, len);
+    uint8_t encoded[DUPLICATES_PATH_BYTES_MAX];
+    size_t len = duplicates_encode_path(path, encoded);
+    uint64_t hash = duplicates_hash(encoded, len);
     *before = false;
-    if (2 * (seen->count + 1) > seen->cap && !seen_grow(seen)) {
+    if (2 * (seen->count + 1) > seen->cap && !duplicates_grow(seen)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    uint64_t *slot = seen_slot(seen->hashes, seen->cap, hash);
+    uint64_t *slot = duplicates_slot(seen->hashes, seen->cap, hash);
     size_t shorter = len < seen->highest_len ? len : seen->highest_len;
     int order = memcmp(encoded, seen->highest, shorter);
     meshsync_status status = MESHSYNC_OK;
@@ -179,11 +181,11 @@ meshsync_status seen_add(struct seen *seen, const meshsync_path *path, bool *bef
         seen->highest_len = len;
     } else if (*slot != 0) {
         *before = true;
-    } else if (seen_maybe(seen, hash)) {
-        status = seen_in_store(seen, path, before, &lsn, error);
+    } else if (duplicates_in_filter(seen, hash)) {
+        status = duplicates_in_store(seen, path, before, &lsn, error);
     }
     if (status == MESHSYNC_OK && !*before) {
-        status = seen_ancestor(seen, path, before, error);
+        status = duplicates_ancestor(seen, path, before, error);
     }
     seen->count += *slot == 0 ? 1 : 0;
     *slot = hash;
@@ -192,7 +194,8 @@ meshsync_status seen_add(struct seen *seen, const meshsync_path *path, bool *bef
 
 /* Finds the LSN of the transaction just committed, by reading the last path that it wrote. That
  * write superseded the path's other values. */
-static meshsync_status seen_change(const struct seen *seen, uint64_t *lsn, meshsync_error *error)
+static meshsync_status duplicates_last_lsn(const struct duplicates *seen, uint64_t *lsn,
+                                           meshsync_error *error)
 {
     meshsync_bytes parts[MESHSYNC_PATH_PARTS_MAX];
     meshsync_path path = {parts, 0};
@@ -202,13 +205,13 @@ static meshsync_status seen_change(const struct seen *seen, uint64_t *lsn, meshs
         parts[path.parts_count] = (meshsync_bytes){seen->last + at + 2, len};
         at += 2 + len;
     }
-    return seen_in_store(seen, &path, &before, lsn, error);
+    return duplicates_in_store(seen, &path, &before, lsn, error);
 }
 
-meshsync_status seen_commit(struct seen *seen, meshsync_error *error)
+meshsync_status duplicates_commit(struct duplicates *seen, meshsync_error *error)
 {
     uint64_t lsn = 0;
-    meshsync_status status = seen->count > 0 ? seen_change(seen, &lsn, error) : MESHSYNC_OK;
+    meshsync_status status = seen->count > 0 ? duplicates_last_lsn(seen, &lsn, error) : MESHSYNC_OK;
     if (status != MESHSYNC_OK || lsn == 0) {
         return status; /* Nothing was written, or another command has already deleted it. */
     }
@@ -222,14 +225,14 @@ meshsync_status seen_commit(struct seen *seen, meshsync_error *error)
         seen->lsns_cap = cap;
     }
     if (seen->filter == NULL && seen->lsns_count == 0) {
-        seen->filter = calloc(SEEN_FILTER_BITS / 64, sizeof *seen->filter);
+        seen->filter = calloc(DUPLICATES_FILTER_BITS / 64, sizeof *seen->filter);
     }
     seen->lsns[seen->lsns_count++] = lsn;
     for (size_t i = 0; i < seen->cap; i++) {
-        for (int k = 0; k < SEEN_FILTER_PROBES && seen->filter != NULL && seen->hashes[i] != 0;
-             k++) {
+        for (int k = 0;
+             k < DUPLICATES_FILTER_PROBES && seen->filter != NULL && seen->hashes[i] != 0; k++) {
             uint64_t bit = 0;
-            uint64_t *word = seen_bit(seen, seen->hashes[i], k, &bit);
+            uint64_t *word = duplicates_bit(seen, seen->hashes[i], k, &bit);
             *word |= bit;
         }
         seen->hashes[i] = 0;

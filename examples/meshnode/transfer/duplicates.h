@@ -12,9 +12,9 @@
 
 #include <meshsync/meshsync.h>
 
-enum { SEEN_PLACE_BYTES_MAX = MESHSYNC_PATH_BYTES_MAX + 2 * MESHSYNC_PATH_PARTS_MAX };
+enum { DUPLICATES_PATH_BYTES_MAX = MESHSYNC_PATH_BYTES_MAX + 2 * MESHSYNC_PATH_PARTS_MAX };
 
-struct seen {
+struct duplicates {
     meshsync_space *space;
     const char *collection;
     uint64_t *lsns; /* LSNs of the import's changes, ascending; owned. */
@@ -23,18 +23,18 @@ struct seen {
     size_t count, cap;
     uint64_t *filter;   /* Bloom filter of the committed paths; owned; NULL if not allocated. */
     size_t highest_len; /* The greatest path so far. Sorted input needs no lookups. */
-    uint8_t highest[SEEN_PLACE_BYTES_MAX];
+    uint8_t highest[DUPLICATES_PATH_BYTES_MAX];
     size_t last_len; /* The most recent path, used to find the LSN of a commit. */
-    uint8_t last[SEEN_PLACE_BYTES_MAX];
+    uint8_t last[DUPLICATES_PATH_BYTES_MAX];
 };
 
-void seen_init(struct seen *seen, meshsync_space *space, const char *collection);
-void seen_fini(struct seen *seen);
+void duplicates_init(struct duplicates *seen, meshsync_space *space, const char *collection);
+void duplicates_fini(struct duplicates *seen);
 /* Records a path that was just written in the open transaction. Sets *before if the import had
  * already written it. */
-meshsync_status seen_add(struct seen *seen, const meshsync_path *path, bool *before,
-                         meshsync_error *error);
+meshsync_status duplicates_add(struct duplicates *seen, const meshsync_path *path, bool *before,
+                               meshsync_error *error);
 /* Call this after each commit that another transaction may follow. */
-meshsync_status seen_commit(struct seen *seen, meshsync_error *error);
+meshsync_status duplicates_commit(struct duplicates *seen, meshsync_error *error);
 
 #endif

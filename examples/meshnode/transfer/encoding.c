@@ -27,7 +27,7 @@ static const struct {
 static const struct {
     uint8_t bytes[4];
     size_t len;
-    const char *words;
+    const char *message;
 } source_binary_formats[] = {
     {{'P', 'K', 3, 4},
      4,
@@ -64,7 +64,7 @@ static bool source_open(const char *encoding, iconv_t *converter)
     return *converter != (iconv_t)-1;
 }
 
-bool source_knows(const char *encoding)
+bool source_supports(const char *encoding)
 {
     iconv_t converter;
     if (!source_open(encoding, &converter)) {
@@ -83,7 +83,7 @@ static void source_fill(struct source *source)
     source->raw_len = left + (n > 0 ? (size_t)n : 0);
     source->ended = n <= 0;
     if (n < 0) {
-        (void)snprintf(source->wrong, sizeof source->wrong, "the input could not be read");
+        (void)snprintf(source->problem, sizeof source->problem, "the input could not be read");
     }
 }
 
@@ -106,7 +106,7 @@ static void source_begin(struct source *source)
     source->begun = true;
     source->raw = malloc(SOURCE_RAW_BYTES);
     if (source->raw == NULL) {
-        (void)snprintf(source->wrong, sizeof source->wrong, "out of memory");
+        (void)snprintf(source->problem, sizeof source->problem, "out of memory");
         return;
     }
     while (source->raw_len < sizeof source_marks[0].bytes && !source->ended) {
@@ -116,8 +116,8 @@ static void source_begin(struct source *source)
         if (source->raw_len >= source_binary_formats[i].len &&
             memcmp(source->raw, source_binary_formats[i].bytes, source_binary_formats[i].len) ==
                 0) {
-            (void)snprintf(source->wrong, sizeof source->wrong, "%s",
-                           source_binary_formats[i].words);
+            (void)snprintf(source->problem, sizeof source->problem, "%s",
+                           source_binary_formats[i].message);
             return;
         }
     }
@@ -137,7 +137,7 @@ static void source_begin(struct source *source)
         source->converts = source_open(source->encoding, &source->converter);
         if (!source->converts) {
             (void)snprintf(
-                source->wrong, sizeof source->wrong,
+                source->problem, sizeof source->problem,
                 "this system does not support the encoding %.32s: convert the file to UTF-8",
                 source->encoding);
         }
@@ -148,7 +148,7 @@ static void source_begin(struct source *source)
 static ssize_t source_refuse(struct source *source)
 {
     const char *encoding = source->converts ? source->encoding : "UTF-8";
-    (void)snprintf(source->wrong, sizeof source->wrong, "the byte 0x%02X is not valid %.32s%s",
+    (void)snprintf(source->problem, sizeof source->problem, "the byte 0x%02X is not valid %.32s%s",
                    source->raw[source->raw_at], encoding,
                    source->marked
                        ? ", the file's detected encoding: the file is damaged or mixes encodings"
@@ -184,7 +184,7 @@ ssize_t source_read(struct source *source, void *data, size_t len)
     if (!source->begun) {
         source_begin(source);
     }
-    while (source->wrong[0] == '\0') {
+    while (source->problem[0] == '\0') {
         ssize_t n =
             source->converts ? source_convert(source, data, len) : source_copy(source, data, len);
         if (n > 0) {

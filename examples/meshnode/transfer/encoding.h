@@ -8,7 +8,7 @@
 
 #include "io.h"
 
-enum { SOURCE_RAW_BYTES = 16 * 1024, SOURCE_WORDS_BYTES = 192 };
+enum { SOURCE_RAW_BYTES = 16 * 1024, SOURCE_MESSAGE_BYTES = 192 };
 
 struct source {
     struct io *io;
@@ -17,17 +17,17 @@ struct source {
     uint8_t *raw;         /* Undecoded input; owned. */
     size_t raw_len, raw_at;
     bool begun, ended, converts;
-    bool marked;                    /* The encoding was detected from the input. */
-    char wrong[SOURCE_WORDS_BYTES]; /* Error message, or "" if no error has occurred. */
+    bool marked;                        /* The encoding was detected from the input. */
+    char problem[SOURCE_MESSAGE_BYTES]; /* Error message, or "" if no error has occurred. */
 };
 
 /* `encoding` is an iconv name, or NULL for UTF-8. A byte order mark in the input overrides it. */
 void source_init(struct source *source, struct io *io, const char *encoding);
 void source_fini(struct source *source);
 /* Reads up to len bytes of UTF-8; len must be at least 8. Returns 0 at the end of the input, or -1
- * with a message in source->wrong. */
+ * with a message in source->problem. */
 ssize_t source_read(struct source *source, void *data, size_t len);
 /* Returns true if iconv supports the encoding. */
-bool source_knows(const char *encoding);
+bool source_supports(const char *encoding);
 
 #endif

@@ -38,7 +38,8 @@ static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
     if (entry->kind == ENTRY_ELEMENT) {
         good = good && json_put(line, "value", json_of_part(entry->key, 1));
     } else if (entry->kind != ENTRY_CONTAINER) {
-        good = good && json_set_value(line, &entry->value) && reading_set_due(&run->reading, line);
+        good =
+            good && json_set_value(line, &entry->value) && reading_set_expiry(&run->reading, line);
     }
     if (!good) {
         json_decref(line);
@@ -190,7 +191,7 @@ static bool export_csv(struct export_run *run, const meshsync_entry *entry)
         type = "element";
     } else {
         good = export_cell_value(run, &entry->value);
-        run->timed += reading_due(&run->reading) != 0 ? 1 : 0;
+        run->timed += reading_expiry(&run->reading) != 0 ? 1 : 0;
     }
     if (good) {
         export_field(run, type, strlen(type));

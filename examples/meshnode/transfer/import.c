@@ -44,7 +44,7 @@ static void import_progress(struct import *import, bool last)
     import->progress_open = ctx->io.err_is_tty && !last;
 }
 
-int import_fail(struct import *import, meshsync_status status, const char *words)
+int import_fail(struct import *import, meshsync_status status, const char *message)
 {
     char rows[32];
     if (import->target.txn != NULL) {
@@ -56,12 +56,12 @@ int import_fail(struct import *import, meshsync_status status, const char *words
     }
     if (import->rows == 0) {
         return cli_fail(import->ctx, status, "line %" PRIu64 ": %s; no row was committed",
-                        import->line, words);
+                        import->line, message);
     }
-    return cli_fail(import->ctx, status,
-                    "line %" PRIu64 ": %s; %s rows, up to line %" PRIu64
-                    ", are committed, none after it",
-                    import->line, words, group_digits(import->rows, rows), import->line_committed);
+    return cli_fail(
+        import->ctx, status,
+        "line %" PRIu64 ": %s; %s rows, up to line %" PRIu64 ", are committed, none after it",
+        import->line, message, group_digits(import->rows, rows), import->line_committed);
 }
 
 static int import_commit(struct import *import, int32_t ack)
@@ -95,17 +95,17 @@ static int import_commit(struct import *import, int32_t ack)
 /* Reports a row that would overwrite an earlier row of the file. */
 static int import_repeated(struct import *import, const json_t *row)
 {
-    char words[MESHSYNC_PATH_BYTES_MAX + 160];
+    char message[MESHSYNC_PATH_BYTES_MAX + 160];
     char *key =
         json_text(json_object_get(row, import->key != NULL ? import->key : "key"), JSON_ONE_LINE);
-    (void)snprintf(words, sizeof words,
+    (void)snprintf(message, sizeof message,
                    "an earlier row has the same key %s%s: choose another --key, or use --replace "
                    "to keep the later row",
                    key != NULL ? key : "",
                    json_object_get(row, "field") != NULL ? " and the same field or a parent of it"
                                                          : "");
     free(key);
-    return import_fail(import, MESHSYNC_E_INVALID, words);
+    return import_fail(import, MESHSYNC_E_INVALID, message);
 }
 
 /* Commits a full batch. The commit is durable, because the duplicate check for later rows reads it
@@ -115,7 +115,7 @@ static int import_commit_batch(struct import *import)
     int code = import_commit(import, MESHSYNC_ACK_DURABLE);
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status =
-        code == CLI_EXIT_DONE ? seen_commit(&import->seen, &error) : MESHSYNC_OK;
+        code == CLI_EXIT_DONE ? duplicates_commit(&import->seen, &error) : MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
         return import_fail(import, status,
                            error.message[0] != '\0' ? error.message : meshsync_strerror(status));
@@ -165,11 +165,11 @@ static int import_jsonl(struct import *import)
     struct line_reader reader;
     char *line = NULL;
     size_t len = 0;
-    const char *wrong = NULL;
+    const char *problem = NULL;
     int code = CLI_EXIT_DONE;
     int got = 0;
     line_reader_init(&reader, &import->ctx->io, import->encoding);
-    while (code == CLI_EXIT_DONE && (got = line_reader_next(&reader, &line, &len, &wrong)) > 0) {
+    while (code == CLI_EXIT_DONE && (got = line_reader_next(&reader, &line, &len, &problem)) > 0) {
         if (strspn(line, " \t") == len) {
             continue;
         }
@@ -177,13 +177,13 @@ static int import_jsonl(struct import *import)
         json_t *row = json_read(line, len, &parse_error);
         import->line = reader.number;
         if (row == NULL) {
-            char words[JSON_WORDS_BYTES + 96];
+            char message[JSON_MESSAGE_BYTES + 96];
             bool first = import->rows + import->rows_pending == 0;
             (void)snprintf(
-                words, sizeof words, "invalid JSON: %s%s", parse_error.words,
+                message, sizeof message, "invalid JSON: %s%s", parse_error.words,
                 first ? " (use --format json for a multi-line array, or --format csv for a table)"
                       : "");
-            code = import_fail(import, MESHSYNC_E_INVALID, words);
+            code = import_fail(import, MESHSYNC_E_INVALID, message);
             break;
         }
         if (json_is_array(row)) {
@@ -199,7 +199,7 @@ static int import_jsonl(struct import *import)
     }
     if (got < 0) {
         import->line = reader.number;
-        code = import_fail(import, MESHSYNC_E_INVALID, wrong);
+        code = import_fail(import, MESHSYNC_E_INVALID, problem);
     }
     import->marked = reader.source.marked;
     line_reader_fini(&reader);
@@ -211,7 +211,7 @@ static int import_json(struct import *import)
     struct byte_reader bytes;
     struct item_reader items;
     json_t *row = NULL;
-    const char *wrong = NULL;
+    const char *problem = NULL;
     int code = CLI_EXIT_DONE;
     int got = 0;
     if (!byte_reader_init(&bytes, &import->ctx->io, import->encoding)) {
@@ -219,13 +219,13 @@ static int import_json(struct import *import)
     }
     item_reader_init(&items, &bytes, import->key != NULL,
                      cli_text(&import->ctx->args, CLI_OPT_LIST));
-    while (code == CLI_EXIT_DONE && (got = item_reader_next(&items, &row, &wrong)) > 0) {
+    while (code == CLI_EXIT_DONE && (got = item_reader_next(&items, &row, &problem)) > 0) {
         code = import_row(import, row, items.line, bytes.bytes);
         json_decref(row);
     }
     if (code == CLI_EXIT_DONE && got < 0) {
         import->line = items.line;
-        code = import_fail(import, MESHSYNC_E_INVALID, wrong);
+        code = import_fail(import, MESHSYNC_E_INVALID, problem);
     }
     import->marked = bytes.source.marked;
     import->list_unused = items.list != NULL && !items.list_found;
@@ -445,12 +445,12 @@ int cmd_import(struct cli_context *ctx, int argc, char **argv)
         import.target.ttl_ms != MESHSYNC_TTL_NONE) {
         return cli_usage(ctx, "counters and sets do not expire: omit --ttl; no row was committed");
     }
-    seen_init(&import.seen, import.space, argv[1]);
+    duplicates_init(&import.seen, import.space, argv[1]);
     import.target.collection = argv[1];
     import.target.type = info.type;
     import.target.seen = &import.seen;
     import.begin_ms = monotonic_ms();
     code = import_file(&import, format);
-    seen_fini(&import.seen);
+    duplicates_fini(&import.seen);
     return code;
 }

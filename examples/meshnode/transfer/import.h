@@ -15,7 +15,7 @@ struct import {
     const char *encoding; /* --encoding, or NULL. */
     meshsync_space *space;
     struct row_target target;
-    struct seen seen;
+    struct duplicates seen;
     struct write_ack ack;
     meshsync_token token;      /* Version of the last committed transaction. */
     uint64_t rows_pending;     /* Number of rows in the open transaction. */
@@ -40,7 +40,7 @@ struct import {
 
 /* Aborts the open transaction, and reports an error at import->line with the number of rows already
  * committed. */
-int import_fail(struct import *import, meshsync_status status, const char *words);
+int import_fail(struct import *import, meshsync_status status, const char *message);
 /* Writes one row, and commits if the batch is full. input_bytes is the amount of input read so
  * far. */
 int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes);

@@ -32,11 +32,11 @@ struct table {
     const char *comments[CLI_GIVEN_MAX + 1]; /* Values of --comment, NULL-terminated. */
     uint64_t skip_lines;
     uint64_t header_line;
-    bool short_rows;                                      /* Rows may omit their last fields. */
-    bool quote_given;                                     /* --quote was given. */
-    bool literal;                                         /* Quotes are ordinary characters. */
-    bool commented;                                       /* There are comments above the header. */
-    char words[2 * CELL_WORDS_BYTES + CSV_COLUMNS_BYTES]; /* Buffer for error messages. */
+    bool short_rows;  /* Rows may omit their last fields. */
+    bool quote_given; /* --quote was given. */
+    bool literal;     /* Quotes are ordinary characters. */
+    bool commented;   /* There are comments above the header. */
+    char message[2 * CELL_WORDS_BYTES + CSV_COLUMNS_BYTES]; /* Buffer for error messages. */
 };
 
 static void table_fini(struct table *table)
@@ -60,9 +60,9 @@ static const char *table_name(struct table *table, const struct text *field, jso
     }
     table->names[table->count++] = name;
     if (len > 0 && json_object_get(seen, name) != NULL) {
-        (void)snprintf(table->words, sizeof table->words,
+        (void)snprintf(table->message, sizeof table->message,
                        "the header names a column twice: '%.64s'", name);
-        return table->words;
+        return table->message;
     }
     return json_put(seen, name, json_null()) ? NULL : "out of memory";
 }
@@ -73,12 +73,12 @@ static const char *table_names(struct table *table)
     const struct csv_reader *csv = &table->csv;
     json_t *seen = json_object();
     table->names = calloc(csv->fields_count, sizeof *table->names);
-    const char *wrong = seen == NULL || table->names == NULL ? "out of memory" : NULL;
-    for (size_t i = 0; wrong == NULL && i < csv->fields_count; i++) {
-        wrong = table_name(table, &csv->fields[i], seen);
+    const char *problem = seen == NULL || table->names == NULL ? "out of memory" : NULL;
+    for (size_t i = 0; problem == NULL && i < csv->fields_count; i++) {
+        problem = table_name(table, &csv->fields[i], seen);
     }
     json_decref(seen);
-    return wrong;
+    return problem;
 }
 
 /*
@@ -162,14 +162,14 @@ static const char *table_no_header(struct table *table, const struct csv_layout 
     const char *key = table->import->key;
     table->import->line = layout->line;
     if (layout->header == CSV_HEADER_AMBIGUOUS) {
-        (void)snprintf(table->words, sizeof table->words,
+        (void)snprintf(table->message, sizeof table->message,
                        "this line may be the header, or a row of a table whose columns are %s "
                        "(line %" PRIu64 "): if it is the header, add --skip-lines %" PRIu64
                        " (or --comment TEXT); otherwise name one of those columns with --key",
                        layout->columns, layout->other_line, layout->line - 1);
     } else if (layout->header == CSV_HEADER_CONTESTED) {
         (void)snprintf(
-            table->words, sizeof table->words,
+            table->message, sizeof table->message,
             "this line may be the header, or a title above the columns %s in line %" PRIu64
             ": add --skip-lines %" PRIu64 " if that is the header, or --skip-lines %" PRIu64
             " if this is",
@@ -177,25 +177,25 @@ static const char *table_no_header(struct table *table, const struct csv_layout 
     } else if (layout->header == CSV_HEADER_TOO_WIDE) {
         return csv_too_wide;
     } else if (layout->header == CSV_HEADER_TOO_FAR) {
-        (void)snprintf(table->words, sizeof table->words,
+        (void)snprintf(table->message, sizeof table->message,
                        "no header with the column '%.64s' ends within %d MiB, which is the limit "
                        "of the search: "
                        "check --key, or skip the lines above the header with --skip-lines N",
                        key != NULL ? key : "key", CSV_TITLES_BYTES_MAX >> 20);
     } else if (layout->header == CSV_HEADER_COMMENTED) {
-        (void)snprintf(table->words, sizeof table->words,
+        (void)snprintf(table->message, sizeof table->message,
                        "this line looks like the header, but --comment skips it: if it is, add "
                        "--skip-lines %" PRIu64,
                        layout->line - 1);
     } else {
-        (void)snprintf(table->words, sizeof table->words,
+        (void)snprintf(table->message, sizeof table->message,
                        "%s%.64s%s; the columns are %s; if the header is another line, skip the "
                        "lines above it with --skip-lines N or --comment TEXT",
                        key != NULL ? "no column is named '" : "no columns are named 'key' and ",
                        key != NULL ? key : "'value': choose the key column with --key NAME",
                        key != NULL ? "'" : "", layout->columns);
     }
-    return table->words;
+    return table->message;
 }
 
 /* Reads the header into table->csv. Returns an error message, or NULL on success. */
@@ -212,7 +212,7 @@ static const char *table_header(struct table *table, struct byte_reader *bytes,
         .literal = table->literal,
         .pinned = cli_given(&import->ctx->args, CLI_OPT_SKIP_LINES),
         .separator = table->style.separator};
-    const char *wrong = NULL;
+    const char *problem = NULL;
     while (bytes->line <= table->skip_lines && byte_peek(bytes) != BYTES_END) {
         byte_skip_line(bytes);
     }
@@ -223,10 +223,10 @@ static const char *table_header(struct table *table, struct byte_reader *bytes,
     }
     import->line = bytes->line;
     if (layout->header == CSV_HEADER_NO_MEMORY) {
-        return HELD_WORDS;
+        return BUDGET_MESSAGE;
     }
     /* The header may come after a byte that cannot be decoded. */
-    const bool undecoded = layout->header == CSV_HEADER_MISSING && bytes->source.wrong[0] != '\0';
+    const bool undecoded = layout->header == CSV_HEADER_MISSING && bytes->source.problem[0] != '\0';
     if (layout->header != CSV_HEADER_FOUND && layout->line != 0 && !undecoded) {
         return table_no_header(table, layout);
     }
@@ -236,11 +236,11 @@ static const char *table_header(struct table *table, struct byte_reader *bytes,
     csv_reader_init(&table->csv, bytes, layout->separator);
     table->csv.literal = table->literal;
     table->csv.comments = wanted.comments;
-    const int got = csv_reader_next(&table->csv, &wrong);
+    const int got = csv_reader_next(&table->csv, &problem);
     table->csv.comments = table->comments;
     import->line = table->csv.line;
     if (got < 0 || (got > 0 && table_find(table))) {
-        return wrong;
+        return problem;
     }
     if (layout->header == CSV_HEADER_TOO_FAR) {
         layout->line = import->line;
@@ -257,25 +257,25 @@ static const char *table_begin(struct table *table, struct byte_reader *bytes)
 {
     struct import *import = table->import;
     struct csv_layout layout;
-    const char *wrong = table_header(table, bytes, &layout);
-    if (wrong != NULL) {
-        return wrong;
+    const char *problem = table_header(table, bytes, &layout);
+    if (problem != NULL) {
+        return problem;
     }
     table->style.separator = layout.separator;
     table->header_line = layout.line;
     table->commented = layout.commented;
     import->titles = layout.above;
     import->header_like_line = layout.other_line;
-    wrong = table_names(table);
-    wrong = wrong != NULL ? wrong : table_check_quotes(table);
-    if (wrong == NULL && import->key == NULL) {
+    problem = table_names(table);
+    problem = problem != NULL ? problem : table_check_quotes(table);
+    if (problem == NULL && import->key == NULL) {
         table_unread(table);
-    } else if (wrong == NULL) {
+    } else if (problem == NULL) {
         import->key = table->names[table->key]; /* The header's spelling may differ in case. */
     }
     table->csv.spaced = layout.spaced;
     import->untyped = table->roles[TABLE_TYPE] < 0;
-    return wrong;
+    return problem;
 }
 
 static json_t *table_text(const struct text *field)
@@ -305,11 +305,11 @@ static json_t *table_field(const struct text *field)
     struct field_path path;
     field_path_init(&path, (meshsync_bytes){NULL, 0});
     json_t *parts = json_array();
-    const char *wrong = cell != NULL ? bytes_from_json(cell, &dotted) : "";
-    if (wrong == NULL && dotted.bytes.len > 0) {
-        wrong = field_path_add_dotted(&path, (const char *)dotted.bytes.data, dotted.bytes.len);
+    const char *problem = cell != NULL ? bytes_from_json(cell, &dotted) : "";
+    if (problem == NULL && dotted.bytes.len > 0) {
+        problem = field_path_add_dotted(&path, (const char *)dotted.bytes.data, dotted.bytes.len);
     }
-    bool good = wrong == NULL;
+    bool good = problem == NULL;
     for (size_t i = 1; i < path.count && good; i++) {
         good = json_array_append_new(parts, json_of_bytes(path.parts[i])) == 0;
     }
@@ -326,15 +326,15 @@ static json_t *table_field(const struct text *field)
 /* Parses an exported array or row value. The cell holds JSON, which may be base64url-encoded. */
 static json_t *table_json(struct table *table, const struct text *field)
 {
-    struct json_wrong wrong;
+    struct json_wrong problem;
     struct owned_bytes text = {.memory = NULL};
     json_t *cell = table_cell(field);
     json_t *json = NULL;
     if (cell != NULL && bytes_from_json(cell, &text) == NULL) {
-        json = json_read((const char *)text.bytes.data, text.bytes.len, &wrong);
+        json = json_read((const char *)text.bytes.data, text.bytes.len, &problem);
         if (json == NULL) {
-            (void)snprintf(table->words, sizeof table->words, "the value is not valid JSON: %s",
-                           wrong.words);
+            (void)snprintf(table->message, sizeof table->message, "the value is not valid JSON: %s",
+                           problem.words);
         }
     }
     owned_bytes_fini(&text);
@@ -352,19 +352,20 @@ static json_t *table_typed(struct table *table, const struct text *field, int32_
     bool truth = false;
     switch ((meshsync_value_type)type) {
     case MESHSYNC_VALUE_BOOL:
-        return cell_bool(text, field->len, &truth, table->words) ? json_boolean(truth) : NULL;
+        return cell_bool(text, field->len, &truth, table->message) ? json_boolean(truth) : NULL;
     case MESHSYNC_VALUE_INT:
-        return cell_int(text, field->len, &table->style, number, table->words) ? json_string(number)
-                                                                               : NULL;
+        return cell_int(text, field->len, &table->style, number, table->message)
+                   ? json_string(number)
+                   : NULL;
     case MESHSYNC_VALUE_FLOAT:
-        return cell_float(text, field->len, &table->style, number, table->words)
+        return cell_float(text, field->len, &table->style, number, table->message)
                    ? json_string(number)
                    : NULL;
     case MESHSYNC_VALUE_NIL:
         if (cell_is(text, field->len, "") || cell_is(text, field->len, "null")) {
             return json_null();
         }
-        (void)snprintf(table->words, sizeof table->words, "the value '%s' is not null",
+        (void)snprintf(table->message, sizeof table->message, "the value '%s' is not null",
                        cell_show(text, field->len, shown));
         return NULL;
     case MESHSYNC_VALUE_ARRAY:
@@ -394,12 +395,12 @@ static bool table_value(struct table *table, json_t *row)
         return json_put(row, "value", table_cell(value));
     }
     if (cell_is(name, type_cell->len, "empty")) { /* An empty map or set. */
-        (void)snprintf(table->words, sizeof table->words,
+        (void)snprintf(table->message, sizeof table->message,
                        "a row of type 'empty' must not have a value");
         return cell_is(value->data, value->len, "");
     }
     if (type < 0) {
-        (void)snprintf(table->words, sizeof table->words,
+        (void)snprintf(table->message, sizeof table->message,
                        "the type '%s' is none of string, bytes, int, float, bool, nil, json, "
                        "msgpack, array, row, element and empty",
                        cell_show(name, type_cell->len, shown));
@@ -436,7 +437,7 @@ static bool table_object(struct table *table, json_t *row)
             continue;
         }
         if (json_object_get(row, table->names[i]) != NULL) {
-            (void)snprintf(table->words, sizeof table->words,
+            (void)snprintf(table->message, sizeof table->message,
                            "field %zu has a value, but its column has no name", i + 1);
             return false;
         }
@@ -474,11 +475,11 @@ static const char *table_misfit(struct table *table, const char *mark)
                        table->header_line);
     }
     (void)snprintf(
-        table->words, sizeof table->words, "the record has %zu fields, the header %zu%s%s%s",
+        table->message, sizeof table->message, "the record has %zu fields, the header %zu%s%s%s",
         table->csv.fields_count, table->count,
         few ? "; if rows may omit their last fields, add --short-rows" : "",
         table->csv.multiline ? "; if quotes are ordinary text, add --quote none" : "", remedy);
-    return table->words;
+    return table->message;
 }
 
 static int table_record(struct table *table)
@@ -499,18 +500,18 @@ static int table_record(struct table *table)
         !csv_blank(csv, table->count)) {
         return import_fail(import, MESHSYNC_E_INVALID, table_misfit(table, mark));
     }
-    const char *wrong = table_check_quotes(table);
-    if (wrong != NULL || !csv_pad(csv, table->count)) {
-        return import_fail(import, MESHSYNC_E_INVALID, wrong != NULL ? wrong : HELD_WORDS);
+    const char *problem = table_check_quotes(table);
+    if (problem != NULL || !csv_pad(csv, table->count)) {
+        return import_fail(import, MESHSYNC_E_INVALID, problem != NULL ? problem : BUDGET_MESSAGE);
     }
     import->commented_rows += (table->commented || few) && mark != NULL ? 1 : 0;
     json_t *row = json_object();
-    (void)snprintf(table->words, sizeof table->words,
+    (void)snprintf(table->message, sizeof table->message,
                    "a field is not a valid base64url string or dotted path");
     bool good = row != NULL &&
                 (import->key == NULL ? table_exported(table, row) : table_object(table, row));
     int code = good ? import_row(import, row, csv->line, csv->in->bytes)
-                    : import_fail(import, MESHSYNC_E_INVALID, table->words);
+                    : import_fail(import, MESHSYNC_E_INVALID, table->message);
     json_decref(row);
     const struct text *key = &csv->fields[table->key];
     import->sums = key->len > 0 && cell_is_sum(key->data, key->len);
@@ -520,10 +521,10 @@ static int table_record(struct table *table)
 static int table_records(struct table *table)
 {
     bool sheet = cli_given(&table->import->ctx->args, CLI_OPT_SPREADSHEET);
-    const char *wrong = NULL;
+    const char *problem = NULL;
     int code = CLI_EXIT_DONE;
     int got = 0;
-    while (code == CLI_EXIT_DONE && (got = csv_reader_next(&table->csv, &wrong)) > 0) {
+    while (code == CLI_EXIT_DONE && (got = csv_reader_next(&table->csv, &problem)) > 0) {
         for (size_t i = 0; sheet && i < table->csv.fields_count; i++) {
             sheet_read_field(&table->csv.fields[i]);
         }
@@ -531,7 +532,7 @@ static int table_records(struct table *table)
     }
     if (code == CLI_EXIT_DONE && got < 0) {
         table->import->line = table->csv.line;
-        code = import_fail(table->import, MESHSYNC_E_INVALID, wrong);
+        code = import_fail(table->import, MESHSYNC_E_INVALID, problem);
     }
     return code;
 }
@@ -575,8 +576,9 @@ int import_csv(struct import *import)
     if (!byte_reader_init(&bytes, &import->ctx->io, import->encoding)) {
         return no_memory(import->ctx);
     }
-    const char *wrong = table_begin(&table, &bytes);
-    code = wrong == NULL ? table_records(&table) : import_fail(import, MESHSYNC_E_INVALID, wrong);
+    const char *problem = table_begin(&table, &bytes);
+    code =
+        problem == NULL ? table_records(&table) : import_fail(import, MESHSYNC_E_INVALID, problem);
     import->key = NULL; /* It may point into the table, which is freed below. */
     import->marked = bytes.source.marked;
     table_fini(&table);

@@ -6,29 +6,29 @@
 #include <stdlib.h>
 
 /* Total size of the counted buffers in this process. */
-static _Atomic size_t held_bytes;
+static _Atomic size_t budget_used;
 
 /* Returns the number of bytes that a buffer of this capacity counts against the limit. */
-static size_t held_part(size_t cap)
+static size_t budget_cost(size_t cap)
 {
-    return cap > HELD_FREE_BYTES ? cap : 0;
+    return cap > BUDGET_EXEMPT_BYTES ? cap : 0;
 }
 
-void *held_resize(void *data, size_t cap, size_t new_cap)
+void *budget_resize(void *data, size_t cap, size_t new_cap)
 {
-    size_t more = held_part(new_cap);
-    size_t less = held_part(cap);
-    if (atomic_fetch_add(&held_bytes, more) + more > HELD_BYTES_MAX + less) {
-        atomic_fetch_sub(&held_bytes, more);
+    size_t more = budget_cost(new_cap);
+    size_t less = budget_cost(cap);
+    if (atomic_fetch_add(&budget_used, more) + more > BUDGET_BYTES_MAX + less) {
+        atomic_fetch_sub(&budget_used, more);
         return NULL;
     }
     void *resized = realloc(data, new_cap);
-    atomic_fetch_sub(&held_bytes, resized != NULL ? less : more);
+    atomic_fetch_sub(&budget_used, resized != NULL ? less : more);
     return resized;
 }
 
-void held_free(void *data, size_t cap)
+void budget_free(void *data, size_t cap)
 {
     free(data);
-    atomic_fetch_sub(&held_bytes, held_part(cap));
+    atomic_fetch_sub(&budget_used, budget_cost(cap));
 }

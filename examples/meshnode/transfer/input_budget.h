@@ -8,15 +8,15 @@
 #include <stddef.h>
 
 enum {
-    HELD_FREE_BYTES = 128 * 1024,     /* Buffers up to this size are not counted. */
-    HELD_BYTES_MAX = 64 * 1024 * 1024 /* Fits the longest line with space to spare. */
+    BUDGET_EXEMPT_BYTES = 128 * 1024,   /* Buffers up to this size are not counted. */
+    BUDGET_BYTES_MAX = 64 * 1024 * 1024 /* Fits the longest line with space to spare. */
 };
-#define HELD_WORDS                                                                                 \
+#define BUDGET_MESSAGE                                                                             \
     "not enough memory for this line while other commands read long lines; try again later"
 
 /* Like realloc(), but also returns NULL if the budget would be exceeded. `cap` is the current size
  * of data. */
-void *held_resize(void *data, size_t cap, size_t new_cap);
-void held_free(void *data, size_t cap);
+void *budget_resize(void *data, size_t cap, size_t new_cap);
+void budget_free(void *data, size_t cap);
 
 #endif

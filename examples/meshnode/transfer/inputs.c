@@ -8,20 +8,20 @@
 
 #include "transfer/input_budget.h"
 
-enum { INPUTS_ROOM_BYTES_MIN = 16 }; /* A smaller buffer might not hold one character. */
+enum { INPUTS_FREE_BYTES_MIN = 16 }; /* A smaller buffer might not hold one character. */
 
 bool byte_reader_init(struct byte_reader *reader, struct io *io, const char *encoding)
 {
     *reader = (struct byte_reader){.line = 1, .cap = BYTES_CHUNK};
     source_init(&reader->source, io, encoding);
-    reader->chunk = held_resize(NULL, 0, reader->cap);
+    reader->chunk = budget_resize(NULL, 0, reader->cap);
     return reader->chunk != NULL;
 }
 
 void byte_reader_fini(struct byte_reader *reader)
 {
     source_fini(&reader->source);
-    held_free(reader->chunk, reader->cap);
+    budget_free(reader->chunk, reader->cap);
     reader->chunk = NULL;
 }
 
@@ -45,23 +45,23 @@ int byte_peek(struct byte_reader *reader)
     return reader->at < reader->len ? reader->chunk[reader->at] : BYTES_END;
 }
 
-const char *byte_wrong(const struct byte_reader *reader)
+const char *byte_error(const struct byte_reader *reader)
 {
     bool over = reader->ended && reader->at == reader->len;
-    return over && reader->source.wrong[0] != '\0' ? reader->source.wrong : NULL;
+    return over && reader->source.problem[0] != '\0' ? reader->source.problem : NULL;
 }
 
 bool byte_buffer(struct byte_reader *reader, size_t want)
 {
     if (want > reader->cap) {
-        uint8_t *chunk = held_resize(reader->chunk, reader->cap, want);
+        uint8_t *chunk = budget_resize(reader->chunk, reader->cap, want);
         if (chunk == NULL) {
             return false;
         }
         reader->chunk = chunk;
         reader->cap = want;
     }
-    while (!reader->ended && reader->len - reader->at + INPUTS_ROOM_BYTES_MIN < want) {
+    while (!reader->ended && reader->len - reader->at + INPUTS_FREE_BYTES_MIN < want) {
         byte_fill(reader);
     }
     return true;
@@ -91,7 +91,7 @@ bool byte_starts(struct byte_reader *reader, const char *text)
 {
     const size_t len = strlen(text);
     while (!reader->ended && reader->len - reader->at < len &&
-           len + INPUTS_ROOM_BYTES_MIN <= reader->cap) {
+           len + INPUTS_FREE_BYTES_MIN <= reader->cap) {
         byte_fill(reader);
     }
     return reader->len - reader->at >= len && memcmp(reader->chunk + reader->at, text, len) == 0;
@@ -112,7 +112,7 @@ bool text_push(struct text *text, char byte)
 {
     if (text->len + 2 > text->cap) {
         size_t cap = text->cap == 0 ? 64 : text->cap * 2;
-        char *data = cap <= TEXT_BYTES_MAX ? held_resize(text->data, text->cap, cap) : NULL;
+        char *data = cap <= TEXT_BYTES_MAX ? budget_resize(text->data, text->cap, cap) : NULL;
         if (data == NULL) {
             return false;
         }
@@ -126,6 +126,6 @@ bool text_push(struct text *text, char byte)
 
 void text_fini(struct text *text)
 {
-    held_free(text->data, text->cap);
+    budget_free(text->data, text->cap);
     *text = (struct text){.data = NULL};
 }

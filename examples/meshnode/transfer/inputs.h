@@ -27,7 +27,7 @@ int byte_peek(struct byte_reader *reader);
 int byte_take(struct byte_reader *reader);
 /* Returns the error that ended the input early, once all bytes before it are consumed. Otherwise
  * returns NULL. */
-const char *byte_wrong(const struct byte_reader *reader);
+const char *byte_error(const struct byte_reader *reader);
 /* Reads ahead until about `want` bytes are buffered or the input ends, without consuming any.
  * Returns false if out of memory. */
 bool byte_buffer(struct byte_reader *reader, size_t want);
@@ -68,9 +68,9 @@ enum { CSV_FIELDS_MAX = 512 * 1024, CSV_COLUMNS_BYTES = 256 };
 extern const char csv_too_wide[];
 void csv_reader_init(struct csv_reader *reader, struct byte_reader *in, char separator);
 void csv_reader_fini(struct csv_reader *reader);
-/* Returns 1 for a record, 0 at the end of the input, or -1 with a message in *wrong. Skips empty
+/* Returns 1 for a record, 0 at the end of the input, or -1 with a message in *problem. Skips empty
  * lines and comments. */
-int csv_reader_next(struct csv_reader *reader, const char **wrong);
+int csv_reader_next(struct csv_reader *reader, const char **problem);
 /* Returns true if the next line starts with one of reader->comments. */
 bool csv_at_comment(const struct csv_reader *reader);
 /* Returns true if all fields from index `from` onward are blank. */
@@ -148,7 +148,7 @@ enum item_place {
     ITEMS_ARRAY,
     ITEMS_OBJECT,
     ITEMS_INNER_ARRAY,
-    ITEMS_PASSED, /* In a member array that is being skipped. */
+    ITEMS_SKIPPED, /* In a member array that is being skipped. */
     ITEMS_DONE
 };
 struct item_reader {
@@ -161,8 +161,8 @@ struct item_reader {
     size_t lists_count;
     char lists[CSV_COLUMNS_BYTES]; /* Names of the arrays of objects, for an error message. */
     enum item_place place;
-    uint64_t line;                       /* First line of the current item. */
-    char words[CSV_COLUMNS_BYTES + 128]; /* Buffer for error messages. */
+    uint64_t line;                         /* First line of the current item. */
+    char message[CSV_COLUMNS_BYTES + 128]; /* Buffer for error messages. */
 };
 /* If `inner` is true, a top-level object is searched for an array of rows. `list` names that array
  * and implies `inner`; it may be NULL. */
@@ -170,7 +170,7 @@ void item_reader_init(struct item_reader *reader, struct byte_reader *in, bool i
                       const char *list);
 void item_reader_fini(struct item_reader *reader);
 /* Returns 1 with a new reference in *item, 0 at the end of the input, or -1 with a message in
- * *wrong. A member of an object is returned as {"key","value"}. */
-int item_reader_next(struct item_reader *reader, json_t **item, const char **wrong);
+ * *problem. A member of an object is returned as {"key","value"}. */
+int item_reader_next(struct item_reader *reader, json_t **item, const char **problem);
 
 #endif

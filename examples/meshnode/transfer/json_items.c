@@ -74,9 +74,9 @@ static const char *items_collect(struct item_reader *reader, bool keep)
 
 static const char *items_parse(struct item_reader *reader, json_t **json)
 {
-    const char *wrong = items_collect(reader, true);
-    if (wrong != NULL) {
-        return wrong;
+    const char *problem = items_collect(reader, true);
+    if (problem != NULL) {
+        return problem;
     }
     struct json_wrong error;
     *json = json_read(reader->text.data, reader->text.len, &error);
@@ -87,8 +87,8 @@ static const char *items_parse(struct item_reader *reader, json_t **json)
         char byte = reader->text.data[i];
         reader->line += byte == '\n' || (byte == '\r' && reader->text.data[i + 1] != '\n') ? 1 : 0;
     }
-    (void)snprintf(reader->words, sizeof reader->words, "invalid JSON: %s", error.words);
-    return reader->words;
+    (void)snprintf(reader->message, sizeof reader->message, "invalid JSON: %s", error.words);
+    return reader->message;
 }
 
 static const char *items_begin(struct item_reader *reader)
@@ -105,7 +105,7 @@ static const char *items_begin(struct item_reader *reader)
 
 /* Advances to the next item of the container that ends with `closing`. Returns 1 at an item, 0 at
  * the container's end, or -1 on error. */
-static int items_step(struct item_reader *reader, int closing, const char **wrong)
+static int items_step(struct item_reader *reader, int closing, const char **problem)
 {
     int byte = items_skip(reader);
     reader->line = reader->in->line;
@@ -115,7 +115,7 @@ static int items_step(struct item_reader *reader, int closing, const char **wron
     }
     if (!reader->first) {
         if (byte != ',') {
-            *wrong = byte == BYTES_END ? "the file ends too early" : "a comma is missing";
+            *problem = byte == BYTES_END ? "the file ends too early" : "a comma is missing";
             return -1;
         }
         (void)byte_take(reader->in);
@@ -128,7 +128,7 @@ static int items_step(struct item_reader *reader, int closing, const char **wron
 /* Handles a member array after its opening bracket: enters it if it holds the rows, and skips it
  * otherwise. Only an array of objects is chosen automatically. Returns 2 to continue, or -1 on
  * error. */
-static int items_list(struct item_reader *reader, const char *name, const char **wrong)
+static int items_list(struct item_reader *reader, const char *name, const char **problem)
 {
     bool wanted = reader->list == NULL || strcmp(reader->list, name) == 0;
     bool rows = items_skip(reader) == '{';
@@ -137,50 +137,50 @@ static int items_list(struct item_reader *reader, const char *name, const char *
         cell_list(reader->lists, sizeof reader->lists, name, strlen(name));
     }
     if (rows && reader->list == NULL && reader->lists_count > 1) {
-        (void)snprintf(reader->words, sizeof reader->words,
+        (void)snprintf(reader->message, sizeof reader->message,
                        "the file has several lists, %s: choose one with --list NAME",
                        reader->lists);
-        *wrong = reader->words;
+        *problem = reader->message;
         return -1;
     }
     bool taken = wanted && (rows || reader->list != NULL || items_skip(reader) == ']');
     reader->list_found = reader->list_found || taken;
     reader->first = true;
-    reader->place = taken ? ITEMS_INNER_ARRAY : ITEMS_PASSED;
+    reader->place = taken ? ITEMS_INNER_ARRAY : ITEMS_SKIPPED;
     return 2;
 }
 
 /* Handles a member of the top-level object. Returns 1 with the member as an item, or -1 on error.
  * In `inner` mode, enters or skips the member and returns 2 to continue. */
-static int items_member(struct item_reader *reader, json_t **item, const char **wrong)
+static int items_member(struct item_reader *reader, json_t **item, const char **problem)
 {
     json_t *name = NULL;
     json_t *value = NULL;
-    *wrong = items_parse(reader, &name);
-    if (*wrong == NULL && (!json_is_text(name) || items_skip(reader) != ':')) {
-        *wrong = "a member must be a name, a colon and a value";
+    *problem = items_parse(reader, &name);
+    if (*problem == NULL && (!json_is_text(name) || items_skip(reader) != ':')) {
+        *problem = "a member must be a name, a colon and a value";
     }
-    if (*wrong != NULL) {
+    if (*problem != NULL) {
         json_decref(name);
         return -1;
     }
     (void)byte_take(reader->in);
     if (items_skip(reader) == '[' && reader->inner) {
         (void)byte_take(reader->in);
-        int got = items_list(reader, json_string_value(name), wrong);
+        int got = items_list(reader, json_string_value(name), problem);
         json_decref(name);
         return got;
     }
-    *wrong = reader->inner ? items_collect(reader, false) : items_parse(reader, &value);
-    if (*wrong != NULL || reader->inner) {
+    *problem = reader->inner ? items_collect(reader, false) : items_parse(reader, &value);
+    if (*problem != NULL || reader->inner) {
         json_decref(name);
         json_decref(value);
-        return *wrong != NULL ? -1 : 2; /* In `inner` mode, other members are only metadata. */
+        return *problem != NULL ? -1 : 2; /* In `inner` mode, other members are only metadata. */
     }
     *item = json_object();
     bool good = json_put(*item, "key", name);
     good = json_put(*item, "value", value) && good;
-    *wrong = good ? NULL : "out of memory";
+    *problem = good ? NULL : "out of memory";
     return good ? 1 : -1;
 }
 
@@ -194,72 +194,72 @@ static const char *items_missed(struct item_reader *reader)
     if (reader->list == NULL) {
         return "the object has no member that is an array of rows (JSON lines need --format jsonl)";
     }
-    (void)snprintf(reader->words, sizeof reader->words,
+    (void)snprintf(reader->message, sizeof reader->message,
                    "there is no list '%.48s'; the lists are %s", reader->list,
                    reader->lists[0] != '\0' ? reader->lists : "none");
-    return reader->words;
+    return reader->message;
 }
 
 /* Handles the end of a container. Returns 0 for the outermost one, 2 to continue, or -1 on
  * error. */
-static int items_close(struct item_reader *reader, const char **wrong)
+static int items_close(struct item_reader *reader, const char **problem)
 {
-    if (reader->place == ITEMS_INNER_ARRAY || reader->place == ITEMS_PASSED) {
+    if (reader->place == ITEMS_INNER_ARRAY || reader->place == ITEMS_SKIPPED) {
         reader->place = ITEMS_OBJECT;
         reader->first = false;
         return 2;
     }
-    *wrong = reader->place == ITEMS_OBJECT ? items_missed(reader) : NULL;
-    if (*wrong != NULL) {
+    *problem = reader->place == ITEMS_OBJECT ? items_missed(reader) : NULL;
+    if (*problem != NULL) {
         return -1;
     }
     reader->place = ITEMS_DONE;
     if (items_skip(reader) != BYTES_END) {
         reader->line = reader->in->line;
-        *wrong = "more text follows the end of the JSON (JSON lines need --format jsonl)";
+        *problem = "more text follows the end of the JSON (JSON lines need --format jsonl)";
         return -1;
     }
     return 0;
 }
 
-static int items_next(struct item_reader *reader, json_t **item, const char **wrong)
+static int items_next(struct item_reader *reader, json_t **item, const char **problem)
 {
     if (reader->place == ITEMS_START) {
-        *wrong = items_begin(reader);
-        if (*wrong != NULL) {
+        *problem = items_begin(reader);
+        if (*problem != NULL) {
             return -1;
         }
     }
     if (reader->place == ITEMS_DONE) {
         return 0;
     }
-    int got = items_step(reader, reader->place == ITEMS_OBJECT ? '}' : ']', wrong);
+    int got = items_step(reader, reader->place == ITEMS_OBJECT ? '}' : ']', problem);
     if (got <= 0) {
-        return got < 0 ? -1 : items_close(reader, wrong);
+        return got < 0 ? -1 : items_close(reader, problem);
     }
     if (reader->place == ITEMS_OBJECT) {
-        return items_member(reader, item, wrong);
+        return items_member(reader, item, problem);
     }
-    if (reader->place == ITEMS_PASSED) {
-        *wrong = items_collect(reader, false);
-        return *wrong == NULL ? 2 : -1;
+    if (reader->place == ITEMS_SKIPPED) {
+        *problem = items_collect(reader, false);
+        return *problem == NULL ? 2 : -1;
     }
-    *wrong = items_parse(reader, item);
-    return *wrong == NULL ? 1 : -1;
+    *problem = items_parse(reader, item);
+    return *problem == NULL ? 1 : -1;
 }
 
-int item_reader_next(struct item_reader *reader, json_t **item, const char **wrong)
+int item_reader_next(struct item_reader *reader, json_t **item, const char **problem)
 {
     int got = 2;
     while (got == 2) {
         *item = NULL;
-        *wrong = NULL;
-        got = items_next(reader, item, wrong);
+        *problem = NULL;
+        got = items_next(reader, item, problem);
     }
     if (got < 0) {
         json_decref(*item);
         *item = NULL;
-        *wrong = byte_wrong(reader->in) != NULL ? byte_wrong(reader->in) : *wrong;
+        *problem = byte_error(reader->in) != NULL ? byte_error(reader->in) : *problem;
     }
     return got;
 }

@@ -17,7 +17,7 @@ void line_reader_init(struct line_reader *reader, struct io *io, const char *enc
 void line_reader_fini(struct line_reader *reader)
 {
     source_fini(&reader->source);
-    held_free(reader->data, reader->cap);
+    budget_free(reader->data, reader->cap);
     reader->data = NULL;
     reader->cap = 0;
 }
@@ -25,8 +25,8 @@ void line_reader_fini(struct line_reader *reader)
 /* Frees a large, empty buffer, so that other commands can use the memory budget. */
 static void lines_shrink(struct line_reader *reader)
 {
-    if (reader->cap > HELD_FREE_BYTES && reader->len == 0) {
-        held_free(reader->data, reader->cap);
+    if (reader->cap > BUDGET_EXEMPT_BYTES && reader->len == 0) {
+        budget_free(reader->data, reader->cap);
         reader->data = NULL;
         reader->cap = 0;
     }
@@ -49,9 +49,9 @@ static const char *lines_fill(struct line_reader *reader)
         size_t most = LINE_BYTES_MAX + 2 * LINES_READ_BYTES;
         size_t cap = reader->cap == 0 ? 2 * LINES_READ_BYTES : reader->cap * 2;
         cap = cap < most ? cap : most;
-        char *data = held_resize(reader->data, reader->cap, cap);
+        char *data = budget_resize(reader->data, reader->cap, cap);
         if (data == NULL) {
-            return HELD_WORDS;
+            return BUDGET_MESSAGE;
         }
         reader->data = data;
         reader->cap = cap;
@@ -60,7 +60,7 @@ static const char *lines_fill(struct line_reader *reader)
     ssize_t n =
         source_read(&reader->source, reader->data + reader->len, reader->cap - reader->len - 1);
     if (n < 0) {
-        return reader->source.wrong;
+        return reader->source.problem;
     }
     reader->ended = n == 0;
     reader->len += (size_t)n;
@@ -76,7 +76,7 @@ static char *lines_end(char *from, size_t len)
     return back != NULL ? back : feed;
 }
 
-int line_reader_next(struct line_reader *reader, char **line, size_t *len, const char **wrong)
+int line_reader_next(struct line_reader *reader, char **line, size_t *len, const char **problem)
 {
     size_t searched = 0;
     for (;;) {
@@ -106,8 +106,8 @@ int line_reader_next(struct line_reader *reader, char **line, size_t *len, const
             return 0;
         }
         searched = left;
-        *wrong = lines_fill(reader);
-        if (*wrong != NULL) {
+        *problem = lines_fill(reader);
+        if (*problem != NULL) {
             reader->number++;
             return -1;
         }

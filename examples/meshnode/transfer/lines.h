@@ -20,8 +20,8 @@ enum { LINE_BYTES_MAX = 32 << 20 };
 /* See source_init() for the meaning of encoding. */
 void line_reader_init(struct line_reader *reader, struct io *io, const char *encoding);
 void line_reader_fini(struct line_reader *reader);
-/* Returns 1 for a line, 0 at the end of the input, or -1 with a message in *wrong. The line
+/* Returns 1 for a line, 0 at the end of the input, or -1 with a message in *problem. The line
  * excludes its terminator and is valid until the next call. */
-int line_reader_next(struct line_reader *reader, char **line, size_t *len, const char **wrong);
+int line_reader_next(struct line_reader *reader, char **line, size_t *len, const char **problem);
 
 #endif

@@ -13,10 +13,10 @@
 enum { ROW_MEMBERS_BYTES = 160 };
 #define ROW_DUE_MS_MIN INT64_C(100000000000) /* March 1973 in Unix milliseconds. */
 
-bool row_wrong(struct row_error *error, const char *member, const char *words)
+bool row_fail(struct row_error *error, const char *member, const char *message)
 {
     error->status = MESHSYNC_E_INVALID;
-    (void)snprintf(error->words, sizeof error->words, "\"%.64s\" %s", member, words);
+    (void)snprintf(error->words, sizeof error->words, "\"%.64s\" %s", member, message);
     return false;
 }
 
@@ -42,7 +42,7 @@ static bool row_put(struct row_target *target, const struct field_path *fields,
     meshsync_status status =
         meshsync_txn_put(target->txn, target->collection, &path, value, NULL, &failure);
     if (status == MESHSYNC_OK && target->seen != NULL) {
-        status = seen_add(target->seen, &path, &before, &failure);
+        status = duplicates_add(target->seen, &path, &before, &failure);
     }
     target->repeated = target->repeated || before;
     return row_check(error, status, &failure);
@@ -62,10 +62,10 @@ static bool row_delta(const json_t *json, const char *member, int64_t *delta,
                       struct row_error *error)
 {
     struct owned_value value;
-    const char *wrong = value_from_json(json, "int", &value);
+    const char *problem = value_from_json(json, "int", &value);
     *delta = value.value.integer;
     owned_value_fini(&value);
-    return wrong == NULL || row_wrong(error, member, wrong);
+    return problem == NULL || row_fail(error, member, problem);
 }
 
 /* Sets the expiry time for the next row's values. `due` is the row's "due_ms" member, or NULL. */
@@ -80,7 +80,7 @@ static bool row_set_expiry(const struct row_target *target, const json_t *due,
     /* Reject Unix seconds. Read as milliseconds, they fall in 1970, and the row would expire
      * immediately. */
     if (json_integer_value(due) < ROW_DUE_MS_MIN) {
-        return row_wrong(error, "due_ms", "must be a whole number of milliseconds since 1970");
+        return row_fail(error, "due_ms", "must be a whole number of milliseconds since 1970");
     }
     meshsync_status status =
         meshsync_txn_set_due(target->txn, (uint64_t)json_integer_value(due), &failure);
@@ -102,12 +102,12 @@ static bool row_element(struct row_target *target, meshsync_bytes key, const jso
 {
     meshsync_error failure = {.status = MESHSYNC_OK};
     struct owned_bytes element;
-    const char *wrong = json == NULL ? "is missing" : bytes_from_json(json, &element);
-    if (wrong != NULL) {
+    const char *problem = json == NULL ? "is missing" : bytes_from_json(json, &element);
+    if (problem != NULL) {
         if (json != NULL) {
             owned_bytes_fini(&element);
         }
-        return row_wrong(error, "value", wrong);
+        return row_fail(error, "value", problem);
     }
     target->ops_count++;
     meshsync_status status =
@@ -124,12 +124,12 @@ static bool row_value(struct row_target *target, const struct field_path *fields
     struct owned_value value;
     const json_t *type = json_object_get(row, "type");
     if (type != NULL && !json_is_text(type)) {
-        return row_wrong(error, "type", "must be a string");
+        return row_fail(error, "type", "must be a string");
     }
-    const char *wrong =
+    const char *problem =
         value_from_json(json_object_get(row, "value"), json_string_value(type), &value);
-    bool good = wrong == NULL ? row_put(target, fields, &value.value, error)
-                              : row_wrong(error, "value", wrong);
+    bool good = problem == NULL ? row_put(target, fields, &value.value, error)
+                                : row_fail(error, "value", problem);
     owned_value_fini(&value);
     return good;
 }
@@ -157,19 +157,19 @@ static bool row_members(struct row_target *target, struct field_path *path, json
     json_object_foreach(object, name, member)
     {
         json_t *part = json_string(name);
-        const char *wrong = part != NULL ? field_path_add_json(path, part) : "out of memory";
+        const char *problem = part != NULL ? field_path_add_json(path, part) : "out of memory";
         json_decref(part);
-        if (wrong != NULL) {
-            return row_wrong(error, name, wrong);
+        if (problem != NULL) {
+            return row_fail(error, name, problem);
         }
         bool good = true;
         if (json_is_object(member)) {
             good = row_members(target, path, member, error); /* Depth is bounded by the path. */
         } else {
             struct owned_value value;
-            wrong = value_from_json(member, NULL, &value);
-            good = wrong == NULL ? row_put(target, path, &value.value, error)
-                                 : row_wrong(error, name, wrong);
+            problem = value_from_json(member, NULL, &value);
+            good = problem == NULL ? row_put(target, path, &value.value, error)
+                                   : row_fail(error, name, problem);
             owned_value_fini(&value);
         }
         path->count--;
@@ -189,10 +189,10 @@ static bool row_exported(struct row_target *target, struct field_path *path, con
     int64_t delta = 0;
     if ((target->type == MESHSYNC_COUNTER || target->type == MESHSYNC_SET) && due != NULL &&
         !json_is_null(due)) {
-        return row_wrong(error, "due_ms", "cannot apply: counters and sets do not expire");
+        return row_fail(error, "due_ms", "cannot apply: counters and sets do not expire");
     }
     if (target->type == MESHSYNC_SET && path->count > 1) {
-        return row_wrong(error, "field", "cannot apply: a set has no fields");
+        return row_fail(error, "field", "cannot apply: a set has no fields");
     }
     switch ((meshsync_collection_type)target->type) {
     case MESHSYNC_REGISTER: return row_value(target, path, row, error);
@@ -210,14 +210,14 @@ static bool row_exported(struct row_target *target, struct field_path *path, con
         }
         return row_value(target, path, row, error);
     }
-    return row_wrong(error, "collection",
-                     "has a type that this release does not support; upgrade meshnode");
+    return row_fail(error, "collection",
+                    "has a type that this release does not support; upgrade meshnode");
 }
 
 bool row_apply_exported(struct row_target *target, const json_t *row, struct row_error *error)
 {
     if (!json_is_object(row)) {
-        return row_wrong(error, "row", "is not a JSON object");
+        return row_fail(error, "row", "is not a JSON object");
     }
     if (!row_set_expiry(target, json_object_get(row, "due_ms"), error)) {
         return false;
@@ -225,19 +225,19 @@ bool row_apply_exported(struct row_target *target, const json_t *row, struct row
     struct owned_bytes key;
     const json_t *key_json = json_object_get(row, "key");
     if (key_json == NULL) {
-        return row_wrong(error, "key", "is missing; choose the key member with --key FIELD");
+        return row_fail(error, "key", "is missing; choose the key member with --key FIELD");
     }
-    const char *wrong = bytes_from_json(key_json, &key);
-    if (wrong != NULL) {
+    const char *problem = bytes_from_json(key_json, &key);
+    if (problem != NULL) {
         owned_bytes_fini(&key);
-        return row_wrong(error, "key", wrong);
+        return row_fail(error, "key", problem);
     }
     struct field_path path;
     field_path_init(&path, key.bytes);
     const json_t *field = json_object_get(row, "field");
-    wrong = field != NULL ? field_path_add_json(&path, field) : NULL;
-    bool good =
-        wrong == NULL ? row_exported(target, &path, row, error) : row_wrong(error, "field", wrong);
+    problem = field != NULL ? field_path_add_json(&path, field) : NULL;
+    bool good = problem == NULL ? row_exported(target, &path, row, error)
+                                : row_fail(error, "field", problem);
     field_path_fini(&path);
     owned_bytes_fini(&key);
     return good;
@@ -250,14 +250,14 @@ static bool row_keyed(struct row_target *target, struct field_path *path, json_t
         return row_members(target, path, row, error);
     }
     if (target->type != MESHSYNC_REGISTER) {
-        return row_wrong(error, "key",
-                         "can be chosen with --key for registers and maps only; rows for counters "
-                         "and sets need the members key and value");
+        return row_fail(error, "key",
+                        "can be chosen with --key for registers and maps only; rows for counters "
+                        "and sets need the members key and value");
     }
     struct owned_value value;
-    const char *wrong = value_from_json(row, "json", &value);
-    bool good = wrong == NULL ? row_put(target, path, &value.value, error)
-                              : row_wrong(error, "value", wrong);
+    const char *problem = value_from_json(row, "json", &value);
+    bool good = problem == NULL ? row_put(target, path, &value.value, error)
+                                : row_fail(error, "value", problem);
     owned_value_fini(&value);
     return good;
 }
@@ -265,15 +265,15 @@ static bool row_keyed(struct row_target *target, struct field_path *path, json_t
 /* Reports that the key member is missing, and lists the row's members. */
 static bool row_key_missing(struct row_error *error, const char *key_member, json_t *row)
 {
-    char words[ROW_MEMBERS_BYTES + 64] = "is missing; the members are ";
-    const size_t at = strlen(words);
+    char message[ROW_MEMBERS_BYTES + 64] = "is missing; the members are ";
+    const size_t at = strlen(message);
     const char *name = NULL;
     json_t *member = NULL;
     json_object_foreach(row, name, member)
     {
-        cell_list(words + at, ROW_MEMBERS_BYTES, name, strlen(name));
+        cell_list(message + at, ROW_MEMBERS_BYTES, name, strlen(name));
     }
-    return row_wrong(error, key_member, json_object_size(row) > 0 ? words : "is missing");
+    return row_fail(error, key_member, json_object_size(row) > 0 ? message : "is missing");
 }
 
 bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_member,
@@ -281,7 +281,7 @@ bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_mem
 {
     char digits[24];
     if (!json_is_object(row)) {
-        return row_wrong(error, "row", "is not a JSON object");
+        return row_fail(error, "row", "is not a JSON object");
     }
     const json_t *key = json_object_get(row, key_member);
     const char *number = json_number_text(key);
@@ -290,7 +290,7 @@ bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_mem
         return row_key_missing(error, key_member, row);
     }
     if (!json_is_text(key) && !integer) {
-        return row_wrong(error, key_member, "is neither a string nor an integer");
+        return row_fail(error, key_member, "is neither a string nor an integer");
     }
     meshsync_bytes bytes = {(const uint8_t *)json_string_value(key), json_string_length(key)};
     if (json_is_integer(key)) {
@@ -299,7 +299,7 @@ bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_mem
     }
     bytes = number != NULL ? meshsync_bytes_of(number) : bytes;
     if (bytes.len == 0) {
-        return row_wrong(error, key_member, "is empty: every row needs a key");
+        return row_fail(error, key_member, "is empty: every row needs a key");
     }
     struct field_path path;
     field_path_init(&path, bytes);
@@ -322,7 +322,7 @@ static bool row_run_op(struct row_target *target, enum row_op op, struct field_p
     case ROW_MSET:
     case ROW_MDEL:
         if (path->count < 2) {
-            return row_wrong(error, "field", "must be a non-empty array");
+            return row_fail(error, "field", "must be a non-empty array");
         }
         return op == ROW_MSET ? row_value(target, path, line, error)
                               : row_delete(target, path, error);
@@ -337,13 +337,13 @@ static bool row_run_op(struct row_target *target, enum row_op op, struct field_p
                            error);
     case ROW_OPS: break;
     }
-    return row_wrong(error, "op", "must be put, del, incr, add, remove, mset or mdel");
+    return row_fail(error, "op", "must be put, del, incr, add, remove, mset or mdel");
 }
 
 bool row_apply_op(meshsync_txn *txn, uint64_t ttl_ms, const json_t *line, struct row_error *error)
 {
     if (!json_is_object(line)) {
-        return row_wrong(error, "line", "is not a JSON object");
+        return row_fail(error, "line", "is not a JSON object");
     }
     const char *name = json_string_value(json_object_get(line, "op"));
     int op = 0;
@@ -354,24 +354,23 @@ bool row_apply_op(meshsync_txn *txn, uint64_t ttl_ms, const json_t *line, struct
     const json_t *collection = json_object_get(line, "collection");
     target.collection = json_string_value(collection);
     if (!json_is_text(collection)) {
-        return row_wrong(error, "collection",
-                         collection == NULL ? "is missing" : "is not a string");
+        return row_fail(error, "collection", collection == NULL ? "is missing" : "is not a string");
     }
     if (!row_set_expiry(&target, json_object_get(line, "due_ms"), error)) {
         return false;
     }
     struct owned_bytes key;
-    const char *wrong = bytes_from_json(json_object_get(line, "key"), &key);
-    if (wrong != NULL) {
+    const char *problem = bytes_from_json(json_object_get(line, "key"), &key);
+    if (problem != NULL) {
         owned_bytes_fini(&key);
-        return row_wrong(error, "key", wrong);
+        return row_fail(error, "key", problem);
     }
     struct field_path path;
     field_path_init(&path, key.bytes);
     const json_t *field = json_object_get(line, "field");
-    wrong = field != NULL ? field_path_add_json(&path, field) : NULL;
-    bool good = wrong == NULL ? row_run_op(&target, (enum row_op)op, &path, line, error)
-                              : row_wrong(error, "field", wrong);
+    problem = field != NULL ? field_path_add_json(&path, field) : NULL;
+    bool good = problem == NULL ? row_run_op(&target, (enum row_op)op, &path, line, error)
+                                : row_fail(error, "field", problem);
     field_path_fini(&path);
     owned_bytes_fini(&key);
     return good;

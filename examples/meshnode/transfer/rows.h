@@ -16,15 +16,15 @@ struct row_error {
 struct row_target {
     meshsync_txn *txn;
     const char *collection;
-    int32_t type;       /* enum meshsync_collection_type. */
-    uint64_t ttl_ms;    /* Value of --ttl, for rows without an expiry time. */
-    uint64_t ops_count; /* Incremented for every write. */
-    struct seen *seen;  /* Paths written so far, or NULL to skip the duplicate check. */
-    bool repeated;      /* Set when a put overwrites an earlier put. */
+    int32_t type;            /* enum meshsync_collection_type. */
+    uint64_t ttl_ms;         /* Value of --ttl, for rows without an expiry time. */
+    uint64_t ops_count;      /* Incremented for every write. */
+    struct duplicates *seen; /* Paths written so far, or NULL to skip the duplicate check. */
+    bool repeated;           /* Set when a put overwrites an earlier put. */
 };
 
 /* Sets *error to a message that starts with the member's name, and returns false. */
-bool row_wrong(struct row_error *error, const char *member, const char *words);
+bool row_fail(struct row_error *error, const char *member, const char *message);
 bool row_check(struct row_error *error, meshsync_status status, const meshsync_error *from);
 
 /* Applies a line of 'meshnode txn'. */

@@ -93,7 +93,7 @@ static bool sheet_digit(const char *text, size_t len)
  * objects are never read as numbers or dates. */
 static bool sheet_changes(const char *text, size_t len)
 {
-    char words[CELL_WORDS_BYTES];
+    char message[CELL_WORDS_BYTES];
     bool truth = false;
     bool digits = false;
     size_t letters = 0;
@@ -106,7 +106,7 @@ static bool sheet_changes(const char *text, size_t len)
         letters += (uint8_t)text[i] >= 'A' ? 1 : 0;
     }
     return (digits && letters <= SHEET_LETTERS_MAX && text[0] != '{') || sheet_runs(text, len) ||
-           cell_bool(text, len, &truth, words);
+           cell_bool(text, len, &truth, message);
 }
 
 /* Returns the length of the UTF-8 character that starts with this byte. */

@@ -211,9 +211,9 @@ const char *value_of_array(const json_t *json, struct owned_value *out)
     if (!json_is_array(elements)) {
         return "must be {\"array\":[...],\"dtype\":\"f4\",\"shape\":[...]}";
     }
-    const char *wrong = array_shape(json, &array);
-    if (wrong != NULL) {
-        return wrong;
+    const char *problem = array_shape(json, &array);
+    if (problem != NULL) {
+        return problem;
     }
     const uint32_t bytes = meshsync_dtype_bytes(array.dtype);
     const size_t count = json_array_size(elements);
@@ -315,16 +315,16 @@ const char *value_of_row(const json_t *json, struct owned_value *out)
     }
     struct owned_value *owned = calloc(count + 1, sizeof *owned);
     row.columns = calloc(count + 1, sizeof *row.columns);
-    const char *wrong = owned == NULL || row.columns == NULL ? array_no_memory : NULL;
-    for (size_t i = 0; i < count && wrong == NULL; i++) {
-        wrong = column_from_json(json_array_get(columns, i), &owned[i]);
+    const char *problem = owned == NULL || row.columns == NULL ? array_no_memory : NULL;
+    for (size_t i = 0; i < count && problem == NULL; i++) {
+        problem = column_from_json(json_array_get(columns, i), &owned[i]);
         row.columns[i] = owned[i].value;
     }
-    wrong = wrong != NULL ? wrong : row_pack(&row, out);
+    problem = problem != NULL ? problem : row_pack(&row, out);
     for (size_t i = 0; i < count && owned != NULL; i++) {
         owned_value_fini(&owned[i]);
     }
     free(owned);
     free(row.columns);
-    return wrong;
+    return problem;
 }

@@ -55,9 +55,9 @@ const char *field_path_add_dotted(struct field_path *path, const char *text, siz
             free(part);
             return "has an empty part (a dot in a name is written '\\.')";
         }
-        const char *wrong = field_push(path, part, part_len);
-        if (wrong != NULL) {
-            return wrong;
+        const char *problem = field_push(path, part, part_len);
+        if (problem != NULL) {
+            return problem;
         }
     } while (i++ < len);
     return NULL;
@@ -68,15 +68,15 @@ const char *field_path_add_json(struct field_path *path, const json_t *fields)
     size_t count = json_is_array(fields) ? json_array_size(fields) : 1;
     for (size_t i = 0; i < count; i++) {
         struct owned_bytes part;
-        const char *wrong =
+        const char *problem =
             bytes_from_json(json_is_array(fields) ? json_array_get(fields, i) : fields, &part);
-        if (wrong != NULL) {
+        if (problem != NULL) {
             owned_bytes_fini(&part);
-            return wrong;
+            return problem;
         }
-        wrong = field_push(path, part.memory, part.bytes.len);
-        if (wrong != NULL) {
-            return wrong;
+        problem = field_push(path, part.memory, part.bytes.len);
+        if (problem != NULL) {
+            return problem;
         }
     }
     return NULL;
@@ -85,8 +85,8 @@ const char *field_path_add_json(struct field_path *path, const json_t *fields)
 struct owned_bytes field_dotted(meshsync_bytes key, uint32_t first)
 {
     /* In the worst case, each byte needs a backslash and each part a dot. */
-    size_t room = 2 * MESHSYNC_PATH_BYTES_MAX + MESHSYNC_PATH_PARTS_MAX + 1;
-    struct owned_bytes out = {.memory = malloc(room)};
+    size_t capacity = 2 * MESHSYNC_PATH_BYTES_MAX + MESHSYNC_PATH_PARTS_MAX + 1;
+    struct owned_bytes out = {.memory = malloc(capacity)};
     uint8_t part[MESHSYNC_PATH_BYTES_MAX];
     size_t part_len = 0;
     size_t len = 0;

@@ -47,7 +47,7 @@ json_t *json_of_hex(const uint8_t *data, size_t len)
     return json_stringn(text, at);
 }
 
-json_t *json_of_stamp(uint64_t hlc)
+json_t *json_of_hlc(uint64_t hlc)
 {
     char text[24];
     (void)snprintf(text, sizeof text, "%" PRIu64, hlc);
@@ -56,7 +56,7 @@ json_t *json_of_stamp(uint64_t hlc)
 
 json_t *json_of_u64(uint64_t number)
 {
-    return number <= VALUES_EXACT_MAX ? json_integer((json_int_t)number) : json_of_stamp(number);
+    return number <= VALUES_EXACT_MAX ? json_integer((json_int_t)number) : json_of_hlc(number);
 }
 
 json_t *json_of_i64(int64_t number)
@@ -97,8 +97,8 @@ static bool json_is_plain(const json_t *json)
  * it has spaces between members, returns the text as a string. */
 static json_t *json_of_json(meshsync_bytes bytes, const char **type)
 {
-    struct json_wrong wrong;
-    json_t *json = json_read((const char *)bytes.data, bytes.len, &wrong);
+    struct json_wrong problem;
+    json_t *json = json_read((const char *)bytes.data, bytes.len, &problem);
     if (json_is_plain(json)) {
         char *text = json_text(json, JSON_ONE_LINE);
         bool same =

@@ -14,10 +14,10 @@
 struct json_in {
     const char *begin, *at, *end;
     int depth;
-    struct json_wrong *wrong;
+    struct json_wrong *problem;
 };
 
-static json_t *read_error(struct json_in *in, const char *words)
+static json_t *read_error(struct json_in *in, const char *message)
 {
     char near[24];
     size_t left = (size_t)(in->end - in->at);
@@ -30,8 +30,8 @@ static json_t *read_error(struct json_in *in, const char *words)
         len--; /* Do not split a UTF-8 character. */
     }
     near[len] = '\0';
-    in->wrong->at = (size_t)(in->at - in->begin);
-    (void)snprintf(in->wrong->words, sizeof in->wrong->words, "%s%s%s%s", words,
+    in->problem->at = (size_t)(in->at - in->begin);
+    (void)snprintf(in->problem->words, sizeof in->problem->words, "%s%s%s%s", message,
                    left == 0 ? " at the end"
                    : len > 0 ? " near '"
                              : "",
@@ -145,10 +145,10 @@ static json_t *read_number(struct json_in *in)
 
 static json_t *read_word(struct json_in *in)
 {
-    static const char *const words[] = {"null", "true", "false"};
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-        size_t len = strlen(words[i]);
-        if ((size_t)(in->end - in->at) >= len && memcmp(in->at, words[i], len) == 0) {
+    static const char *const literals[] = {"null", "true", "false"};
+    for (size_t i = 0; i < sizeof literals / sizeof literals[0]; i++) {
+        size_t len = strlen(literals[i]);
+        if ((size_t)(in->end - in->at) >= len && memcmp(in->at, literals[i], len) == 0) {
             in->at += len;
             return i == 0 ? json_null() : json_boolean(i == 1);
         }
@@ -243,11 +243,11 @@ static json_t *read_value(struct json_in *in)
     return json;
 }
 
-json_t *json_read(const char *text, size_t len, struct json_wrong *wrong)
+json_t *json_read(const char *text, size_t len, struct json_wrong *problem)
 {
-    struct json_in in = {.begin = text, .at = text, .end = text + len, .wrong = wrong};
-    (void)snprintf(wrong->words, sizeof wrong->words, "out of memory");
-    wrong->at = 0;
+    struct json_in in = {.begin = text, .at = text, .end = text + len, .problem = problem};
+    (void)snprintf(problem->words, sizeof problem->words, "out of memory");
+    problem->at = 0;
     if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) {
         in.at += 3; /* Concatenated files may have a byte order mark on any line. */
     }

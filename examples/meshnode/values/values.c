@@ -134,10 +134,10 @@ const char *bytes_from_json(const json_t *json, struct owned_bytes *out)
 static const char *value_of_bytes(const json_t *json, int32_t type, struct owned_value *out)
 {
     struct owned_bytes bytes;
-    const char *wrong = bytes_from_json(json, &bytes);
-    if (wrong != NULL) {
+    const char *problem = bytes_from_json(json, &bytes);
+    if (problem != NULL) {
         owned_bytes_fini(&bytes);
-        return wrong;
+        return problem;
     }
     out->value.type = type;
     out->value.bytes = bytes.bytes;
@@ -148,9 +148,9 @@ static const char *value_of_bytes(const json_t *json, int32_t type, struct owned
 /* Converts a string value, which may be given in base64url but must be valid UTF-8. */
 static const char *value_of_text(const json_t *json, struct owned_value *out)
 {
-    const char *wrong = value_of_bytes(json, MESHSYNC_VALUE_STRING, out);
-    if (wrong != NULL) {
-        return wrong;
+    const char *problem = value_of_bytes(json, MESHSYNC_VALUE_STRING, out);
+    if (problem != NULL) {
+        return problem;
     }
     return utf8_valid(out->value.bytes.data, out->value.bytes.len) ? NULL : "is not valid UTF-8";
 }
@@ -289,17 +289,17 @@ const char *value_from_json(const json_t *json, const char *type, struct owned_v
 }
 
 const char *value_from_json_text(const char *text, size_t len, const char *type,
-                                 struct owned_value *out, struct json_wrong *wrong)
+                                 struct owned_value *out, struct json_wrong *problem)
 {
     *out = (struct owned_value){.memory = NULL};
-    json_t *json = json_read(text, len, wrong);
+    json_t *json = json_read(text, len, problem);
     if (json == NULL) {
         return "is not valid JSON";
     }
-    const char *words = type != NULL           ? value_from_json(json, type, out)
-                        : json_is_object(json) ? value_of_any_json(json, out)
-                                               : value_implied(json, out);
-    wrong->words[0] = '\0';
+    const char *message = type != NULL           ? value_from_json(json, type, out)
+                          : json_is_object(json) ? value_of_any_json(json, out)
+                                                 : value_implied(json, out);
+    problem->words[0] = '\0';
     json_decref(json);
-    return words;
+    return message;
 }

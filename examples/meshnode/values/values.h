@@ -31,7 +31,7 @@ json_t *json_of_b64(const void *data, size_t len); /* A plain base64url string. 
 json_t *json_of_hex(const uint8_t *data, size_t len);
 json_t *json_of_u64(uint64_t number); /* A string if the number exceeds 2^53. */
 json_t *json_of_i64(int64_t number);
-json_t *json_of_stamp(uint64_t hlc); /* Always a string. */
+json_t *json_of_hlc(uint64_t hlc); /* Always a string. */
 json_t *json_of_token(const meshsync_token *token);
 /* Sets *type to the name of the value's type, or to NULL if the JSON implies the type. */
 json_t *json_of_value(const meshsync_value *value, const char **type);
@@ -75,10 +75,10 @@ size_t utf8_prefix(const void *data, size_t len);
 /* Returns a STRING value if text is valid UTF-8, or a BYTES value otherwise. The value borrows
  * text. */
 meshsync_value value_from_text(const char *text, size_t len);
-/* Parses JSON text and converts it like value_from_json(). *wrong receives the details of a syntax
- * error. `type` is a type name, or NULL. */
+/* Parses JSON text and converts it like value_from_json(). *problem receives the details of a
+ * syntax error. `type` is a type name, or NULL. */
 const char *value_from_json_text(const char *text, size_t len, const char *type,
-                                 struct owned_value *out, struct json_wrong *wrong);
+                                 struct owned_value *out, struct json_wrong *problem);
 const char *value_type_name(int32_t type);
 /* Returns -1 if the name is unknown. */
 int32_t value_type_by_name(const char *name);
