@@ -16,10 +16,10 @@ NEEDED = ("gcc make pkg-config python3-dev libuv1-dev liblmdb-dev libmsgpack-dev
 
 
 class Make(build_ext):
-    """The extension and meshnode come from make."""
+    """Builds the extension and meshnode by running make."""
 
     def build_extension(self, ext):
-        out = os.environ.get("MESHSYNC_BUILD")  # `make wheel` has made them already.
+        out = os.environ.get("MESHSYNC_BUILD")  # `make wheel` has already built them.
         if out is None:
             out = os.path.abspath(os.path.join(self.build_temp, "make"))
             argv = ["make", f"-j{os.cpu_count() or 1}", f"O={out}", f"PYTHON={sys.executable}",
@@ -27,7 +27,8 @@ class Make(build_ext):
             try:
                 subprocess.run(argv, cwd=ROOT, check=True)
             except (OSError, subprocess.CalledProcessError):
-                sys.exit("pymeshsync: the C library was not built. On Debian it needs:\n"
+                sys.exit("pymeshsync: building the C library failed. On Debian, install its "
+                         "dependencies:\n"
                          f"    apt-get install {NEEDED}")
         target = self.get_ext_fullpath(ext.name)
         folder = os.path.dirname(target)

@@ -1,8 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Writes bindings/api.json: the public C API as data, from which bindings for any language take
-constants, errors, structs with their offsets, and functions. The headers are the source.
+"""Generates bindings/api.json, a machine-readable description of the public C API.
 
-usage: python3 bindings/generate.py [--check]   --check only tells whether the file is up to date"""
+The file lists the constants, errors, struct layouts and functions of the headers, for use by
+bindings in any language.
+
+usage: python3 bindings/generate.py [--check]
+
+With --check, the script only reports whether the file is up to date.
+"""
 
 from __future__ import annotations
 
@@ -27,8 +32,8 @@ def text_of(comment: Node) -> Iterator[str]:
         yield from text_of(part)
 
 
-def words(node: Node) -> str:
-    """The first paragraph of the comment in front of a declaration."""
+def summary(node: Node) -> str:
+    """Return the first paragraph of a declaration's doc comment."""
     for inner in node.get("inner", ()):
         if inner["kind"] == "FullComment":
             for part in inner.get("inner", ()):
@@ -47,12 +52,12 @@ def declarations() -> list[Node]:
 
 
 def members(record: Node) -> list[Node]:
-    return [{"name": field["name"], "type": field["type"]["qualType"], "words": words(field)}
+    return [{"name": field["name"], "type": field["type"]["qualType"], "words": summary(field)}
             for field in record.get("inner", ()) if field["kind"] == "FieldDecl"]
 
 
 def numbers(expressions: list[str]) -> dict[str, int]:
-    """What the compiler says of constant expressions, such as offsets."""
+    """Evaluate constant C expressions, such as offsets, by compiling and running them."""
     lines = "".join(f'    printf("%lld\\n", (long long)({text}));\n' for text in expressions)
     program = (f"#include <{HEADER}>\n#include <stddef.h>\n#include <stdio.h>\n"
                f"int main(void)\n{{\n{lines}    return 0;\n}}\n")
@@ -60,15 +65,15 @@ def numbers(expressions: list[str]) -> dict[str, int]:
         tool = os.path.join(folder, "numbers")
         subprocess.run(["clang", "-std=c11", "-Iinclude", "-w", "-x", "c", "-", "-o", tool],
                        input=program.encode(), check=True)
-        said = subprocess.run([tool], stdout=subprocess.PIPE, check=True).stdout.split()
-    return dict(zip(expressions, map(int, said), strict=True))
+        output = subprocess.run([tool], stdout=subprocess.PIPE, check=True).stdout.split()
+    return dict(zip(expressions, map(int, output), strict=True))
 
 
 def constants() -> dict[str, int]:
-    """Macros that are whole numbers."""
-    said = subprocess.run(["clang", "-std=c11", "-Iinclude", "-dM", "-E", "-x", "c",
+    """Return the macros that are integer constants."""
+    output = subprocess.run(["clang", "-std=c11", "-Iinclude", "-dM", "-E", "-x", "c",
                            f"include/{HEADER}"], stdout=subprocess.PIPE, check=True, text=True)
-    names = re.findall(r"^#define (MESHSYNC_[A-Z0-9_]+) \(?-?[0-9]", said.stdout, re.MULTILINE)
+    names = re.findall(r"^#define (MESHSYNC_[A-Z0-9_]+) \(?-?[0-9]", output.stdout, re.MULTILINE)
     return numbers(sorted(names))
 
 
@@ -77,7 +82,7 @@ def api() -> Node:
     structs: dict[str, Node] = {}
     for node in found:
         if node["kind"] == "RecordDecl" and node.get("completeDefinition"):
-            structs[node["name"]] = {"words": words(node), "members": members(node)}
+            structs[node["name"]] = {"words": summary(node), "members": members(node)}
     sizes = numbers([f"sizeof(struct {name})" for name in structs]
                     + [f"offsetof(struct {name}, {member['name']})"
                        for name, struct in structs.items() for member in struct["members"]])
@@ -96,7 +101,7 @@ def api() -> Node:
                   for name, names in values.items()},
         "structs": structs,
         "handles": sorted(opaque),
-        "callbacks": {node["name"]: {"type": node["type"]["qualType"], "words": words(node)}
+        "callbacks": {node["name"]: {"type": node["type"]["qualType"], "words": summary(node)}
                       for node in found
                       if node["kind"] == "TypedefDecl" and "(*)" in node["type"]["qualType"]},
         "functions": {
@@ -105,13 +110,13 @@ def api() -> Node:
                 "parameters": [{"name": part["name"], "type": part["type"]["qualType"]}
                                for part in node.get("inner", ()) if part["kind"] == "ParmVarDecl"],
                 "inline": bool(node.get("inline")),
-                "words": words(node),
+                "words": summary(node),
             } for node in found if node["kind"] == "FunctionDecl"},
     }
 
 
 def main() -> int:
-    os.environ["CCACHE_DISABLE"] = "1"  # It would answer with the syntax tree of older headers.
+    os.environ["CCACHE_DISABLE"] = "1"  # ccache would return a stale syntax tree.
     text = json.dumps(api(), indent=1) + "\n"
     if "--check" not in sys.argv:
         with open(FILE, "w", encoding="utf-8") as file:
@@ -120,7 +125,7 @@ def main() -> int:
     with open(FILE, encoding="utf-8") as file:
         if file.read() == text:
             return 0
-    print(f"{FILE} is not what the headers say: run python3 bindings/generate.py")
+    print(f"{FILE} is out of date: run python3 bindings/generate.py")
     return 1
 
 

@@ -1,9 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Measures the package beside py-lmdb, sqlite3 and redis-py: CPU time, in rounds that take turns,
-so that what else the machine does strikes all alike. Prints the best tenth of the rounds of each,
-and its ratio to py-lmdb's. Redis is a process of its own on a Unix socket, whose time counts, too.
+"""Benchmarks the package against py-lmdb, sqlite3 and redis-py.
 
-usage: PYTHONPATH=build/python python bindings/python/bench/bench.py [ROUNDS]"""
+The benchmark measures CPU time in interleaved rounds, so that other load on the machine affects all
+stores equally. For each store it prints the mean of the fastest tenth of the rounds, and for
+meshsync the ratio to py-lmdb. Redis runs as a separate process on a Unix socket, and its CPU time
+is included.
+
+usage: PYTHONPATH=build/python python bindings/python/bench/bench.py [ROUNDS]
+"""
 
 import glob
 import os
@@ -27,18 +31,18 @@ COUNT = 50_000
 KEYS = [f"key {i:012}" for i in range(COUNT)]
 VALUE = b"v" * 100
 ROUNDS = int(sys.argv[1]) if len(sys.argv) > 1 else 40
-ONE_IN = 4  # Of the keys are read in a round.
+ONE_IN = 4  # Each round reads one key in this many.
 AT_ONCE = 256
 WHO = ("meshsync", "py-lmdb", "sqlite3", "redis-py")
 
 
 class Redis:
-    """A server that keeps what it answers on disk, as the others do."""
+    """A Redis server that syncs every write to disk, as the other stores do."""
 
     def __init__(self, folder):
         program = shutil.which("redis-server")
         if program is None:
-            sys.exit("bench: no redis-server in PATH: it is a package of Debian")
+            sys.exit("bench: no redis-server in PATH: install the Debian package redis-server")
         path = f"{folder}/redis.sock"
         self.process = subprocess.Popen(
             [program, "--port", "0", "--unixsocket", path, "--dir", folder, "--save", "",
@@ -54,7 +58,7 @@ class Redis:
         sys.exit("bench: redis-server does not answer")
 
     def seconds(self):
-        """What all threads of the server have taken of the CPU."""
+        """Return the CPU time that all threads of the server have used."""
         total = 0
         for file in glob.glob(f"/proc/{self.process.pid}/task/*/schedstat"):
             with open(file, encoding="ascii") as task:
@@ -67,7 +71,7 @@ class Redis:
 
 
 def stores(folder, server):
-    """The same rows in each."""
+    """Create all stores and fill them with the same rows."""
     node = ms.open(f"{folder}/mesh", network=False)
     table = node.space("bench").table("rows")
     table.update((key, VALUE) for key in KEYS)
@@ -88,7 +92,7 @@ def stores(folder, server):
 
 
 def reads(node, environment, database, client):
-    """{what: {who: a function that reads, and returns how many}}"""
+    """Return {benchmark: {store: function}}. Each function returns the number of entries read."""
     held = node.space("bench").snapshot()["rows"]
     txn = environment.begin()
     some = random.Random(0).sample(KEYS, COUNT // ONE_IN)
@@ -136,10 +140,10 @@ def reads(node, environment, database, client):
 
 def writes(table, environment, database, client):
     """Durable transactions of 1,000 random keys."""
-    drawn = random.Random(1)
+    rng = random.Random(1)
 
     def some():
-        return [(f"new {drawn.randrange(10**9)}", VALUE) for _ in range(1000)]
+        return [(f"new {rng.randrange(10**9)}", VALUE) for _ in range(1000)]
 
     def to_lmdb():
         with environment.begin(write=True) as txn:
@@ -165,12 +169,12 @@ def writes(table, environment, database, client):
 
 
 def single_writes(table, environment, database, client):
-    """Each waits for the disk."""
-    drawn = random.Random(2)
+    """Single writes, each of which waits for the disk."""
+    rng = random.Random(2)
 
     def each(put):
         for _ in range(20):
-            put(f"one {drawn.randrange(10**9)}")
+            put(f"one {rng.randrange(10**9)}")
         return 20
 
     def to_lmdb(key):
@@ -185,7 +189,7 @@ def single_writes(table, environment, database, client):
 
 
 def columns(node):
-    """A table of three numbers as columns, beside what reads it item by item."""
+    """Benchmarks of loading and columnar reads, on a table with three numeric columns."""
     rows = node.space("bench").table("numbers", {"a": "f4", "b": "f4", "c": "i4"})
     frame = {"key": KEYS, "a": [0.5] * COUNT, "b": [1.5] * COUNT, "c": list(range(COUNT))}
 
@@ -206,7 +210,7 @@ def columns(node):
 
 
 def measure(runs, server):
-    """Microseconds of CPU for each entry: the best tenth of the rounds."""
+    """Return each store's CPU microseconds per entry, averaged over the fastest tenth of rounds."""
     found = {who: [] for who in runs}
     for _ in range(ROUNDS):
         for who, run in runs.items():
@@ -218,7 +222,7 @@ def measure(runs, server):
 
 
 def main():
-    warnings.simplefilter("ignore", RuntimeWarning)  # Of many single writes.
+    warnings.simplefilter("ignore", RuntimeWarning)  # The warning about many single writes.
     with tempfile.TemporaryDirectory(dir=os.environ.get("TMPDIR")) as folder:
         server = Redis(folder)
         try:

@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who may do what in a space, and deciding about it. */
+/* Wraps the library's access control functions: listing devices, granting and revoking access, and
+ * managing invitations. */
 #include "core.h"
 
 #include <string.h>
 
-/* The lists of a space: each call of the library gives what comes behind the last. */
+/* The lists that can be iterated. Each library call returns the item after the previous one. */
 enum access_what { ACCESS_DEVICES, ACCESS_INVITED, ACCESS_DECISIONS, ACCESS_INVITES };
 
-struct access_walk {
+struct access_iterator {
     enum access_what what;
-    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /* INVITED: by whom. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES]; /* The inviter, for ACCESS_INVITED. */
     meshsync_access access;
     meshsync_decision decision;
     meshsync_invite invite;
 };
 
-/* A time in ms, or None for 0. */
+/* Returns a Unix time in milliseconds as an int, or None for 0. */
 static PyObject *access_time(uint64_t unix_ms)
 {
     if (unix_ms == 0) {
@@ -24,8 +25,8 @@ static PyObject *access_time(uint64_t unix_ms)
     return PyLong_FromUnsignedLongLong(unix_ms);
 }
 
-/* (device, rights, reason, joined ms, inviter, invited ms, allowed, words, author, decided ms,
- * level, name, ticket, withdrawn) */
+/* Returns (device, rights, reason, joined_ms, inviter, invited_ms, allowed, explanation, author,
+ * decided_ms, level, name, ticket, withdrawn). */
 static PyObject *access_tuple(const meshsync_access *access)
 {
     return Py_BuildValue(
@@ -38,7 +39,7 @@ static PyObject *access_tuple(const meshsync_access *access)
         core_hex(access->ticket, sizeof access->ticket), PyBool_FromLong(access->withdrawn != 0));
 }
 
-/* (device, author, decided ms, place, rights, level) */
+/* Returns (device, author, decided_ms, place, rights, level). */
 static PyObject *access_decision(const meshsync_decision *decision)
 {
     return Py_BuildValue("(NNKKKK)", core_hex(decision->device, sizeof decision->device),
@@ -48,7 +49,7 @@ static PyObject *access_decision(const meshsync_decision *decision)
                          (unsigned long long)decision->level);
 }
 
-/* (id, inviter, made ms, expires ms, uses, used, rights, own, open) */
+/* Returns (id, inviter, made_ms, expires_ms, uses, used, rights, own, open). */
 static PyObject *access_invitation(const meshsync_invite *invite)
 {
     return Py_BuildValue("(NNKNKKKNN)", core_hex(invite->id, sizeof invite->id),
@@ -59,35 +60,37 @@ static PyObject *access_invitation(const meshsync_invite *invite)
                          PyBool_FromLong(invite->open != 0));
 }
 
-/* The next of a list as a tuple, or NULL: at its end without an exception. */
-static PyObject *access_step(meshsync_space *space, struct access_walk *walk)
+/* Returns the next item as a tuple. At the end of the list, returns NULL without an exception. */
+static PyObject *access_step(meshsync_space *space, struct access_iterator *iterator)
 {
     meshsync_error error = {.status = 0};
     meshsync_status status = MESHSYNC_E_END;
-    switch (walk->what) {
-    case ACCESS_DEVICES: status = meshsync_access_next(space, &walk->access, &error); break;
+    switch (iterator->what) {
+    case ACCESS_DEVICES: status = meshsync_access_next(space, &iterator->access, &error); break;
     case ACCESS_INVITED:
-        status = meshsync_access_invited(space, walk->device, &walk->access, &error);
+        status = meshsync_access_invited(space, iterator->device, &iterator->access, &error);
         break;
-    case ACCESS_DECISIONS: status = meshsync_decision_next(space, &walk->decision, &error); break;
-    case ACCESS_INVITES: status = meshsync_invite_next(space, &walk->invite, &error); break;
+    case ACCESS_DECISIONS:
+        status = meshsync_decision_next(space, &iterator->decision, &error);
+        break;
+    case ACCESS_INVITES: status = meshsync_invite_next(space, &iterator->invite, &error); break;
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_END ? NULL : core_raise(status, &error);
     }
-    return walk->what == ACCESS_DECISIONS ? access_decision(&walk->decision)
-           : walk->what == ACCESS_INVITES ? access_invitation(&walk->invite)
-                                          : access_tuple(&walk->access);
+    return iterator->what == ACCESS_DECISIONS ? access_decision(&iterator->decision)
+           : iterator->what == ACCESS_INVITES ? access_invitation(&iterator->invite)
+                                              : access_tuple(&iterator->access);
 }
 
-static PyObject *access_all(struct core_space *space, struct access_walk *walk)
+static PyObject *access_all(struct core_space *space, struct access_iterator *iterator)
 {
-    walk->access.size = sizeof walk->access;
-    walk->decision.size = sizeof walk->decision;
-    walk->invite.size = sizeof walk->invite;
+    iterator->access.size = sizeof iterator->access;
+    iterator->decision.size = sizeof iterator->decision;
+    iterator->invite.size = sizeof iterator->invite;
     PyObject *all = PyList_New(0);
     PyObject *one = NULL;
-    while (all != NULL && (one = access_step(space->handle, walk)) != NULL) {
+    while (all != NULL && (one = access_step(space->handle, iterator)) != NULL) {
         if (PyList_Append(all, one) != 0) {
             Py_CLEAR(all);
         }
@@ -99,7 +102,7 @@ static PyObject *access_all(struct core_space *space, struct access_walk *walk)
     return all;
 }
 
-/* Reads the id of a device or an invitation. */
+/* Parses the hexadecimal ID of a device or an invitation. */
 static int access_id(const char *text, uint8_t id[MESHSYNC_NODE_ID_BYTES])
 {
     meshsync_error error = {.status = 0};
@@ -111,53 +114,53 @@ static int access_id(const char *text, uint8_t id[MESHSYNC_NODE_ID_BYTES])
     return 0;
 }
 
-/* access(space): all devices of a space. */
+/* access(space): lists all devices of a space. */
 static PyObject *access_list(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
-    struct access_walk walk = {.what = ACCESS_DEVICES};
+    struct access_iterator iterator = {.what = ACCESS_DEVICES};
     (void)module;
     return PyArg_ParseTuple(args, "O!", core.space, &space) && core_check(space->node) == 0
-               ? access_all(space, &walk)
+               ? access_all(space, &iterator)
                : NULL;
 }
 
-/* access_invited(space, device): the members that depend on it. */
+/* access_invited(space, device): lists the members whose admission depends on the device. */
 static PyObject *access_invited(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     const char *device = NULL;
-    struct access_walk walk = {.what = ACCESS_INVITED};
+    struct access_iterator iterator = {.what = ACCESS_INVITED};
     (void)module;
     return PyArg_ParseTuple(args, "O!s", core.space, &space, &device) &&
-                   core_check(space->node) == 0 && access_id(device, walk.device) == 0
-               ? access_all(space, &walk)
+                   core_check(space->node) == 0 && access_id(device, iterator.device) == 0
+               ? access_all(space, &iterator)
                : NULL;
 }
 
-/* access_decisions(space) */
+/* access_decisions(space): lists all access decisions. */
 static PyObject *access_decisions(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
-    struct access_walk walk = {.what = ACCESS_DECISIONS};
+    struct access_iterator iterator = {.what = ACCESS_DECISIONS};
     (void)module;
     return PyArg_ParseTuple(args, "O!", core.space, &space) && core_check(space->node) == 0
-               ? access_all(space, &walk)
+               ? access_all(space, &iterator)
                : NULL;
 }
 
-/* access_invitations(space) */
+/* access_invitations(space): lists all invitations. */
 static PyObject *access_invitations(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
-    struct access_walk walk = {.what = ACCESS_INVITES};
+    struct access_iterator iterator = {.what = ACCESS_INVITES};
     (void)module;
     return PyArg_ParseTuple(args, "O!", core.space, &space) && core_check(space->node) == 0
-               ? access_all(space, &walk)
+               ? access_all(space, &iterator)
                : NULL;
 }
 
-/* explain(space, device, action, table, key) */
+/* access_explain(space, device, action, table, key): checks one permission of a device. */
 static PyObject *access_explain(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -188,14 +191,14 @@ static PyObject *access_explain(PyObject *module, PyObject *args)
     }
     status = meshsync_access_explain(space->handle, &question, &access, &error);
     if (key != Py_None) {
-        core_path_end(&path);
+        core_path_release(&path);
     }
     return status == MESHSYNC_OK ? access_tuple(&access) : core_raise(status, &error);
 }
 
-/* ---- Deciding ---- */
+/* ---- Changing access ---- */
 
-/* None, or the exception of a call that failed. */
+/* Returns None if the library call succeeded, and raises its error otherwise. */
 static PyObject *access_done(meshsync_status status, const meshsync_error *error)
 {
     if (status != MESHSYNC_OK) {
@@ -204,7 +207,7 @@ static PyObject *access_done(meshsync_status status, const meshsync_error *error
     Py_RETURN_NONE;
 }
 
-/* access_create(node, name, version, compactable): makes a space. -> its recovery key */
+/* access_create(node, name, version, compactable): creates a space and returns its recovery key. */
 static PyObject *access_create(PyObject *module, PyObject *args)
 {
     struct core_node *node = NULL;
@@ -221,16 +224,16 @@ static PyObject *access_create(PyObject *module, PyObject *args)
     }
     const meshsync_space_plan plan = {
         .size = sizeof plan, .version = version, .compactable = compactable ? 1 : 0};
-    PyThreadState *state = core_release(node);
+    PyThreadState *state = core_release_gil(node);
     const meshsync_status status =
         meshsync_space_create_with(node->handle, name, &plan, key, &space, &error);
-    core_regain(node, state);
+    core_acquire_gil(node, state);
     PyObject *text = status == MESHSYNC_OK ? PyUnicode_FromString(key) : core_raise(status, &error);
     explicit_bzero(key, sizeof key);
     return text;
 }
 
-/* access_upgrade(space, also when members are too old) */
+/* access_upgrade(space, anyway): `anyway` upgrades even if members run too old a release. */
 static PyObject *access_upgrade(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -241,14 +244,14 @@ static PyObject *access_upgrade(PyObject *module, PyObject *args)
         core_check(space->node) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(space->node);
+    PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_space_upgrade(
         space->handle, anyway ? MESHSYNC_UPGRADE_ANYWAY : MESHSYNC_UPGRADE_IF_READY, &error);
-    core_regain(space->node, state);
+    core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }
 
-/* access_name(space, name of this device) */
+/* access_name(space, name): sets the name of this device. */
 static PyObject *access_name(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -258,9 +261,9 @@ static PyObject *access_name(PyObject *module, PyObject *args)
     if (!PyArg_ParseTuple(args, "O!s", core.space, &space, &name) || core_check(space->node) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(space->node);
+    PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_access_set_name(space->handle, name, &error);
-    core_regain(space->node, state);
+    core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }
 
@@ -279,13 +282,13 @@ static PyObject *access_grant(PyObject *module, PyObject *args)
     }
     const meshsync_grant grant = {
         .size = sizeof grant, .device = id, .rights = rights, .level = level};
-    PyThreadState *state = core_release(space->node);
+    PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_access_grant(space->handle, &grant, &error);
-    core_regain(space->node, state);
+    core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }
 
-/* access_revoke(space, device, with those that it let in) */
+/* access_revoke(space, device, invited): `invited` also revokes the device's guests. */
 static PyObject *access_revoke(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -298,14 +301,14 @@ static PyObject *access_revoke(PyObject *module, PyObject *args)
         core_check(space->node) != 0 || access_id(device, id) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(space->node);
+    PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_access_revoke(
         space->handle, id, invited ? MESHSYNC_REVOKE_INVITED : MESHSYNC_REVOKE_DEVICE, &error);
-    core_regain(space->node, state);
+    core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }
 
-/* access_replace(space, old device, new device) */
+/* access_replace(space, old_device, new_device) */
 static PyObject *access_replace(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -318,13 +321,13 @@ static PyObject *access_replace(PyObject *module, PyObject *args)
         access_id(new_device, new_id) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(space->node);
+    PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_access_replace(space->handle, old_id, new_id, &error);
-    core_regain(space->node, state);
+    core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }
 
-/* access_recover(space, key, device to remove or None) */
+/* access_recover(space, key, instead): `instead` is the device to revoke, or None. */
 static PyObject *access_recover(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -336,14 +339,14 @@ static PyObject *access_recover(PyObject *module, PyObject *args)
         core_check(space->node) != 0 || (instead != NULL && access_id(instead, id) != 0)) {
         return NULL;
     }
-    PyThreadState *state = core_release(space->node);
+    PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status =
         meshsync_access_recover(space->handle, key, instead != NULL ? id : NULL, &error);
-    core_regain(space->node, state);
+    core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }
 
-/* access_invite(space, expires ms, uses, rights, own): the text of a ticket. */
+/* access_invite(space, expires_ms, uses, rights, own): returns a new ticket as a str. */
 static PyObject *access_invite(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -356,18 +359,18 @@ static PyObject *access_invite(PyObject *module, PyObject *args)
         core_check(space->node) != 0) {
         return NULL;
     }
-    const meshsync_invite wish = {.size = sizeof wish,
-                                  .expires_ms = expires_ms,
-                                  .uses = uses,
-                                  .rights = rights,
-                                  .own = own ? 1 : 0};
-    PyThreadState *state = core_release(space->node);
-    const meshsync_status status = meshsync_invite_create(space->handle, &wish, text, &error);
-    core_regain(space->node, state);
+    const meshsync_invite request = {.size = sizeof request,
+                                     .expires_ms = expires_ms,
+                                     .uses = uses,
+                                     .rights = rights,
+                                     .own = own ? 1 : 0};
+    PyThreadState *state = core_release_gil(space->node);
+    const meshsync_status status = meshsync_invite_create(space->handle, &request, text, &error);
+    core_acquire_gil(space->node, state);
     return status == MESHSYNC_OK ? PyUnicode_FromString(text) : core_raise(status, &error);
 }
 
-/* access_withdraw(space, id of an invitation) */
+/* access_withdraw(space, invitation_id) */
 static PyObject *access_withdraw(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -379,9 +382,9 @@ static PyObject *access_withdraw(PyObject *module, PyObject *args)
         access_id(text, id) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(space->node);
+    PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_invite_withdraw(space->handle, id, &error);
-    core_regain(space->node, state);
+    core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }
 

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Columns by the Arrow C data and stream interfaces, which polars, pandas, pyarrow and duckdb read.
- * The structs are those of the specification. Their consumers release them on any thread, so
- * nothing here needs the GIL.
+ * Exports a frame through the Arrow C data and stream interfaces, which polars, pandas, pyarrow and
+ * duckdb read.
+ *
+ * The struct definitions come from the Arrow specification. Consumers may release the structs on
+ * any thread, so the callbacks must not need the GIL.
  */
 #include "core.h"
 
@@ -44,7 +46,7 @@ enum { ARROW_NULLABLE = 2 };
 
 struct arrow_stream {
     struct core_frame *frame;
-    bool taken; /* There is one batch. */
+    bool taken; /* The stream's only batch has been returned. */
 };
 
 static const char *const arrow_formats[CORE_KINDS] = {
@@ -62,7 +64,7 @@ static void schema_release(struct ArrowSchema *schema)
         free(schema->children[i]);
     }
     free(schema->children);
-    free(schema->private_data); /* The name. */
+    free(schema->private_data); /* Holds the column name. */
     schema->release = NULL;
 }
 
@@ -91,11 +93,12 @@ static int stream_schema(struct ArrowArrayStream *stream, struct ArrowSchema *ou
     return out->children == NULL ? ENOMEM : 0;
 }
 
-/* What an array of a column needs for itself: consumers may keep one and release the others. */
+/* Private data of one array. Each array has its own reference to the frame, because a consumer may
+ * keep one column and release the others. */
 struct arrow_column {
     struct core_frame *frame;
     const void *buffers[3];
-    uint8_t *bits; /* BOOL has a bit a row there, and a byte here. */
+    uint8_t *bits; /* A BOOL column as a bitmap. Arrow uses a bit per row, and the frame a byte. */
 };
 
 static void array_release(struct ArrowArray *array)
@@ -109,7 +112,7 @@ static void array_release(struct ArrowArray *array)
     }
     free(array->children);
     if (own != NULL) {
-        core_frame_drop(own->frame);
+        core_frame_release(own->frame);
         free(own->bits);
         free(own);
     }
@@ -140,7 +143,7 @@ static struct ArrowArray *array_of(struct core_frame *frame, const struct core_c
         free(own);
         return NULL;
     }
-    core_frame_keep(frame);
+    core_frame_retain(frame);
     own->frame = frame;
     *array = (struct ArrowArray){.length = frame->rows,
                                  .n_buffers = column == NULL ? 1
@@ -165,7 +168,7 @@ static int stream_next(struct ArrowArrayStream *stream, struct ArrowArray *out)
 {
     struct arrow_stream *own = stream->private_data;
     struct core_frame *frame = own->frame;
-    *out = (struct ArrowArray){.release = NULL}; /* The end of a stream looks so. */
+    *out = (struct ArrowArray){.release = NULL}; /* A released array marks the end of the stream. */
     if (own->taken) {
         return 0;
     }
@@ -199,7 +202,7 @@ static const char *stream_error(struct ArrowArrayStream *stream)
 
 static void stream_release(struct ArrowArrayStream *stream)
 {
-    core_frame_drop(((struct arrow_stream *)stream->private_data)->frame);
+    core_frame_release(((struct arrow_stream *)stream->private_data)->frame);
     free(stream->private_data);
     stream->release = NULL;
 }
@@ -222,7 +225,7 @@ PyObject *core_arrow_stream(struct core_frame *frame)
         free(own);
         return PyErr_NoMemory();
     }
-    core_frame_keep(frame);
+    core_frame_retain(frame);
     own->frame = frame;
     *stream = (struct ArrowArrayStream){.get_schema = stream_schema,
                                         .get_next = stream_next,

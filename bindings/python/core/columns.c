@@ -1,167 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A table, a part of it, or given keys, as columns. The store is read without the GIL. */
+/* Reads a table, a key range or a list of keys into a frame, and exposes the frame to Python as the
+ * Columns type. Scans run without the GIL. */
 #include "core.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
 enum {
-    COLUMNS_CHECK_ROWS = 1 << 18, /* Ctrl-C is looked for after so many rows. */
-    COLUMNS_BATCH = 64            /* Entries that are taken from the store at once. */
+    COLUMNS_CHECK_ROWS = 1 << 18, /* Number of rows between checks for Ctrl-C. */
+    COLUMNS_BATCH = 64            /* Number of entries read from the store per call. */
 };
 
 struct core_columns {
     PyObject_HEAD struct core_frame *frame;
 };
-/* A part of a frame, for numpy. */
+/* Exposes one buffer of a frame to numpy. */
 struct core_memory {
     PyObject_HEAD struct core_frame *frame;
     struct core_buf *buf;
 };
 
-void core_frame_keep(struct core_frame *frame)
-{
-    (void)__atomic_add_fetch(&frame->refs, 1, __ATOMIC_RELAXED);
-}
-
-void core_frame_drop(struct core_frame *frame)
-{
-    if (frame == NULL || __atomic_sub_fetch(&frame->refs, 1, __ATOMIC_ACQ_REL) > 0) {
-        return;
-    }
-    for (size_t i = 0; i < frame->columns_count; i++) {
-        core_buf_end(&frame->columns[i].data);
-        core_buf_end(&frame->columns[i].offsets);
-        core_buf_end(&frame->columns[i].present);
-        free(frame->columns[i].name);
-    }
-    free(frame);
-}
-
-static bool column_is_text(const struct core_column *column)
-{
-    return column->kind == CORE_STR || column->kind == CORE_BYTES;
-}
-
-static struct core_frame *frame_new(const struct core_table *table)
-{
-    const size_t count = 1 + (size_t)PyTuple_Size(table->columns);
-    struct core_frame *frame = calloc(1, sizeof *frame + count * sizeof frame->columns[0]);
-    bool fits = frame != NULL;
-    if (!fits) {
-        return NULL;
-    }
-    frame->refs = 1;
-    frame->columns_count = count;
-    for (size_t i = 0; i < count; i++) {
-        struct core_column *column = &frame->columns[i];
-        const int64_t zero = 0;
-        const char *name =
-            i == 0
-                ? "key"
-                : PyUnicode_AsUTF8AndSize(PyTuple_GetItem(table->columns, (Py_ssize_t)i - 1), NULL);
-        column->kind = i == 0 ? CORE_STR : table->kinds[i - 1];
-        column->name = name == NULL ? NULL : strdup(name);
-        fits = fits && column->name != NULL &&
-               (!column_is_text(column) || core_mp_put(&column->offsets, &zero, sizeof zero));
-    }
-    if (!fits) {
-        core_frame_drop(frame);
-        return NULL;
-    }
-    return frame;
-}
-
-/* What fits into a column, in the bytes of its kind. */
-static bool column_put_number(struct core_column *column, const struct core_head *head)
-{
-    const double real = head->type == CORE_MP_INT ? (double)head->number : head->real;
-    const float narrow = (float)real;
-    static const uint8_t widths[CORE_KINDS] = {
-        [CORE_I1] = 1, [CORE_I2] = 2, [CORE_I4] = 4,   [CORE_I8] = 8,  [CORE_U1] = 1,
-        [CORE_U2] = 2, [CORE_U4] = 4, [CORE_BOOL] = 1, [CORE_TIME] = 8};
-    if (column->kind == CORE_F4) {
-        return core_mp_put(&column->data, &narrow, sizeof narrow);
-    }
-    if (column->kind == CORE_F8) {
-        return core_mp_put(&column->data, &real, sizeof real);
-    }
-    /* The machine is little-endian, as are the files that columns are written to. */
-    return core_mp_put(&column->data, &head->number, widths[column->kind]);
-}
-
-static bool column_fits(const struct core_column *column, const struct core_head *head)
-{
-    switch (column->kind) {
-    case CORE_F4:
-    case CORE_F8: return head->type == CORE_MP_FLOAT || head->type == CORE_MP_INT;
-    case CORE_STR: return head->type == CORE_MP_STR;
-    case CORE_BYTES: return head->type == CORE_MP_BIN;
-    case CORE_BOOL: return head->type == CORE_MP_BOOL;
-    default: return head->type == CORE_MP_INT && core_kind_fits(column->kind, head->number);
-    }
-}
-
-/* One cell; a head of NIL is one that is missing. */
-static meshsync_status column_put(struct core_column *column, int64_t row, struct core_head *head)
-{
-    const bool present = head->type != CORE_MP_NIL;
-    const uint8_t none = 0;
-    if (present && !column_fits(column, head)) {
-        return MESHSYNC_E_TYPE;
-    }
-    if (row % 8 == 0 && !core_mp_put(&column->present, &none, 1)) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    if (present) {
-        column->present.data[row / 8] |= (uint8_t)(1u << (row % 8));
-    } else {
-        column->missing += 1;
-        head->number = 0;
-        head->real = column->kind == CORE_F4 || column->kind == CORE_F8 ? Py_NAN : 0.0;
-        head->data.len = 0;
-    }
-    if (!column_is_text(column)) {
-        return column_put_number(column, head) ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
-    }
-    const int64_t end = (int64_t)(column->data.len + head->data.len);
-    return core_mp_put(&column->data, head->data.data, head->data.len) &&
-                   core_mp_put(&column->offsets, &end, sizeof end)
-               ? MESHSYNC_OK
-               : MESHSYNC_E_NO_MEMORY;
-}
-
-/* A row; what is no array was written without the schema, and is missing from all columns. */
-static meshsync_status frame_put(struct core_frame *frame, meshsync_bytes key,
-                                 const meshsync_value *value, meshsync_error *error)
-{
-    struct core_head head = {.type = CORE_MP_STR, .data = key};
-    meshsync_bytes left = value->bytes;
-    struct core_head array;
-    meshsync_status status = column_put(&frame->columns[0], frame->rows, &head);
-    const bool row = value->type == MESHSYNC_VALUE_MSGPACK && core_mp_read(&left, &array) &&
-                     array.type == CORE_MP_ARRAY;
-    for (size_t i = 1; status == MESHSYNC_OK && i < frame->columns_count; i++) {
-        head = (struct core_head){.type = CORE_MP_NIL};
-        if (row && (int64_t)i <= array.number && !core_mp_read(&left, &head)) {
-            status = MESHSYNC_E_TYPE;
-        }
-        status =
-            status == MESHSYNC_OK ? column_put(&frame->columns[i], frame->rows, &head) : status;
-        if (status == MESHSYNC_E_TYPE) {
-            snprintf(error->message, sizeof error->message,
-                     "the row \"%.*s\" has something else than %s in column %s",
-                     (int)(key.len < 100 ? key.len : 100), (const char *)key.data,
-                     core_kind_name(frame->columns[i].kind), frame->columns[i].name);
-            error->status = status;
-        }
-    }
-    frame->rows += 1;
-    return status;
-}
-
-/* A row that is stored by column. An absent one has nothing in any. */
+/* Appends a row of a by-column table. If the row does not exist, all its cells are missing. */
 static meshsync_status frame_put_fields(struct core_frame *frame, const struct core_table *table,
                                         const struct core_snapshot *source, meshsync_bytes key,
                                         meshsync_error *error)
@@ -170,13 +26,13 @@ static meshsync_status frame_put_fields(struct core_frame *frame, const struct c
     meshsync_status status = core_fields_read(table, source->handle, key, &row, error);
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
         const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = {row.data, row.len}};
-        status = frame_put(frame, key, &value, error);
+        status = core_frame_put(frame, key, &value, error);
     }
-    core_buf_end(&row);
+    core_buf_free(&row);
     return status;
 }
 
-/* A row whose concurrent values a function of Python brings together. Needs the GIL. */
+/* Appends a row after a Python merge function has combined its siblings. Needs the GIL. */
 static meshsync_status frame_put_merged(struct core_frame *frame, struct core_table *table,
                                         struct core_snapshot *source, const meshsync_entry *entry,
                                         meshsync_bytes key)
@@ -186,15 +42,15 @@ static meshsync_status frame_put_merged(struct core_frame *frame, struct core_ta
     PyObject *row = core_table_value(table, source, key, entry);
     if (row == NULL || core_row_from(table, row, &value) != 0) {
         Py_XDECREF(row);
-        return MESHSYNC_E_INVALID; /* Python's exception says more. */
+        return MESHSYNC_E_INVALID; /* The caller raises the pending Python exception. */
     }
-    const meshsync_status status = frame_put(frame, key, &value.value, &error);
-    core_value_end(&value);
+    const meshsync_status status = core_frame_put(frame, key, &value.value, &error);
+    core_value_release(&value);
     Py_DECREF(row);
     return status;
 }
 
-/* Gives the GIL to others, and looks for Ctrl-C. */
+/* Briefly takes the GIL to check for Ctrl-C. */
 static meshsync_status frame_pause(PyThreadState **state)
 {
     PyEval_RestoreThread(*state);
@@ -214,7 +70,7 @@ static meshsync_status frame_entry(struct core_frame *frame, struct core_table *
         return status;
     }
     if (table->merge == NULL || entry->siblings_count < 2) {
-        status = frame_put(frame, key, &entry->value, error);
+        status = core_frame_put(frame, key, &entry->value, error);
     } else {
         PyEval_RestoreThread(*state);
         status = frame_put_merged(frame, table, source, entry, key);
@@ -224,7 +80,8 @@ static meshsync_status frame_entry(struct core_frame *frame, struct core_table *
                                                                           : status;
 }
 
-/* For a table with a merge function: an entry's concurrent values can be had right after it. */
+/* Scans a table that has a merge function. Reads one entry at a time, because the library provides
+ * the siblings of the most recent entry only. */
 static meshsync_status frame_scan_each(struct core_frame *frame, struct core_scan *scan,
                                        PyThreadState **state, meshsync_error *error)
 {
@@ -239,7 +96,7 @@ static meshsync_status frame_scan_each(struct core_frame *frame, struct core_sca
     return status;
 }
 
-/* For rows by column: all of them in one scan. */
+/* Callback state for reading a by-column table in a single deep scan. */
 struct frame_fields {
     struct core_frame *frame;
     PyThreadState **state;
@@ -249,7 +106,7 @@ static meshsync_status frame_take_fields(void *user, meshsync_bytes key, meshsyn
 {
     const struct frame_fields *fields = user;
     const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = row};
-    const meshsync_status status = frame_put(fields->frame, key, &value, error);
+    const meshsync_status status = core_frame_put(fields->frame, key, &value, error);
     return status == MESHSYNC_OK && fields->frame->rows % COLUMNS_CHECK_ROWS == 0
                ? frame_pause(fields->state)
                : status;
@@ -271,7 +128,7 @@ static meshsync_status frame_scan(struct core_frame *frame, struct core_scan *sc
             status =
                 scan->table->fields != NULL
                     ? frame_put_fields(frame, scan->table, scan->snapshot, entries[i].key, error)
-                    : frame_put(frame, entries[i].key, &entries[i].value, error);
+                    : core_frame_put(frame, entries[i].key, &entries[i].value, error);
         }
         if (status == MESHSYNC_OK && frame->rows / COLUMNS_CHECK_ROWS !=
                                          (frame->rows - (int64_t)count) / COLUMNS_CHECK_ROWS) {
@@ -292,26 +149,26 @@ static meshsync_status frame_get(struct core_frame *frame, struct core_table *ta
     }
     const meshsync_status status = meshsync_get(source->handle, table->name, &path, &entry, error);
     if (status == MESHSYNC_E_NOT_FOUND) {
-        return frame_put(frame, key, &(meshsync_value){.type = MESHSYNC_VALUE_NIL}, error);
+        return core_frame_put(frame, key, &(meshsync_value){.type = MESHSYNC_VALUE_NIL}, error);
     }
     if (status == MESHSYNC_OK && table->merge != NULL && entry.siblings_count > 1) {
         return frame_put_merged(frame, table, source, &entry, key);
     }
-    return status == MESHSYNC_OK ? frame_put(frame, key, &entry.value, error) : status;
+    return status == MESHSYNC_OK ? core_frame_put(frame, key, &entry.value, error) : status;
 }
 
 static meshsync_status frame_gather(struct core_frame *frame, struct core_table *table,
                                     struct core_snapshot *source, PyObject *wanted,
                                     meshsync_error *error)
 {
-    PyObject *keys = PyList_AsTuple(wanted); /* Nobody changes that meanwhile. */
+    PyObject *keys = PyList_AsTuple(wanted); /* Copied, because other code may modify the list. */
     const Py_ssize_t count = keys == NULL ? 0 : PyTuple_Size(keys);
     meshsync_status status = MESHSYNC_OK;
     for (Py_ssize_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         meshsync_bytes key;
         PyObject *kept = NULL;
         status = core_bytes_from(PyTuple_GetItem(keys, i), &key, &kept) != 0
-                     ? MESHSYNC_E_INVALID /* Python's exception says more. */
+                     ? MESHSYNC_E_INVALID /* The caller raises the pending Python exception. */
                      : frame_get(frame, table, source, key, error);
         Py_XDECREF(kept);
     }
@@ -323,20 +180,20 @@ static PyObject *columns_wrap(struct core_frame *frame, meshsync_status status,
                               const meshsync_error *error)
 {
     if (status != MESHSYNC_OK || PyErr_Occurred()) {
-        core_frame_drop(frame);
+        core_frame_release(frame);
         return PyErr_Occurred() ? NULL : core_raise(status, error);
     }
     allocfunc allocate = (allocfunc)PyType_GetSlot(core.columns, Py_tp_alloc);
     struct core_columns *self = (struct core_columns *)allocate(core.columns, 0);
     if (self == NULL) {
-        core_frame_drop(frame);
+        core_frame_release(frame);
         return NULL;
     }
     self->frame = frame;
     return (PyObject *)self;
 }
 
-/* columns(table, range or list of keys) */
+/* columns(table, part): `part` is a range tuple or a list of keys. */
 static PyObject *columns_read(PyObject *module, PyObject *args)
 {
     struct core_table *table = NULL;
@@ -347,8 +204,9 @@ static PyObject *columns_read(PyObject *module, PyObject *args)
         return NULL;
     }
     if (table->columns == NULL) {
-        return core_raise_words(MESHSYNC_E_TYPE, "the table has no columns: open it with a schema, "
-                                                 "as in space.table(name, {\"x\": float})");
+        return core_raise_message(MESHSYNC_E_TYPE,
+                                  "the table has no columns: open it with a schema, "
+                                  "as in space.table(name, {\"x\": float})");
     }
     struct core_snapshot *source = core_table_source(table);
     const bool keys = PyList_Check(wanted);
@@ -357,10 +215,10 @@ static PyObject *columns_read(PyObject *module, PyObject *args)
             ? NULL
             : (struct core_scan *)core_scan_new(table, source, wanted,
                                                 table->fields != NULL ? CORE_FIELDS : CORE_ITEMS);
-    struct core_frame *frame = source == NULL ? NULL : frame_new(table);
+    struct core_frame *frame = source == NULL ? NULL : core_frame_new(table);
     PyObject *columns = NULL;
-    if (frame == NULL || (scan == NULL && !keys) || core_snapshot_take(source) != 0) {
-        core_frame_drop(frame);
+    if (frame == NULL || (scan == NULL && !keys) || core_snapshot_lock(source) != 0) {
+        core_frame_release(frame);
     } else {
         PyThreadState *state = keys ? NULL : PyEval_SaveThread();
         meshsync_status status = keys ? frame_gather(frame, table, source, wanted, &error)
@@ -371,7 +229,7 @@ static PyObject *columns_read(PyObject *module, PyObject *args)
         if (!keys) {
             PyEval_RestoreThread(state);
         }
-        core_snapshot_end(source);
+        core_snapshot_unlock(source);
         columns = columns_wrap(frame, status, &error);
     }
     Py_XDECREF((PyObject *)scan);
@@ -381,7 +239,7 @@ static PyObject *columns_read(PyObject *module, PyObject *args)
 
 static void columns_dealloc(PyObject *self)
 {
-    core_frame_drop(((struct core_columns *)self)->frame);
+    core_frame_release(((struct core_columns *)self)->frame);
     core_free(self);
 }
 
@@ -390,18 +248,18 @@ static PyObject *memory_new(struct core_frame *frame, struct core_buf *buf)
     allocfunc allocate = (allocfunc)PyType_GetSlot(core.memory, Py_tp_alloc);
     struct core_memory *self = (struct core_memory *)allocate(core.memory, 0);
     if (self != NULL) {
-        core_frame_keep(frame);
+        core_frame_retain(frame);
         self->frame = frame;
         self->buf = buf;
     }
     PyObject *view = self == NULL ? NULL : PyMemoryView_FromObject((PyObject *)self);
-    Py_XDECREF((PyObject *)self); /* The view has it. */
+    Py_XDECREF((PyObject *)self); /* The memoryview holds a reference. */
     return view;
 }
 
 static void memory_dealloc(PyObject *self)
 {
-    core_frame_drop(((struct core_memory *)self)->frame);
+    core_frame_release(((struct core_memory *)self)->frame);
     core_free(self);
 }
 
@@ -413,7 +271,7 @@ static int memory_buffer(PyObject *object, Py_buffer *view, int flags)
                              (Py_ssize_t)self->buf->len, 0, flags);
 }
 
-/* The buffers of a column: (kind, missing, data, offsets, present). */
+/* column(index): returns (kind, missing, data, offsets, present). */
 static PyObject *columns_column(struct core_columns *self, PyObject *args)
 {
     int index = 0;

@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the files of the extension share: its objects, and how calls are guarded.
+ * Declares the object structs and the functions that the files of the Python extension share.
  *
- * The GIL guards all members. A call that works without the GIL, or that converts what the library
- * lends, takes the object's turn: other threads wait for it, and the same thread is refused. It can
- * come back while it converts, because the garbage collector may run a finaliser there.
+ * The sections below follow the layer order: a file calls only the files listed before it.
+ * tests/tidy/bindings.py enforces the order. Unless noted otherwise, a function that fails sets a
+ * Python exception and returns -1 or NULL.
+ *
+ * The GIL protects all struct members. A call that releases the GIL, or that converts memory
+ * borrowed from the library, also takes the object's lock. Other threads wait for that lock. The
+ * owning thread gets an error if it re-enters the object, which can happen when the garbage
+ * collector runs a finalizer during a conversion.
  */
 #ifndef CORE_H
 #define CORE_H
@@ -16,67 +21,68 @@
 
 #include <meshsync/meshsync.h>
 
-/* One wait without the GIL takes so long, so that Ctrl-C is answered. */
+/* CORE_SLICE_MS limits a single wait without the GIL, so that Ctrl-C is handled promptly. */
 enum { CORE_SLICE_MS = 100, CORE_DEPTH_MAX = 31, CORE_COLUMNS_MAX = 4096 };
-/* Entries that a scan takes from the store at once, and makes objects of. */
+/* Maximum number of entries that a scan reads ahead and converts to Python objects. */
 enum { CORE_READY_MAX = 16 };
 
-struct core_turn {
-    unsigned long owner; /* The thread whose turn it is, or 0. */
+struct core_lock {
+    unsigned long owner; /* ID of the thread that holds the lock, or 0 if it is free. */
 };
 
 struct core_node {
     PyObject_HEAD meshsync_node *handle;
-    uint64_t forks; /* core.forks when the node was opened: it differs in a child. */
-    int active;     /* Calls under way; closing waits for them. */
-    int lent;       /* Views of values in use. */
+    uint64_t forks; /* core.forks at open time. A mismatch means a forked child. */
+    int active;     /* Number of calls in progress. close() waits for them. */
+    int views;      /* Number of zero-copy views in use. */
     bool closed;
 };
 
 struct core_space {
     PyObject_HEAD struct core_node *node;
     meshsync_space *handle;
-    PyObject *joined; /* get() of the ContextVar with the transaction that writes join. */
-    int txns;         /* Transactions that are open: without one nobody looks at `joined`. */
-    int alone;        /* Writes in transactions of their own, to warn of many. */
-    int64_t alone_since_s;
+    PyObject *get_txn; /* Bound get() of the ContextVar with the current transaction. */
+    int txns;          /* Number of open transactions. If 0, the ContextVar is not consulted. */
+    int autocommits;   /* Number of recent writes outside a transaction, for a warning. */
+    int64_t autocommits_since_s;
 };
 
 struct core_txn {
     PyObject_HEAD struct core_space *space;
     meshsync_txn *handle;
-    struct core_turn turn;
+    struct core_lock lock;
     uint64_t writes;
-    uint64_t ttl_ms;     /* As meshsync_txn_set_ttl() was told. */
-    uint64_t pairs;      /* Keys with values that came by table._fill(). */
-    size_t fields_bytes; /* Room that rows by column may have taken. */
-    bool has_read;       /* Its state is pinned: it sees no table that is made later. */
+    uint64_t ttl_ms;     /* The last value passed to meshsync_txn_set_ttl(). */
+    uint64_t pairs;      /* Number of key-value pairs written by table._fill(). */
+    size_t fields_bytes; /* Upper bound on the bytes used by by-column rows. */
+    bool has_read;       /* A read has pinned its state, so it cannot see newer tables. */
 };
 
 struct core_snapshot {
     PyObject_HEAD struct core_space *space;
     meshsync_snapshot *handle;
-    meshsync_snapshot *late; /* Closed, but views of its values are in use. */
-    int lent;
-    struct core_txn *txn; /* The snapshot is this transaction's, which closes it; or NULL. */
-    struct core_turn turn;
+    meshsync_snapshot *deferred; /* Handle to close once the last view is released, or NULL. */
+    int views;                   /* Number of zero-copy views in use. */
+    struct core_txn *txn;        /* The transaction that owns and closes the handle, or NULL. */
+    struct core_lock lock;
 };
 
 struct core_scan {
     PyObject_HEAD struct core_snapshot *snapshot;
     struct core_table *table;
     meshsync_scan *handle;
-    uint32_t below; /* Parts of the path above what is walked. */
-    int what;
-    /* What next() gives from here on: values that are lent would not outlive the snapshot's age. */
+    uint32_t below; /* Number of leading path parts that all entries share. */
+    int what;       /* enum core_what. */
+    /* Entries read ahead for next(). They are converted immediately, because borrowed values become
+     * invalid when the snapshot expires. */
     PyObject *ready[CORE_READY_MAX];
     uint32_t ready_at, ready_count;
-    uint32_t failed; /* A bit for each of them that is an exception to raise. */
-    uint32_t wanted; /* How many to take next; 0: one by one, as they are then. */
-    bool deep;       /* Shows the fields of all rows, with (row, column) as path. */
+    uint32_t failed; /* Bit i is set if ready[i] is an exception to raise. */
+    uint32_t wanted; /* Size of the next batch. 0 disables reading ahead. */
+    bool deep;       /* Returns the fields of all rows, with (row, column) paths. */
 };
 
-/* Kind of a column of a table with a schema. */
+/* Column types of a table with a schema. */
 enum core_kind {
     CORE_F4,
     CORE_F8,
@@ -96,75 +102,36 @@ enum core_kind {
 
 struct core_table {
     PyObject_HEAD struct core_space *space;
-    struct core_snapshot *snapshot; /* The state that is read; NULL: the newest. */
-    PyObject *merge;                /* Chooses among concurrent values; NULL: the library does. */
-    PyObject *columns;              /* Tuple of names when the table has rows; or NULL. */
+    struct core_snapshot *snapshot; /* The snapshot to read, or NULL for the latest state. */
+    PyObject *merge;                /* Python merge function, or NULL if the library merges. */
+    PyObject *columns;              /* Tuple of column names, or NULL without a schema. */
     uint8_t *kinds;                 /* enum core_kind of each column. */
-    struct core_field *fields;      /* When rows are stored by column: the columns by name. */
+    struct core_field *fields;      /* Columns sorted by name. NULL unless stored by column. */
     Py_ssize_t columns_count;
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
 
-/* State of the module. */
+/* Global state of the module: the fork count, the hooks passed to setup(), and the types. */
 struct core_module {
     uint64_t forks;
-    PyObject *raise;  /* (status, name, errno, message) -> exception. */
-    PyObject *encode; /* object -> (ext type, bytes), or (None, plainer object). */
-    PyObject *decode; /* (ext type, "json" or "opaque", bytes) -> object. */
-    PyObject *to_us;  /* A time -> microseconds since 1970, UTC. */
-    PyObject *from_us;
-    PyTypeObject *node, *space, *txn, *snapshot, *table, *scan, *queue, *columns, *memory, *lent;
+    PyObject *raise;   /* (status, name, errno, message) -> exception */
+    PyObject *encode;  /* object -> (ext type, bytes) or (None, simpler object) */
+    PyObject *decode;  /* (ext type, "json", "row" or "opaque"; bytes) -> object */
+    PyObject *to_us;   /* time -> microseconds since 1970, UTC */
+    PyObject *from_us; /* microseconds since 1970, UTC -> datetime */
+    PyTypeObject *node, *space, *txn, *snapshot, *table, *scan, *queue, *columns, *memory, *view;
 };
 extern struct core_module core;
 
-/* module.c: errors and turns. All return -1 or NULL with an exception set. */
-PyObject *core_raise(meshsync_status status, const meshsync_error *error);
-PyObject *core_raise_words(meshsync_status status, const char *words);
-/* Refuses nodes that are closed, or a parent's. */
-int core_check(const struct core_node *node);
-int core_turn_take(struct core_node *node, struct core_turn *turn);
-void core_turn_end(struct core_node *node, struct core_turn *turn);
-/* For calls that work without the GIL; closing the node waits for them. */
-PyThreadState *core_release(struct core_node *node);
-void core_regain(struct core_node *node, PyThreadState *state);
-bool core_in_call(void);
-/* Frees an object whose members were released. */
-void core_free(PyObject *self);
-PyObject *core_hex(const uint8_t *bytes, size_t len);
-/* A dict of space, direction, reason and message. */
-PyObject *core_refusal(const meshsync_refusal *refusal);
+/* ---- msgpack.c: these functions need no GIL and set no exception ---- */
 
-/* value.c */
 struct core_buf {
     uint8_t *data;
     size_t len;
-    size_t room;
+    size_t capacity;
 };
-struct core_value {
-    meshsync_value value;
-    struct core_buf buf;
-    PyObject *kept;
-};
-struct core_path {
-    meshsync_path path;
-    meshsync_bytes parts[MESHSYNC_PATH_PARTS_MAX];
-    PyObject *kept;
-};
-/* The borrowed bytes of a str, bytes, or tuple of both. */
-int core_path_from(PyObject *key, struct core_path *path);
-void core_path_end(struct core_path *path);
-int core_bytes_from(PyObject *object, meshsync_bytes *out, PyObject **kept);
-PyObject *core_text(meshsync_bytes bytes);
-/* The first part from `index` on of an encoded path: a str, or a tuple when there are more. */
-PyObject *core_key(meshsync_bytes encoded, uint32_t index);
-int core_value_from(PyObject *object, struct core_value *out);
-void core_value_end(struct core_value *value);
-PyObject *core_value_to(const meshsync_value *value);
-int core_pack(struct core_buf *out, PyObject *object, int depth);
-PyObject *core_unpack(meshsync_bytes bytes);
-void core_buf_end(struct core_buf *buf);
+void core_buf_free(struct core_buf *buf);
 
-/* msgpack.c */
 enum core_mp {
     CORE_MP_NIL,
     CORE_MP_BOOL,
@@ -176,41 +143,89 @@ enum core_mp {
     CORE_MP_ARRAY,
     CORE_MP_MAP
 };
-/* Extension types that have a type of their own in the library (docs/internals/format.md, section
- * 6). */
+/* msgpack extension types that map to a library value type (docs/internals/format.md). */
 enum { CORE_EXT_ARRAY = 5 };
 struct core_head {
     enum core_mp type;
-    int64_t number; /* INT, BOOL; count of ARRAY and MAP. */
+    int64_t number; /* Value of an INT or BOOL, or length of an ARRAY or MAP. */
     double real;
     meshsync_bytes data;
     int ext;
 };
-/* Reads one head and what stands in it; false at bytes that are no canonical msgpack. */
+/* Reads one item, or only the header of an array or map. Returns false if the data is truncated or
+ * uses a type that the canonical form excludes. */
 bool core_mp_read(meshsync_bytes *left, struct core_head *head);
-/* Appends; false without memory. */
+/* These functions append to `out`, and return false if memory runs out. */
 bool core_mp_put(struct core_buf *out, const void *data, size_t len);
 bool core_mp_put_int(struct core_buf *out, int64_t number);
 bool core_mp_put_float(struct core_buf *out, double real);
 bool core_mp_put_head(struct core_buf *out, enum core_mp type, size_t len, int ext);
 
-/* read.c */
-/* A snapshot of the newest state, or of what a transaction sees. */
-struct core_snapshot *core_snapshot_new(struct core_space *space, struct core_txn *txn);
-/* Takes the turn of a snapshot that is open; a transaction and its snapshot have one together. */
-int core_snapshot_take(struct core_snapshot *snapshot);
-void core_snapshot_end(struct core_snapshot *snapshot);
-/* The values that were written at the same time, as a list. */
-PyObject *core_siblings(struct core_snapshot *snapshot, uint32_t count);
-enum core_what { CORE_KEYS, CORE_VALUES, CORE_ITEMS, CORE_CONFLICTS, CORE_FIELDS };
-/* range: (below, prefix, start, stop, reverse, limit). */
-PyObject *core_scan_new(struct core_table *table, struct core_snapshot *snapshot, PyObject *range,
-                        int what);
+/* ---- runtime.c ---- */
 
-/* lent.c: closes a snapshot that was closed while values were lent, after the last of them. */
-void core_snapshot_close_late(struct core_snapshot *snapshot);
+/* Both functions raise the exception for `status` and return NULL. */
+PyObject *core_raise(meshsync_status status, const meshsync_error *error);
+PyObject *core_raise_message(meshsync_status status, const char *message);
+/* Fails if the node is closed or was opened by the parent process. */
+int core_check(const struct core_node *node);
+/* Takes an object's lock, waiting for other threads. Fails if this thread already holds it. */
+int core_lock_object(struct core_node *node, struct core_lock *lock);
+void core_unlock_object(struct core_node *node, struct core_lock *lock);
+/* Release and reacquire the GIL around a library call. Closing the node waits for the call. */
+PyThreadState *core_release_gil(struct core_node *node);
+void core_acquire_gil(struct core_node *node, PyThreadState *state);
+/* Returns whether this thread holds any object lock. */
+bool core_in_call(void);
+/* Called in a forked child. Invalidates all nodes opened by the parent. */
+void core_after_fork(void);
+/* Frees an object. The caller has already released its members. */
+void core_free(PyObject *self);
+PyObject *core_hex(const uint8_t *bytes, size_t len);
+/* Returns a dict with the keys space, direction, reason and message. */
+PyObject *core_refusal(const meshsync_refusal *refusal);
+/* Adds functions to the module. Fails if a name is taken, instead of silently replacing it. */
+int core_add_functions(PyObject *module, PyMethodDef *functions);
+int core_add_type(PyObject *module, PyType_Spec *spec, PyTypeObject **type);
 
-/* txn.c */
+/* ---- value.c ---- */
+
+struct core_value {
+    meshsync_value value;
+    struct core_buf buf;
+    PyObject *kept;
+};
+struct core_path {
+    meshsync_path path;
+    meshsync_bytes parts[MESHSYNC_PATH_PARTS_MAX];
+    PyObject *kept;
+};
+/* Converts a str, bytes or tuple of them to a path. The path borrows the key's memory. */
+int core_path_from(PyObject *key, struct core_path *path);
+void core_path_release(struct core_path *path);
+/* Borrows the bytes of a str or bytes object. If a copy is needed, it is added to the list `*kept`,
+ * which is created on demand and which the caller releases. */
+int core_bytes_from(PyObject *object, meshsync_bytes *out, PyObject **kept);
+PyObject *core_text(meshsync_bytes bytes);
+/* Decodes the parts of a path from `index` on. Returns a str for one part, a tuple for several, and
+ * None if there are none. */
+PyObject *core_key(meshsync_bytes encoded, uint32_t index);
+int core_value_from(PyObject *object, struct core_value *out);
+void core_value_release(struct core_value *value);
+PyObject *core_value_to(const meshsync_value *value);
+int core_pack(struct core_buf *out, PyObject *object, int depth);
+PyObject *core_unpack(meshsync_bytes bytes);
+
+/* ---- row.c ---- */
+
+int core_row_from(const struct core_table *table, PyObject *row, struct core_value *out);
+PyObject *core_row_to(const struct core_table *table, const meshsync_value *value);
+int core_row_kinds(struct core_table *table, PyObject *columns);
+
+const char *core_kind_name(int kind);
+bool core_kind_fits(int kind, int64_t number);
+
+/* ---- txn.c ---- */
+
 enum core_write_kind { CORE_PUT, CORE_DELETE, CORE_ADD, CORE_SET_ADD, CORE_SET_REMOVE, CORE_TOUCH };
 struct core_write {
     enum core_write_kind kind;
@@ -221,80 +236,110 @@ struct core_write {
     int64_t delta;                /* ADD */
     meshsync_bytes element;       /* SET_ADD, SET_REMOVE */
 };
-/* Writes in the transaction that this task has open, or durably in one of its own. Returns the
- * version as text, or None within a transaction. */
+/* Writes in the current transaction and returns None. Without a current transaction, commits the
+ * write durably and returns its version as a str. */
 PyObject *core_write(struct core_space *space, const struct core_write *write);
-/* Writes in this transaction: 0, or -1 with an exception. 1 when it is full, but not empty. */
-int core_write_within(struct core_txn *txn, const struct core_write *write);
-/* A new reference to the transaction that writes of this task join, or NULL, also with an
- * exception. */
+/* Writes in `txn` and returns 0. On failure, sets an exception and returns 1 if the transaction
+ * holds earlier writes and is full, or -1 otherwise. */
+int core_write_in_txn(struct core_txn *txn, const struct core_write *write);
+/* Returns a new reference to the current transaction of this thread or task. Returns NULL if there
+ * is none or on error: use PyErr_Occurred() to distinguish the two. */
 struct core_txn *core_space_txn(struct core_space *space);
 
-/* row.c: rows are msgpack arrays in the order of the schema's columns. */
-int core_row_from(const struct core_table *table, PyObject *row, struct core_value *out);
-PyObject *core_row_to(const struct core_table *table, const meshsync_value *value);
-int core_row_kinds(struct core_table *table, PyObject *columns);
+/* ---- snapshot.c ---- */
 
-const char *core_kind_name(int kind);
-bool core_kind_fits(int kind, int64_t number);
+/* Opens a snapshot of the transaction's view, or of the latest state if `txn` is NULL. */
+struct core_snapshot *core_snapshot_new(struct core_space *space, struct core_txn *txn);
+/* Fails if the snapshot is closed. */
+int core_snapshot_check(const struct core_snapshot *snapshot);
+/* Locks a snapshot, and fails if it is closed. A transaction shares its lock with its snapshots. */
+int core_snapshot_lock(struct core_snapshot *snapshot);
+void core_snapshot_unlock(struct core_snapshot *snapshot);
+/* Returns the siblings of the entry read last, as a list of (value, device, hlc). */
+PyObject *core_siblings(struct core_snapshot *snapshot, uint32_t count);
+/* Completes a deferred close if no zero-copy view uses the snapshot any more. */
+void core_snapshot_close_deferred(struct core_snapshot *snapshot);
 
-/* fields.c: rows that are maps, with a field for each column. */
+/* ---- by_column.c ---- */
+
 int core_fields_make(struct core_table *table);
-/* Appends the row as a packed one. E_NOT_FOUND. Needs no GIL. */
+/* Appends a row to `out` in packed form, or returns MESHSYNC_E_NOT_FOUND. Needs no GIL. */
 meshsync_status core_fields_read(const struct core_table *table, meshsync_snapshot *snapshot,
                                  meshsync_bytes key, struct core_buf *out, meshsync_error *error);
-/* Calls put for each row of a deep scan with its key and the packed row. Needs no GIL. */
+/* core_fields_each() calls `put` with the key and packed form of each row of a deep scan. It needs
+ * no GIL. */
 typedef meshsync_status (*core_fields_fn)(void *user, meshsync_bytes key, meshsync_bytes row,
                                           meshsync_error *error);
 meshsync_status core_fields_each(const struct core_table *table, meshsync_scan *scan,
                                  core_fields_fn put, void *user, meshsync_error *error);
-/* The row as a dict; NULL without an exception when it is absent. */
+/* Returns a row as a dict, or NULL without an exception if the row does not exist. */
 PyObject *core_fields_get(struct core_table *table, struct core_snapshot *snapshot,
                           meshsync_bytes key);
-/* Writes what differs of a packed row; like core_write_within(). */
+/* Writes the columns of a packed row that differ from the stored row. Has the same return values as
+ * core_write_in_txn(). */
 int core_fields_put(const struct core_table *table, struct core_txn *txn, const meshsync_path *path,
                     const struct core_value *row);
 
-/* table.c */
+/* ---- read.c ---- */
+
+/* Returns a new reference to the snapshot to read: the table's own if it has one, else the view of
+ * the current transaction, else the latest state. */
 struct core_snapshot *core_table_source(struct core_table *self);
-/* What a read of the table shows of an entry that the snapshot has just found. `key` is plain. */
+/* Returns the Python value of the entry that was just read from the snapshot, after applying the
+ * table's schema and merge function. `key` is the decoded key, not an encoded path. */
 PyObject *core_table_value(struct core_table *table, struct core_snapshot *snapshot,
                            meshsync_bytes key, const meshsync_entry *entry);
 
-/* columns.c: a table as columns, in memory that needs no GIL, so that Arrow can share it. */
+/* ---- scan.c ---- */
+
+enum core_what { CORE_KEYS, CORE_VALUES, CORE_ITEMS, CORE_CONFLICTS, CORE_FIELDS };
+/* Opens a scan. `range` is (below, prefix, start, stop, reverse, limit), or NULL for all keys. */
+PyObject *core_scan_new(struct core_table *table, struct core_snapshot *snapshot, PyObject *range,
+                        int what);
+
+/* ---- frame.c ---- */
+
 struct core_column {
     uint8_t kind;            /* enum core_kind. */
-    uint64_t missing;        /* How many rows have nothing here: 0, or "", stands there. */
-    struct core_buf data;    /* Numbers; BOOL as bytes; text of all rows. */
-    struct core_buf offsets; /* int64_t where the text of each row begins, and the end. */
-    struct core_buf present; /* A bit a row, lowest first. */
+    uint64_t missing;        /* Number of missing cells. They hold 0, NaN or "". */
+    struct core_buf data;    /* Numbers, one byte per BOOL, or concatenated strings. */
+    struct core_buf offsets; /* int64_t start offset of each string, then the end offset. */
+    struct core_buf present; /* Validity bitmap, least significant bit first. */
     char *name;
 };
 struct core_frame {
-    int refs; /* Atomic. */
+    int refs; /* Reference count, updated atomically. */
     size_t columns_count;
     int64_t rows;
-    struct core_column columns[]; /* The first has the keys. */
+    struct core_column columns[]; /* Column 0 holds the keys. */
 };
-void core_frame_keep(struct core_frame *frame);
-void core_frame_drop(struct core_frame *frame);
-/* arrow.c: a capsule "arrow_array_stream" of one batch. */
+/* Creates an empty frame with the table's columns, or returns NULL on failure. Needs the GIL. */
+struct core_frame *core_frame_new(const struct core_table *table);
+/* Appends a packed row. A value that is not a msgpack array was written without the schema, and
+ * yields a row of missing cells. */
+meshsync_status core_frame_put(struct core_frame *frame, meshsync_bytes key,
+                               const meshsync_value *value, meshsync_error *error);
+void core_frame_retain(struct core_frame *frame);
+void core_frame_release(struct core_frame *frame);
+
+/* ---- arrow.c ---- */
+
+/* Returns an "arrow_array_stream" capsule that yields the frame as a single batch. */
 PyObject *core_arrow_stream(struct core_frame *frame);
 
-/* Makes the types and adds them to the module. */
+/* ---- Registration: module.c calls these to add each file's types and functions ---- */
+
 int core_add_node(PyObject *module);
 int core_add_space(PyObject *module);
 int core_add_txn(PyObject *module);
-int core_add_read(PyObject *module);
+int core_add_snapshot(PyObject *module);
+int core_add_scan(PyObject *module);
 int core_add_table(PyObject *module);
 int core_add_queue(PyObject *module);
 int core_add_columns(PyObject *module);
-int core_add_lent(PyObject *module);
+int core_add_view(PyObject *module);
 int core_add_history(PyObject *module);
 int core_add_access(PyObject *module);
 int core_add_versions(PyObject *module);
-/* A name that another part gave the module is an error: the later one would stand for both. */
-int core_add_functions(PyObject *module, PyMethodDef *functions);
-int core_add_type(PyObject *module, PyType_Spec *spec, PyTypeObject **type);
 
 #endif

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Looking back: why a transaction is made, and who changed a path. */
+/* Attaches lineage (why, job, run, inputs and notes) to a transaction, and iterates over the
+ * history of a key. */
 #include "core.h"
 
 #define HISTORY_NAME "meshsync.history"
 
-/* ---- Why ---- */
+/* ---- Lineage ---- */
 
-/* The texts of a sequence of str, lent by its items. NULL with an exception. */
+/* Returns an array of the C strings in a tuple of str. The strings are borrowed from the tuple, and
+ * the caller frees the array. */
 static const char **texts_of(PyObject *items, Py_ssize_t *count)
 {
     *count = PyTuple_Size(items);
@@ -28,19 +30,19 @@ static PyObject *explain_with(struct core_txn *txn, meshsync_lineage *lineage, P
                               PyObject *notes)
 {
     Py_ssize_t inputs_count = 0;
-    Py_ssize_t notes_count = 0; /* Names and texts in turn, as the library has them. */
+    Py_ssize_t notes_count = 0; /* Names and texts alternate, matching meshsync_note. */
     meshsync_error error = {.status = 0};
     meshsync_status status = MESHSYNC_OK;
     const char **input_texts = texts_of(inputs, &inputs_count);
     const char **note_texts = input_texts == NULL ? NULL : texts_of(notes, &notes_count);
-    bool taken = note_texts != NULL && core_turn_take(txn->space->node, &txn->turn) == 0;
+    bool taken = note_texts != NULL && core_lock_object(txn->space->node, &txn->lock) == 0;
     if (taken) {
         lineage->inputs = input_texts;
         lineage->inputs_count = (size_t)inputs_count;
         lineage->notes = (const meshsync_note *)(const void *)note_texts;
         lineage->notes_count = (size_t)notes_count / 2;
         status = meshsync_txn_explain(txn->handle, lineage, &error);
-        core_turn_end(txn->space->node, &txn->turn);
+        core_unlock_object(txn->space->node, &txn->lock);
     }
     PyMem_Free(input_texts);
     PyMem_Free(note_texts);
@@ -50,7 +52,7 @@ static PyObject *explain_with(struct core_txn *txn, meshsync_lineage *lineage, P
     return status != MESHSYNC_OK ? core_raise(status, &error) : Py_BuildValue("");
 }
 
-/* explain(txn, why, job, run, inputs, notes): texts or None, and tuples of texts. */
+/* explain(txn, why, job, run, inputs, notes): the last two are tuples of str. */
 static PyObject *history_explain(PyObject *module, PyObject *args)
 {
     struct core_txn *txn = NULL;
@@ -64,11 +66,11 @@ static PyObject *history_explain(PyObject *module, PyObject *args)
                : explain_with(txn, &lineage, inputs, notes);
 }
 
-/* ---- Who ---- */
+/* ---- Key history ---- */
 
 static void history_free(PyObject *capsule)
 {
-    /* Closing a history whose node was closed does nothing. */
+    /* Safe after the node has been closed: the call then does nothing. */
     meshsync_history_close(PyCapsule_GetPointer(capsule, HISTORY_NAME));
 }
 
@@ -88,7 +90,7 @@ static PyObject *history_open(PyObject *module, PyObject *args)
     }
     const meshsync_status status =
         meshsync_history_open(space->handle, name, &path.path, &history, &error);
-    core_path_end(&path);
+    core_path_release(&path);
     return status != MESHSYNC_OK ? core_raise(status, &error)
                                  : PyCapsule_New(history, HISTORY_NAME, history_free);
 }
@@ -134,8 +136,8 @@ static PyObject *history_ops(const meshsync_history_change *change)
     return ops;
 }
 
-/* history_next(space, capsule) -> tuple, or None at the end. The GIL is held all the time, so that
- * no other thread closes the node meanwhile. */
+/* history_next(space, capsule): returns the next change as a tuple, or None at the end. Holds the
+ * GIL throughout, so that no other thread can close the node. */
 static PyObject *history_next(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;

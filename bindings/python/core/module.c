@@ -1,145 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The module: errors, turns, forks, and functions that need no node. */
+/* Initializes the meshsync._core extension module, and defines the module functions that need no
+ * open node. */
 #include "core.h"
-
-#include <stdio.h>
-#include <time.h>
-
-struct core_module core;
-
-/* Calls of this thread that are under way: a finaliser may run in the middle of one. */
-static _Thread_local int module_calls;
-
-PyObject *core_raise_words(meshsync_status status, const char *words)
-{
-    meshsync_error error = {.status = status};
-    snprintf(error.message, sizeof error.message, "%s", words);
-    return core_raise(status, &error);
-}
-
-PyObject *core_raise(meshsync_status status, const meshsync_error *error)
-{
-    const bool told = error != NULL && error->status == status && error->message[0] != '\0';
-    if (core.raise == NULL) {
-        PyErr_SetString(PyExc_RuntimeError, meshsync_strerror(status));
-        return NULL;
-    }
-    PyObject *exception = PyObject_CallFunction(
-        core.raise, "isis", (int)status, meshsync_status_name(status),
-        told ? (int)error->system_errno : 0, told ? error->message : meshsync_strerror(status));
-    if (exception != NULL) {
-        PyErr_SetObject((PyObject *)Py_TYPE(exception), exception);
-        Py_DECREF(exception);
-    }
-    return NULL;
-}
-
-int core_check(const struct core_node *node)
-{
-    if (node->forks != core.forks) {
-        (void)core_raise_words(MESHSYNC_E_FORKED,
-                               "this node belongs to the parent process: open the folder again in "
-                               "the child, for reading with read_only=True");
-        return -1;
-    }
-    if (node->closed) {
-        (void)core_raise_words(MESHSYNC_E_CANCELLED, "the node was closed: open it again");
-        return -1;
-    }
-    return 0;
-}
-
-PyThreadState *core_release(struct core_node *node)
-{
-    node->active += 1;
-    return PyEval_SaveThread();
-}
-
-void core_regain(struct core_node *node, PyThreadState *state)
-{
-    PyEval_RestoreThread(state);
-    node->active -= 1;
-}
-
-static void module_pause(void)
-{
-    PyThreadState *state = PyEval_SaveThread();
-    nanosleep(&(struct timespec){.tv_nsec = 100000}, NULL);
-    PyEval_RestoreThread(state);
-}
-
-int core_turn_take(struct core_node *node, struct core_turn *turn)
-{
-    const unsigned long me = PyThread_get_thread_ident();
-    if (core_check(node) != 0) {
-        return -1;
-    }
-    while (turn->owner != 0) {
-        if (turn->owner == me) {
-            (void)core_raise_words(MESHSYNC_E_STATE,
-                                   "this object is in the middle of another call of this thread: "
-                                   "a finaliser or merge function cannot use it");
-            return -1;
-        }
-        module_pause();
-        if (PyErr_CheckSignals() != 0 || core_check(node) != 0) {
-            return -1;
-        }
-    }
-    turn->owner = me;
-    node->active += 1;
-    module_calls += 1;
-    return 0;
-}
-
-void core_turn_end(struct core_node *node, struct core_turn *turn)
-{
-    turn->owner = 0;
-    node->active -= 1;
-    module_calls -= 1;
-}
-
-bool core_in_call(void)
-{
-    return module_calls > 0;
-}
-
-void core_free(PyObject *self)
-{
-    PyTypeObject *type = Py_TYPE(self);
-    freefunc release = (freefunc)PyType_GetSlot(type, Py_tp_free);
-    release(self);
-    Py_DECREF(type);
-}
-
-PyObject *core_hex(const uint8_t *bytes, size_t len)
-{
-    static const char digits[] = "0123456789abcdef";
-    char text[2 * MESHSYNC_DIGEST_BYTES];
-    for (size_t i = 0; i < len && i < MESHSYNC_DIGEST_BYTES; i++) {
-        text[2 * i] = digits[bytes[i] >> 4];
-        text[2 * i + 1] = digits[bytes[i] & 15];
-    }
-    return PyUnicode_FromStringAndSize(text, (Py_ssize_t)(2 * len));
-}
-
-int core_add_functions(PyObject *module, PyMethodDef *functions)
-{
-    for (const PyMethodDef *function = functions; function->ml_name != NULL; function++) {
-        if (PyObject_HasAttrString(module, function->ml_name)) {
-            PyErr_Format(PyExc_SystemError, "two functions of the module are named %s",
-                         function->ml_name);
-            return -1;
-        }
-    }
-    return PyModule_AddFunctions(module, functions);
-}
-
-int core_add_type(PyObject *module, PyType_Spec *spec, PyTypeObject **type)
-{
-    *type = (PyTypeObject *)PyType_FromSpec(spec);
-    return *type == NULL ? -1 : PyModule_AddType(module, *type);
-}
 
 static PyObject *module_setup(PyObject *self, PyObject *args)
 {
@@ -151,7 +13,7 @@ static PyObject *module_setup(PyObject *self, PyObject *args)
         return NULL;
     }
     for (size_t i = 0; i < sizeof hooks / sizeof *hooks; i++) {
-        Py_INCREF(*hooks[i]); /* They stay for the life of the process. */
+        Py_INCREF(*hooks[i]); /* The hooks are never released. */
     }
     Py_RETURN_NONE;
 }
@@ -160,9 +22,8 @@ static PyObject *module_forked(PyObject *self, PyObject *args)
 {
     (void)self;
     (void)args;
-    meshsync_process_forked(); /* The parent's lock and sockets are not kept by a child. */
-    core.forks += 1;
-    module_calls = 0;
+    meshsync_process_forked(); /* Drops the parent's store lock and sockets. */
+    core_after_fork();
     Py_RETURN_NONE;
 }
 
@@ -173,7 +34,7 @@ static PyObject *module_pack(PyObject *self, PyObject *object)
     PyObject *packed = core_pack(&buf, object, 0) != 0
                            ? NULL
                            : PyBytes_FromStringAndSize((const char *)buf.data, (Py_ssize_t)buf.len);
-    core_buf_end(&buf);
+    core_buf_free(&buf);
     return packed;
 }
 
@@ -307,8 +168,9 @@ PyMODINIT_FUNC PyInit__core(void)
     if (module == NULL || PyModule_AddStringConstant(module, "version", meshsync_version()) != 0 ||
         PyModule_AddStringConstant(module, "build_info", meshsync_build_info()) != 0 ||
         core_add_node(module) != 0 || core_add_space(module) != 0 || core_add_txn(module) != 0 ||
-        core_add_read(module) != 0 || core_add_table(module) != 0 || core_add_queue(module) != 0 ||
-        core_add_columns(module) != 0 || core_add_lent(module) != 0 ||
+        core_add_snapshot(module) != 0 || core_add_scan(module) != 0 ||
+        core_add_table(module) != 0 || core_add_queue(module) != 0 ||
+        core_add_columns(module) != 0 || core_add_view(module) != 0 ||
         core_add_history(module) != 0 || core_add_access(module) != 0 ||
         core_add_versions(module) != 0) {
         Py_XDECREF(module);

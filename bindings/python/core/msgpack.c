@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Canonical msgpack, as docs/internals/format.md has it: shortest forms, float64 only. Needs no
- * GIL. */
+/* Encodes and decodes canonical msgpack as specified in docs/internals/format.md: integers and
+ * lengths in their shortest form, and floats as float64. Needs no GIL. */
 #include "core.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-void core_buf_end(struct core_buf *buf)
+void core_buf_free(struct core_buf *buf)
 {
     free(buf->data);
     *buf = (struct core_buf){NULL, 0, 0};
@@ -14,17 +14,17 @@ void core_buf_end(struct core_buf *buf)
 
 bool core_mp_put(struct core_buf *out, const void *data, size_t len)
 {
-    if (len > out->room - out->len) {
-        size_t room = out->room < 64 ? 64 : out->room;
-        while (room < out->len + len) {
-            room *= 2;
+    if (len > out->capacity - out->len) {
+        size_t capacity = out->capacity < 64 ? 64 : out->capacity;
+        while (capacity < out->len + len) {
+            capacity *= 2;
         }
-        uint8_t *grown = realloc(out->data, room);
+        uint8_t *grown = realloc(out->data, capacity);
         if (grown == NULL) {
             return false;
         }
         out->data = grown;
-        out->room = room;
+        out->capacity = capacity;
     }
     if (len > 0) {
         memcpy(out->data + out->len, data, len);
@@ -61,14 +61,14 @@ bool core_mp_put_int(struct core_buf *out, int64_t number)
 
 bool core_mp_put_float(struct core_buf *out, double real)
 {
-    uint64_t bits = UINT64_C(0x7ff8000000000000); /* There is one NaN. */
+    uint64_t bits = UINT64_C(0x7ff8000000000000); /* The canonical NaN. */
     if (real == real) {
         memcpy(&bits, &real, sizeof bits);
     }
     return mp_put_number(out, 0xcb, bits, 8);
 }
 
-/* Tags for lengths of 1, 2 and 4 bytes. */
+/* Appends a length. `tags` holds the tags for 1, 2 and 4 length bytes, or 0 for an absent form. */
 static bool mp_put_len(struct core_buf *out, const int tags[3], size_t len)
 {
     const size_t log2 = tags[0] != 0 && len < 256 ? 0 : len < 65536 ? 1 : 2;
@@ -134,7 +134,7 @@ static bool mp_data(meshsync_bytes *left, struct core_head *head, enum core_mp t
     head->type = type;
     if (type == CORE_MP_ARRAY || type == CORE_MP_MAP) {
         head->number = (int64_t)len;
-        return len <= left->len; /* Each element takes a byte or more. */
+        return len <= left->len; /* Each element takes at least one byte. */
     }
     if (type == CORE_MP_EXT) {
         if (!mp_take(left, 1, &ext)) {

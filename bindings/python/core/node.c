@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node: options by name, its network, what it knows of others, and log lines. */
+/* Implements _core.Node: opening and closing, network settings, and peer status. Also queues the
+ * library's log messages for Python. */
 #include "core.h"
 
 #include <pthread.h>
@@ -7,10 +8,9 @@
 #include <string.h>
 #include <time.h>
 
-/*
- * Log lines of all nodes wait here until a thread of Python takes them. The library's threads must
- * not wait for the GIL: whoever has it may wait for them.
- */
+/* Log messages of all nodes wait in this ring buffer until a Python thread fetches them. The
+ * library's threads must never wait for the GIL, because the thread that holds it may be waiting
+ * for them. */
 enum { LOG_LINES_MAX = 1024, LOG_LINE_BYTES_MAX = 512 };
 struct log_line {
     int32_t level;
@@ -20,9 +20,9 @@ struct log_line {
 static struct log_line log_lines[LOG_LINES_MAX];
 static unsigned log_first, log_count, log_lost;
 static pthread_mutex_t log_lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t log_came = PTHREAD_COND_INITIALIZER;
+static pthread_cond_t log_not_empty = PTHREAD_COND_INITIALIZER;
 
-static void log_take(void *user, int32_t level, const char *component, const char *message)
+static void log_push(void *user, int32_t level, const char *component, const char *message)
 {
     (void)user;
     pthread_mutex_lock(&log_lock);
@@ -35,18 +35,18 @@ static void log_take(void *user, int32_t level, const char *component, const cha
         snprintf(line->message, sizeof line->message, "%s", message);
         log_count += 1;
     }
-    pthread_cond_signal(&log_came);
+    pthread_cond_signal(&log_not_empty);
     pthread_mutex_unlock(&log_lock);
 }
 
-static bool log_give(struct log_line *line, long wait_ms)
+static bool log_pop(struct log_line *line, long wait_ms)
 {
     struct timespec until;
     clock_gettime(CLOCK_REALTIME, &until);
     until.tv_sec += wait_ms / 1000;
     pthread_mutex_lock(&log_lock);
     if (log_count == 0 && wait_ms > 0) {
-        (void)pthread_cond_timedwait(&log_came, &log_lock, &until);
+        (void)pthread_cond_timedwait(&log_not_empty, &log_lock, &until);
     }
     const bool some = log_count > 0 || log_lost > 0;
     if (log_count > 0) {
@@ -55,14 +55,14 @@ static bool log_give(struct log_line *line, long wait_ms)
         log_count -= 1;
     } else if (log_lost > 0) {
         *line = (struct log_line){.level = MESHSYNC_LOG_WARN, .component = "log"};
-        snprintf(line->message, sizeof line->message, "%u lines were lost", log_lost);
+        snprintf(line->message, sizeof line->message, "%u log messages were dropped", log_lost);
         log_lost = 0;
     }
     pthread_mutex_unlock(&log_lock);
     return some;
 }
 
-/* The next line as (level, component, message), or None after wait_ms. */
+/* _log(wait_ms): returns the next (level, component, message), or None on timeout. */
 static PyObject *node_log(PyObject *type, PyObject *args)
 {
     struct log_line line;
@@ -72,7 +72,7 @@ static PyObject *node_log(PyObject *type, PyObject *args)
         return NULL;
     }
     PyThreadState *state = PyEval_SaveThread();
-    const bool some = log_give(&line, wait_ms);
+    const bool some = log_pop(&line, wait_ms);
     PyEval_RestoreThread(state);
     if (!some) {
         Py_RETURN_NONE;
@@ -80,13 +80,14 @@ static PyObject *node_log(PyObject *type, PyObject *args)
     return Py_BuildValue("iss", (int)line.level, line.component, line.message);
 }
 
-/* In a child: another thread of the parent may have had the lock. */
+/* Resets the log queue in a forked child, where the lock may be held by a thread that no longer
+ * exists. */
 static PyObject *node_log_reset(PyObject *type, PyObject *args)
 {
     (void)type;
     (void)args;
     log_lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
-    log_came = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
+    log_not_empty = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
     log_count = log_lost = 0;
     Py_RETURN_NONE;
 }
@@ -111,7 +112,7 @@ static int node_options(PyObject *given, meshsync_options *options)
     return 0;
 }
 
-/* options({option: text}): checks the options. Returns bytes that are equal for equal settings. */
+/* options({name: text}): validates options. Equivalent settings return equal bytes. */
 static PyObject *node_check_options(PyObject *module, PyObject *args)
 {
     PyObject *given = NULL;
@@ -125,7 +126,7 @@ static PyObject *node_check_options(PyObject *module, PyObject *args)
     return PyBytes_FromStringAndSize((const char *)&options, sizeof options);
 }
 
-/* Node(path, {option: text}): all options have the names that the library gives them. */
+/* Node(path, {name: text}): the option names are those of meshsync_options_set(). */
 static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
     const char *path = NULL;
@@ -138,7 +139,7 @@ static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords
     }
     meshsync_options_init(&options, sizeof options);
     options.path = path;
-    options.log = log_take;
+    options.log = log_push;
     if (node_options(given, &options) != 0) {
         return NULL;
     }
@@ -177,13 +178,14 @@ static PyObject *node_close(struct core_node *self, PyObject *args)
         Py_RETURN_NONE;
     }
     if (core_in_call()) {
-        return core_raise_words(MESHSYNC_E_STATE, "a node cannot be closed in the middle of a call "
-                                                  "of the same thread");
+        return core_raise_message(MESHSYNC_E_STATE, "cannot close a node from a finalizer or merge "
+                                                    "function while the same thread is using it");
     }
-    if (self->lent > 0) {
-        PyErr_Format(PyExc_BufferError,
-                     "%d views of values are in use: release() them before the node is closed",
-                     self->lent);
+    if (self->views > 0) {
+        PyErr_Format(
+            PyExc_BufferError,
+            "%d views of values are in use: call release() on them before closing the node",
+            self->views);
         return NULL;
     }
     node_end(self);
@@ -222,9 +224,9 @@ static PyObject *node_listen(struct core_node *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "s", &address) || core_check(self) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(self);
+    PyThreadState *state = core_release_gil(self);
     const meshsync_status status = meshsync_node_listen(self->handle, address, bound, &error);
-    core_regain(self, state);
+    core_acquire_gil(self, state);
     return status != MESHSYNC_OK ? core_raise(status, &error) : PyUnicode_FromString(bound);
 }
 
@@ -258,9 +260,9 @@ static PyObject *node_backup(struct core_node *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "s", &file) || core_check(self) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(self);
+    PyThreadState *state = core_release_gil(self);
     const meshsync_status status = meshsync_node_backup(self->handle, file, &error);
-    core_regain(self, state);
+    core_acquire_gil(self, state);
     return done(status, &error);
 }
 
@@ -382,7 +384,7 @@ static PyObject *node_spaces(struct core_node *self, PyObject *args)
          i++) {
         meshsync_space_info info = {.size = sizeof info};
         if (meshsync_space_get_info(space, &info, NULL) != MESHSYNC_OK) {
-            continue; /* Left meanwhile. */
+            continue; /* The node has left the space in the meantime. */
         }
         PyObject *name = PyUnicode_FromString(info.name);
         if (name == NULL || PyList_Append(all, name) != 0) {

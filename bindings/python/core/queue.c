@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Events of a space and its node, pulled by the thread that wants them. */
+/* Implements _core.Queue, from which a Watch fetches the events of a space and its node. */
 #include "core.h"
 
 struct core_queue {
     PyObject_HEAD struct core_space *space;
     meshsync_queue *handle;
-    struct core_turn turn;
+    struct core_lock lock;
 };
 
 /* Queue(space, collection or None, prefix, cursor or None, from_now) */
@@ -65,14 +65,14 @@ static void queue_dealloc(PyObject *object)
     core_free(object);
 }
 
-static int queue_take(struct core_queue *self)
+static int queue_lock(struct core_queue *self)
 {
-    if (core_turn_take(self->space->node, &self->turn) != 0) {
+    if (core_lock_object(self->space->node, &self->lock) != 0) {
         return -1;
     }
     if (self->handle == NULL) {
-        core_turn_end(self->space->node, &self->turn);
-        (void)core_raise_words(MESHSYNC_E_CANCELLED, "the watch was closed");
+        core_unlock_object(self->space->node, &self->lock);
+        (void)core_raise_message(MESHSYNC_E_CANCELLED, "the watch was closed");
         return -1;
     }
     return 0;
@@ -83,11 +83,11 @@ static PyObject *queue_close(struct core_queue *self, PyObject *args)
     struct core_node *node = self->space->node;
     (void)args;
     if (self->handle != NULL && !node->closed && node->forks == core.forks) {
-        if (core_turn_take(node, &self->turn) != 0) {
+        if (core_lock_object(node, &self->lock) != 0) {
             return NULL;
         }
         queue_release(self);
-        core_turn_end(node, &self->turn);
+        core_unlock_object(node, &self->lock);
     }
     Py_RETURN_NONE;
 }
@@ -95,11 +95,11 @@ static PyObject *queue_close(struct core_queue *self, PyObject *args)
 static PyObject *queue_fileno(struct core_queue *self, PyObject *args)
 {
     (void)args;
-    if (queue_take(self) != 0) {
+    if (queue_lock(self) != 0) {
         return NULL;
     }
     const int fd = meshsync_queue_fd(self->handle);
-    core_turn_end(self->space->node, &self->turn);
+    core_unlock_object(self->space->node, &self->lock);
     return PyLong_FromLong(fd);
 }
 
@@ -121,14 +121,14 @@ static PyObject *event_tuple(const meshsync_event *event)
                          (unsigned int)event->ops_count);
 }
 
-/* next(wait_ms): an event as a tuple, or None. */
+/* next(wait_ms): returns the next event as a tuple, or None on timeout. */
 static PyObject *queue_next(struct core_queue *self, PyObject *args)
 {
     unsigned long long wait_ms = 0;
     meshsync_event event;
     meshsync_error error = {.status = 0};
     PyObject *found = NULL;
-    if (!PyArg_ParseTuple(args, "K", &wait_ms) || queue_take(self) != 0) {
+    if (!PyArg_ParseTuple(args, "K", &wait_ms) || queue_lock(self) != 0) {
         return NULL;
     }
     meshsync_status status = meshsync_queue_next(self->handle, 0, &event, &error);
@@ -144,7 +144,7 @@ static PyObject *queue_next(struct core_queue *self, PyObject *args)
     } else {
         (void)core_raise(status, &error);
     }
-    core_turn_end(self->space->node, &self->turn);
+    core_unlock_object(self->space->node, &self->lock);
     return found;
 }
 

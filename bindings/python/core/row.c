@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rows of a table with a schema: one msgpack array each, in the order of the columns. Schemas grow
- * at their end only, so the length of a row says which version of the schema wrote it.
+ * Converts between Python rows and packed rows. A packed row is a msgpack array with one element
+ * per column, in schema order.
+ *
+ * Columns are only ever appended to a schema, so the length of a row identifies the schema that
+ * wrote it.
  */
 #include "core.h"
 
 #include <string.h>
 
-/* As PyErr_Format(), for messages with names of tables and columns, which other devices choose. */
+/* Like PyErr_Format(), but escapes control characters. Table and column names may come from other
+ * devices. */
 static void row_raise(PyObject *type, const char *format, ...)
 {
     va_list list;
@@ -27,7 +31,7 @@ static void row_raise(PyObject *type, const char *format, ...)
 
 static const struct {
     const char *name;
-    int64_t least, most; /* Of whole numbers. */
+    int64_t least, most; /* Range of an integer type. */
 } row_kinds[CORE_KINDS] = {
     [CORE_F4] = {"f4", 0, 0},
     [CORE_F8] = {"f8", 0, 0},
@@ -54,12 +58,12 @@ bool core_kind_fits(int kind, int64_t number)
     return number >= row_kinds[kind].least && number <= row_kinds[kind].most;
 }
 
-/* columns: a tuple of (name, kind). */
+/* Sets the table's schema from a tuple of (name, kind) pairs. */
 int core_row_kinds(struct core_table *table, PyObject *columns)
 {
     const Py_ssize_t count = PyTuple_Size(columns);
     if (count < 1 || count > CORE_COLUMNS_MAX) {
-        row_raise(PyExc_ValueError, "a schema has 1 to %d columns", CORE_COLUMNS_MAX);
+        row_raise(PyExc_ValueError, "a schema must have 1 to %d columns", CORE_COLUMNS_MAX);
         return -1;
     }
     table->kinds = PyMem_Malloc((size_t)count);
@@ -80,7 +84,7 @@ int core_row_kinds(struct core_table *table, PyObject *columns)
         }
         PyObject *text = found == CORE_KINDS ? NULL : PyUnicode_InternFromString(name);
         if (text == NULL || PyTuple_SetItem(table->columns, i, text) != 0) {
-            row_raise(PyExc_ValueError, "column %s: %s is no kind of a column", name, kind);
+            row_raise(PyExc_ValueError, "column %s: unknown column type %s", name, kind);
             return -1;
         }
         table->kinds[i] = (uint8_t)found;
@@ -91,7 +95,7 @@ int core_row_kinds(struct core_table *table, PyObject *columns)
 static int row_wrong(const struct core_table *table, Py_ssize_t column, PyObject *value)
 {
     if (!PyErr_Occurred() || PyErr_ExceptionMatches(PyExc_TypeError)) {
-        row_raise(PyExc_TypeError, "table %s, column %U: %R is no %s", table->name,
+        row_raise(PyExc_TypeError, "table %s, column %U: %R is not a valid %s", table->name,
                   PyTuple_GetItem(table->columns, column), value,
                   row_kinds[table->kinds[column]].name);
     }
@@ -130,7 +134,7 @@ static int row_put(const struct core_table *table, Py_ssize_t column, PyObject *
         if (real == -1.0 && PyErr_Occurred()) {
             return row_wrong(table, column, value);
         }
-        /* What is read here is what the column has anywhere. */
+        /* Round f4 now, so that row reads and column reads return the same value. */
         return core_mp_put_float(out, kind == CORE_F4 ? (double)(float)real : real) ? 0 : -1;
     }
     if (kind == CORE_STR || kind == CORE_BYTES) {
@@ -146,7 +150,7 @@ static int row_put(const struct core_table *table, Py_ssize_t column, PyObject *
     return row_put_int(table, column, value, out);
 }
 
-/* Names that are no column: they would be lost. */
+/* Raises if the dict has a key that is not a column, because its value would be lost. */
 static int row_unknown(const struct core_table *table, PyObject *row)
 {
     PyObject *name = NULL, *value = NULL;
@@ -170,7 +174,7 @@ int core_row_from(const struct core_table *table, PyObject *row, struct core_val
     const bool named = PyDict_Check(row);
     memset(out, 0, sizeof *out);
     if (!named && (!PyTuple_Check(row) || PyTuple_Size(row) != count)) {
-        row_raise(PyExc_TypeError, "table %s has rows: give a dict, or a tuple of all %zd columns",
+        row_raise(PyExc_TypeError, "table %s has rows: pass a dict, or a tuple of all %zd columns",
                   table->name, count);
         return -1;
     }
@@ -192,7 +196,7 @@ int core_row_from(const struct core_table *table, PyObject *row, struct core_val
         if (!PyErr_Occurred()) {
             (void)PyErr_NoMemory();
         }
-        core_value_end(out);
+        core_value_release(out);
         return -1;
     }
     out->value.type = MESHSYNC_VALUE_MSGPACK;
@@ -204,10 +208,10 @@ PyObject *core_row_to(const struct core_table *table, const meshsync_value *valu
 {
     struct core_head head;
     meshsync_bytes left = value->bytes;
-    const Py_ssize_t first = value->type == MESHSYNC_VALUE_ROW ? 1 : 0; /* Behind its version. */
+    const Py_ssize_t first = value->type == MESHSYNC_VALUE_ROW ? 1 : 0; /* Skip the version. */
     if ((value->type != MESHSYNC_VALUE_MSGPACK && first == 0) || !core_mp_read(&left, &head) ||
         head.type != CORE_MP_ARRAY) {
-        return core_value_to(value); /* Written by somebody who knew no schema. */
+        return core_value_to(value); /* Not a row: it was written without the schema. */
     }
     PyObject *items = core_unpack(value->bytes);
     PyObject *row = items == NULL ? NULL : PyDict_New();

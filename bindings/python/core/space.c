@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A space: finding, making and joining it, its tables, versions and tickets. */
+/* Implements _core.Space: finding, creating and joining a space, waiting for versions, and managing
+ * its collections and their policies. */
 #include "core.h"
-
-#include <string.h>
 
 enum space_how { SPACE_FIND, SPACE_MAKE, SPACE_JOIN };
 
@@ -18,40 +17,40 @@ static meshsync_status space_open(struct core_node *node, const char *name, cons
                : status;
 }
 
-/* Space(node, name, how, ticket, joined) */
+/* Space(node, name, how, ticket, txn_variable): `how` is an enum space_how. */
 static PyObject *space_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
     struct core_node *node = NULL;
     const char *name = NULL, *ticket = NULL;
     int how = 0;
-    PyObject *joined = NULL;
+    PyObject *get_txn = NULL;
     meshsync_space *handle = NULL;
     meshsync_error error = {.status = 0};
     (void)keywords;
-    if (!PyArg_ParseTuple(args, "O!zizO", core.node, &node, &name, &how, &ticket, &joined) ||
+    if (!PyArg_ParseTuple(args, "O!zizO", core.node, &node, &name, &how, &ticket, &get_txn) ||
         core_check(node) != 0) {
         return NULL;
     }
-    joined = PyObject_GetAttrString(joined, "get"); /* Found once: each read and write asks it. */
-    if (joined == NULL) {
+    get_txn = PyObject_GetAttrString(get_txn, "get"); /* Cache the bound method. */
+    if (get_txn == NULL) {
         return NULL;
     }
-    PyThreadState *state = core_release(node);
+    PyThreadState *state = core_release_gil(node);
     const meshsync_status status = space_open(node, name, ticket, how, &handle, &error);
-    core_regain(node, state);
+    core_acquire_gil(node, state);
     if (status != MESHSYNC_OK) {
-        Py_DECREF(joined);
+        Py_DECREF(get_txn);
         return core_raise(status, &error);
     }
     allocfunc allocate = (allocfunc)PyType_GetSlot(type, Py_tp_alloc);
     struct core_space *self = (struct core_space *)allocate(type, 0);
     if (self == NULL) {
-        Py_DECREF(joined);
+        Py_DECREF(get_txn);
         return NULL;
     }
     Py_INCREF((PyObject *)node);
     self->node = node;
-    self->joined = joined;
+    self->get_txn = get_txn;
     self->handle = handle;
     return (PyObject *)self;
 }
@@ -60,7 +59,7 @@ static void space_dealloc(PyObject *object)
 {
     struct core_space *self = (struct core_space *)object;
     Py_CLEAR(self->node);
-    Py_CLEAR(self->joined);
+    Py_CLEAR(self->get_txn);
     core_free(object);
 }
 
@@ -83,15 +82,6 @@ static PyObject *space_info(struct core_space *self, PyObject *args)
         "members", (unsigned long long)info.members, "clashes", (unsigned long long)info.clashes,
         "joined", PyBool_FromLong(info.joined), "left", PyBool_FromLong(info.left), "space_version",
         (unsigned long long)info.space_version);
-}
-
-PyObject *core_refusal(const meshsync_refusal *refusal)
-{
-    return Py_BuildValue(
-        "{s:s,s:s,s:s,s:N}", "space", refusal->space, "direction",
-        refusal->direction == MESHSYNC_REFUSED_HERE ? "here" : "by-peer", "reason",
-        meshsync_refusal_name(refusal->reason), "message",
-        PyUnicode_DecodeUTF8(refusal->message, (Py_ssize_t)strlen(refusal->message), "replace"));
 }
 
 static PyObject *space_refusal(struct core_space *self, PyObject *args)
@@ -139,7 +129,8 @@ static PyObject *space_version(struct core_space *self, PyObject *args)
     return PyUnicode_FromString(text);
 }
 
-/* One slice of a wait: None when the version is there, else why it is not. */
+/* _wait(version, peers, agreed, wait_ms): returns None on success, or the library's message on
+ * timeout. */
 static PyObject *space_wait(struct core_space *self, PyObject *args)
 {
     const char *text = NULL;
@@ -155,10 +146,10 @@ static PyObject *space_wait(struct core_space *self, PyObject *args)
     meshsync_status status =
         text == NULL ? MESHSYNC_OK : meshsync_token_parse(text, &token, &error);
     if (status == MESHSYNC_OK) {
-        PyThreadState *state = core_release(self->node);
+        PyThreadState *state = core_release_gil(self->node);
         status = agreed ? meshsync_wait_agreed(self->handle, &token, peers, wait_ms, &error)
                         : meshsync_wait(self->handle, &token, peers, wait_ms, &error);
-        core_regain(self->node, state);
+        core_acquire_gil(self->node, state);
     }
     if (status != MESHSYNC_OK && status != MESHSYNC_E_TIMEOUT) {
         return core_raise(status, &error);
@@ -166,17 +157,17 @@ static PyObject *space_wait(struct core_space *self, PyObject *args)
     return Py_BuildValue("z", status == MESHSYNC_OK ? NULL : error.message);
 }
 
-/* One slice of the wait for the first data of a space that was joined. */
-static PyObject *space_first(struct core_space *self, PyObject *args)
+/* _wait_synced(wait_ms): returns whether a joined space has completed its first sync. */
+static PyObject *space_wait_synced(struct core_space *self, PyObject *args)
 {
     unsigned long long wait_ms = 0;
     meshsync_error error = {.status = 0};
     if (!PyArg_ParseTuple(args, "K", &wait_ms) || core_check(self->node) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(self->node);
+    PyThreadState *state = core_release_gil(self->node);
     const meshsync_status status = meshsync_space_wait_synced(self->handle, wait_ms, &error);
-    core_regain(self->node, state);
+    core_acquire_gil(self->node, state);
     return status != MESHSYNC_OK && status != MESHSYNC_E_TIMEOUT
                ? core_raise(status, &error)
                : PyBool_FromLong(status == MESHSYNC_OK);
@@ -190,9 +181,9 @@ static PyObject *space_invite(struct core_space *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "K", &expires_ms) || core_check(self->node) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(self->node);
+    PyThreadState *state = core_release_gil(self->node);
     const meshsync_status status = meshsync_space_invite(self->handle, expires_ms, text, &error);
-    core_regain(self->node, state);
+    core_acquire_gil(self->node, state);
     return status != MESHSYNC_OK ? core_raise(status, &error) : PyUnicode_FromString(text);
 }
 
@@ -203,10 +194,10 @@ static PyObject *space_leave(struct core_space *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "p", &erase) || core_check(self->node) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(self->node);
+    PyThreadState *state = core_release_gil(self->node);
     const meshsync_status status = meshsync_space_leave(
         self->handle, erase ? MESHSYNC_LEAVE_ERASE : MESHSYNC_LEAVE_KEEP, &error);
-    core_regain(self->node, state);
+    core_acquire_gil(self->node, state);
     if (status != MESHSYNC_OK) {
         return core_raise(status, &error);
     }
@@ -223,7 +214,7 @@ static PyObject *collection_dict(const meshsync_collection_info *info)
         "clash", (unsigned long long)info->clash);
 }
 
-/* The facts of a collection, or None when it does not exist. */
+/* _collection(name): returns a collection's properties as a dict, or None if it does not exist. */
 static PyObject *space_collection(struct core_space *self, PyObject *args)
 {
     const char *name = NULL;
@@ -272,11 +263,11 @@ static PyObject *space_create(struct core_space *self, PyObject *args)
         core_check(self->node) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(self->node);
+    PyThreadState *state = core_release_gil(self->node);
     const meshsync_status status =
         meshsync_collection_create(self->handle, name, (meshsync_collection_type)type,
                                    (meshsync_view)view, merge, version, &error);
-    core_regain(self->node, state);
+    core_acquire_gil(self->node, state);
     if (status != MESHSYNC_OK) {
         return core_raise(status, &error);
     }
@@ -291,17 +282,17 @@ static PyObject *space_priority(struct core_space *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "si", &name, &priority) || core_check(self->node) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(self->node);
+    PyThreadState *state = core_release_gil(self->node);
     const meshsync_status status =
         meshsync_collection_set_priority(self->handle, name, (meshsync_priority)priority, &error);
-    core_regain(self->node, state);
+    core_acquire_gil(self->node, state);
     if (status != MESHSYNC_OK) {
         return core_raise(status, &error);
     }
     Py_RETURN_NONE;
 }
 
-/* (ttl in ms, guard keys, guard percent, history in ms) of a collection. */
+/* _policy(name): returns (ttl_ms, guard_keys, guard_percent, history_ms). */
 static PyObject *space_policy(struct core_space *self, PyObject *args)
 {
     const char *name = NULL;
@@ -333,15 +324,15 @@ static PyObject *space_set_policy(struct core_space *self, PyObject *args)
                                     .guard_percent = percent,
                                     .ttl_ms = ttl_ms,
                                     .history_ms = history_ms};
-    PyThreadState *state = core_release(self->node);
+    PyThreadState *state = core_release_gil(self->node);
     const meshsync_status status =
         meshsync_collection_set_policy(self->handle, name, &policy, &error);
-    core_regain(self->node, state);
+    core_acquire_gil(self->node, state);
     return status != MESHSYNC_OK ? core_raise(status, &error) : Py_BuildValue("");
 }
 
-/* How many transactions are open that writes may join: 1 more, or 1 less. */
-static PyObject *space_joining(struct core_space *self, PyObject *args)
+/* _count_txn(change): adds 1 or -1 to the number of open transactions. */
+static PyObject *space_count_txn(struct core_space *self, PyObject *args)
 {
     int change = 0;
     if (!PyArg_ParseTuple(args, "i", &change)) {
@@ -357,7 +348,7 @@ static PyMethodDef space_methods[] = {
     {"_digest", (PyCFunction)space_digest, METH_NOARGS, NULL},
     {"_version", (PyCFunction)space_version, METH_NOARGS, NULL},
     {"_wait", (PyCFunction)space_wait, METH_VARARGS, NULL},
-    {"_first", (PyCFunction)space_first, METH_VARARGS, NULL},
+    {"_wait_synced", (PyCFunction)space_wait_synced, METH_VARARGS, NULL},
     {"_invite", (PyCFunction)space_invite, METH_VARARGS, NULL},
     {"_leave", (PyCFunction)space_leave, METH_VARARGS, NULL},
     {"_collection", (PyCFunction)space_collection, METH_VARARGS, NULL},
@@ -366,7 +357,7 @@ static PyMethodDef space_methods[] = {
     {"_priority", (PyCFunction)space_priority, METH_VARARGS, NULL},
     {"_policy", (PyCFunction)space_policy, METH_VARARGS, NULL},
     {"_set_policy", (PyCFunction)space_set_policy, METH_VARARGS, NULL},
-    {"_joining", (PyCFunction)space_joining, METH_VARARGS, NULL},
+    {"_count_txn", (PyCFunction)space_count_txn, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 static PyType_Slot space_slots[] = {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A table as a mapping. Reads see the newest state, a snapshot, or what a transaction sees. */
+/* Implements _core.Table, the mapping type on which tables, counters, sets and maps are built. */
 #include "core.h"
 
 #include <stdio.h>
 
-/* Others get the GIL, and Ctrl-C is looked for, after so many writes in a row. */
+/* Number of pairs that _fill() writes before it yields the GIL and checks for Ctrl-C. */
 enum { TABLE_PAUSE_PAIRS = 256 };
 
 /* Table(space, name, snapshot or None, merge or None, columns or None, by_column) */
@@ -21,11 +21,11 @@ static PyObject *table_new(PyTypeObject *type, PyObject *args, PyObject *keyword
         return NULL;
     }
     if (name_len < 1 || name_len > MESHSYNC_NAME_BYTES_MAX) {
-        return PyErr_Format(PyExc_ValueError, "the name of a table has 1 to %d bytes, not %zd",
+        return PyErr_Format(PyExc_ValueError, "a table name must have 1 to %d bytes, not %zd",
                             MESHSYNC_NAME_BYTES_MAX, name_len);
     }
     if (snapshot != Py_None && !PyObject_TypeCheck(snapshot, core.snapshot)) {
-        return PyErr_Format(PyExc_TypeError, "no snapshot: %R", snapshot);
+        return PyErr_Format(PyExc_TypeError, "expected a snapshot, not %R", snapshot);
     }
     allocfunc allocate = (allocfunc)PyType_GetSlot(type, Py_tp_alloc);
     struct core_table *self = (struct core_table *)allocate(type, 0);
@@ -62,56 +62,8 @@ static void table_dealloc(PyObject *object)
     core_free(object);
 }
 
-/* A new reference to what reads of the table go through now. */
-struct core_snapshot *core_table_source(struct core_table *self)
-{
-    if (self->snapshot != NULL) {
-        Py_INCREF((PyObject *)self->snapshot);
-        return self->snapshot;
-    }
-    struct core_txn *txn = core_space_txn(self->space);
-    if (txn == NULL && PyErr_Occurred()) {
-        return NULL;
-    }
-    struct core_snapshot *source = core_snapshot_new(self->space, txn);
-    Py_XDECREF((PyObject *)txn);
-    return source;
-}
-
-static PyObject *table_plain(const struct core_table *table, const meshsync_value *value)
-{
-    return table->columns != NULL ? core_row_to(table, value) : core_value_to(value);
-}
-
-PyObject *core_table_value(struct core_table *table, struct core_snapshot *snapshot,
-                           meshsync_bytes key, const meshsync_entry *entry)
-{
-    if (table->fields != NULL) {
-        return core_fields_get(table, snapshot, key);
-    }
-    const bool every = table->merge == (PyObject *)&PyList_Type; /* Also where there is only one. */
-    if (table->merge == NULL || (entry->siblings_count < 2 && !every)) {
-        return table_plain(table, &entry->value);
-    }
-    PyObject *values = PyList_New(0);
-    for (uint32_t i = 0; values != NULL && i < entry->siblings_count; i++) {
-        meshsync_sibling sibling;
-        meshsync_error error = {.status = 0};
-        const meshsync_status status = meshsync_sibling_at(snapshot->handle, i, &sibling, &error);
-        PyObject *value =
-            status != MESHSYNC_OK ? core_raise(status, &error) : table_plain(table, &sibling.value);
-        if (value == NULL || PyList_Append(values, value) != 0) {
-            Py_CLEAR(values);
-        }
-        Py_XDECREF(value);
-    }
-    PyObject *merged =
-        values == NULL ? NULL : PyObject_CallFunctionObjArgs(table->merge, values, NULL);
-    Py_XDECREF(values);
-    return merged;
-}
-
-/* The value, or NULL: with an exception, or without one when the key is absent. */
+/* Returns the value at a key, or True unless `value_wanted`. Returns NULL without an exception if
+ * the key is absent. */
 static PyObject *table_find(struct core_table *self, PyObject *key, bool value_wanted)
 {
     struct core_path path;
@@ -121,8 +73,8 @@ static PyObject *table_find(struct core_table *self, PyObject *key, bool value_w
         return NULL;
     }
     struct core_snapshot *source = core_table_source(self);
-    if (source != NULL && core_snapshot_take(source) == 0) {
-        /* Nobody reads the words that a key is absent. */
+    if (source != NULL && core_snapshot_lock(source) == 0) {
+        /* Pass no error struct, to avoid formatting a message for every absent key. */
         const meshsync_status status =
             meshsync_get(source->handle, self->name, &path.path, &entry, NULL);
         if (status == MESHSYNC_OK && value_wanted && self->fields != NULL &&
@@ -139,10 +91,10 @@ static PyObject *table_find(struct core_table *self, PyObject *key, bool value_w
                 meshsync_get(source->handle, self->name, &path.path, &entry, &error);
             (void)core_raise(again == MESHSYNC_OK ? status : again, &error);
         }
-        core_snapshot_end(source);
+        core_snapshot_unlock(source);
     }
     Py_XDECREF((PyObject *)source);
-    core_path_end(&path);
+    core_path_release(&path);
     return found;
 }
 
@@ -151,9 +103,9 @@ static PyObject *table_subscript(PyObject *self, PyObject *key)
     PyObject *found = table_find((struct core_table *)self, key, true);
     if (found == NULL && !PyErr_Occurred()) {
         PyObject *text = PyObject_Repr(key);
-        const char *words = text == NULL ? NULL : PyUnicode_AsUTF8AndSize(text, NULL);
-        if (words != NULL) {
-            (void)core_raise_words(MESHSYNC_E_NOT_FOUND, words);
+        const char *message = text == NULL ? NULL : PyUnicode_AsUTF8AndSize(text, NULL);
+        if (message != NULL) {
+            (void)core_raise_message(MESHSYNC_E_NOT_FOUND, message);
         }
         Py_XDECREF(text);
     }
@@ -170,8 +122,7 @@ static int table_contains(PyObject *self, PyObject *key)
 static PyObject *table_get(PyObject *self, PyObject *const *args, Py_ssize_t count)
 {
     if (count < 1 || count > 2) {
-        return PyErr_Format(PyExc_TypeError, "get() takes a key and a default, not %zd arguments",
-                            count);
+        return PyErr_Format(PyExc_TypeError, "get() takes 1 or 2 arguments, not %zd", count);
     }
     PyObject *found = table_find((struct core_table *)self, args[0], true);
     if (found == NULL && !PyErr_Occurred()) {
@@ -187,12 +138,13 @@ static int table_writable(const struct core_table *self)
     if (self->snapshot == NULL) {
         return 0;
     }
-    (void)core_raise_words(MESHSYNC_E_READ_ONLY,
-                           "a snapshot does not change: write to the table of the space");
+    (void)core_raise_message(MESHSYNC_E_READ_ONLY,
+                             "a snapshot is read-only: write to space.table(name) instead");
     return -1;
 }
 
-/* What to write at a key; core_path_end() and core_value_end() release it. */
+/* Converts a key and a value for writing. On success, the caller releases them with
+ * core_path_release() and core_value_release(). */
 static int table_pack(const struct core_table *self, PyObject *key, PyObject *given,
                       struct core_path *path, struct core_value *value)
 {
@@ -202,26 +154,28 @@ static int table_pack(const struct core_table *self, PyObject *key, PyObject *gi
     const int failed =
         self->columns != NULL ? core_row_from(self, given, value) : core_value_from(given, value);
     if (failed != 0) {
-        core_path_end(path);
+        core_path_release(path);
     }
     return failed;
 }
 
-/* A row by column needs a transaction, which the caller has begun. */
+/* Writes a row of a by-column table. The caller must have begun a transaction. */
 static PyObject *table_put_fields(const struct core_table *self, const meshsync_path *path,
                                   const struct core_value *row)
 {
     struct core_txn *txn = core_space_txn(self->space);
     if (txn == NULL) {
-        return PyErr_Occurred() ? NULL
-                                : core_raise_words(MESHSYNC_E_STATE, "write it in a transaction");
+        return PyErr_Occurred()
+                   ? NULL
+                   : core_raise_message(MESHSYNC_E_STATE,
+                                        "writing a row by column requires a transaction");
     }
     const int failed = core_fields_put(self, txn, path, row);
     Py_DECREF((PyObject *)txn);
     return failed != 0 ? NULL : Py_BuildValue("");
 }
 
-/* _put(key, value, condition, context): the version as text, or None in a transaction. */
+/* _put(key, value, condition, context): returns the version, or None inside a transaction. */
 static PyObject *table_put(PyObject *object, PyObject *args)
 {
     struct core_table *self = (struct core_table *)object;
@@ -243,12 +197,12 @@ static PyObject *table_put(PyObject *object, PyObject *args)
         .condition = {{(const uint8_t *)context, (size_t)context_len}, condition, 0}};
     PyObject *version = self->fields == NULL ? core_write(self->space, &write)
                                              : table_put_fields(self, &path.path, &value);
-    core_value_end(&value);
-    core_path_end(&path);
+    core_value_release(&value);
+    core_path_release(&path);
     return version;
 }
 
-/* One pair of a key and a value; like core_write_within(). */
+/* Writes one (key, value) pair. Has the same return values as core_write_in_txn(). */
 static int table_put_pair(const struct core_table *self, struct core_txn *txn, PyObject *pair)
 {
     struct core_path path;
@@ -257,7 +211,8 @@ static int table_put_pair(const struct core_table *self, struct core_txn *txn, P
     PyObject *both = tuple ? pair : PySequence_Tuple(pair);
     if (both == NULL || (!tuple && PyTuple_Size(both) != 2)) {
         Py_XDECREF(both);
-        PyErr_Format(PyExc_TypeError, "no pair of a key and a value: %R", pair);
+        PyErr_Format(PyExc_TypeError,
+                     "no pair of key and value found in item %R: pass (key, value) tuples", pair);
         return -1;
     }
     int failed =
@@ -269,9 +224,9 @@ static int table_put_pair(const struct core_table *self, struct core_txn *txn, P
                                          .value = &value.value,
                                          .condition = {.kind = MESHSYNC_IF_ANY}};
         failed = self->fields != NULL ? core_fields_put(self, txn, &path.path, &value)
-                                      : core_write_within(txn, &write);
-        core_value_end(&value);
-        core_path_end(&path);
+                                      : core_write_in_txn(txn, &write);
+        core_value_release(&value);
+        core_path_release(&path);
     }
     if (!tuple) {
         Py_DECREF(both);
@@ -279,8 +234,8 @@ static int table_put_pair(const struct core_table *self, struct core_txn *txn, P
     return failed;
 }
 
-/* _fill(txn, pairs, pair or None): writes this pair, then those of the iterator, until the
- * transaction is full. The pair that had no room, or None at the end. */
+/* _fill(txn, pairs, pair): writes `pair` unless it is None, then the items of the iterator `pairs`.
+ * Returns the first pair that did not fit in the transaction, or None when done. */
 static PyObject *table_fill(PyObject *object, PyObject *args)
 {
     struct core_table *self = (struct core_table *)object;
@@ -292,13 +247,13 @@ static PyObject *table_fill(PyObject *object, PyObject *args)
         return NULL;
     }
     if (!PyIter_Check(pairs)) {
-        return PyErr_Format(PyExc_TypeError, "no iterator: %R", pairs);
+        return PyErr_Format(PyExc_TypeError, "expected an iterator, not %R", pairs);
     }
     pair = pair == Py_None ? PyIter_Next(pairs) : Py_NewRef(pair);
     for (uint32_t i = 1; pair != NULL; i++) {
         failed = table_put_pair(self, txn, pair);
         if (failed == 0 && i % TABLE_PAUSE_PAIRS == 0) {
-            PyEval_RestoreThread(PyEval_SaveThread()); /* Others wait for the GIL. */
+            PyEval_RestoreThread(PyEval_SaveThread()); /* Let other threads run. */
             failed = PyErr_CheckSignals() != 0 ? -1 : 0;
         }
         if (failed != 0) {
@@ -316,7 +271,7 @@ static PyObject *table_fill(PyObject *object, PyObject *args)
     return PyErr_Occurred() ? NULL : Py_BuildValue("");
 }
 
-/* _write(kind, key, element or number): what registers do not have. */
+/* _write(kind, key, element or number): performs any write other than a put. */
 static PyObject *table_write(PyObject *object, PyObject *args)
 {
     struct core_table *self = (struct core_table *)object;
@@ -341,7 +296,7 @@ static PyObject *table_write(PyObject *object, PyObject *args)
         version = core_write(self->space, &write);
     }
     Py_XDECREF(kept);
-    core_path_end(&path);
+    core_path_release(&path);
     return version;
 }
 
@@ -352,12 +307,12 @@ static int table_assign(PyObject *object, PyObject *key, PyObject *value)
         args = PyTuple_Pack(2, key, value);
         version = args == NULL ? NULL : table_put(object, args);
     } else {
-        const int there = table_contains(object, key);
-        if (there < 0) {
+        const int exists = table_contains(object, key);
+        if (exists < 0) {
             return -1;
         }
-        if (there == 0) {
-            Py_XDECREF(table_subscript(object, key)); /* Raises with the key. */
+        if (exists == 0) {
+            Py_XDECREF(table_subscript(object, key)); /* Raises NotFound with the key. */
             if (PyErr_Occurred()) {
                 return -1;
             }
@@ -401,7 +356,7 @@ static Py_ssize_t table_length(PyObject *object)
     struct core_snapshot *source = core_table_source(self);
     meshsync_error error = {.status = 0};
     uint64_t count = 0;
-    if (source == NULL || core_snapshot_take(source) != 0) {
+    if (source == NULL || core_snapshot_lock(source) != 0) {
         Py_XDECREF((PyObject *)source);
         return -1;
     }
@@ -409,7 +364,7 @@ static Py_ssize_t table_length(PyObject *object)
     const meshsync_status status =
         meshsync_snapshot_count(source->handle, self->name, &count, &error);
     PyEval_RestoreThread(state);
-    core_snapshot_end(source);
+    core_snapshot_unlock(source);
     Py_DECREF((PyObject *)source);
     if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
         (void)core_raise(status, &error);
@@ -430,12 +385,12 @@ static PyObject *table_name(PyObject *self, void *unused)
     return PyUnicode_FromString(((struct core_table *)self)->name);
 }
 
-/* Gives a table that had none its columns. */
+/* _schema(columns): sets the schema of a table that has none. */
 static PyObject *table_schema(PyObject *object, PyObject *columns)
 {
     struct core_table *self = (struct core_table *)object;
     if (self->columns != NULL || !PyTuple_Check(columns)) {
-        return core_raise_words(MESHSYNC_E_STATE, "the table has columns already");
+        return core_raise_message(MESHSYNC_E_STATE, "the table already has a schema");
     }
     if (core_row_kinds(self, columns) != 0) {
         return NULL;

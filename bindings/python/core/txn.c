@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions, and single writes. */
+/* Implements _core.Txn and all writes. A write outside a transaction is committed on its own. */
 #include "core.h"
 
 #include <time.h>
 
-enum { WRITE_ALONE_MANY = 1000, WRITE_ALONE_SECONDS = 10 };
+enum { AUTOCOMMIT_WARN_COUNT = 1000, AUTOCOMMIT_WARN_SECONDS = 10 };
 
 struct core_txn *core_space_txn(struct core_space *space)
 {
     if (space->txns == 0) {
         return NULL;
     }
-    PyObject *found = PyObject_CallNoArgs(space->joined);
+    PyObject *found = PyObject_CallNoArgs(space->get_txn);
     if (found == NULL || !PyObject_TypeCheck(found, core.txn)) {
         Py_XDECREF(found);
         return NULL;
@@ -19,14 +19,15 @@ struct core_txn *core_space_txn(struct core_space *space)
     return (struct core_txn *)found;
 }
 
-static int txn_take(struct core_txn *txn)
+static int txn_lock(struct core_txn *txn)
 {
-    if (core_turn_take(txn->space->node, &txn->turn) != 0) {
+    if (core_lock_object(txn->space->node, &txn->lock) != 0) {
         return -1;
     }
-    if (txn->handle == NULL) { /* Also when that happened while this thread waited. */
-        core_turn_end(txn->space->node, &txn->turn);
-        (void)core_raise_words(MESHSYNC_E_STATE, "the transaction has ended: begin another one");
+    if (txn->handle == NULL) { /* It may have ended while this thread waited. */
+        core_unlock_object(txn->space->node, &txn->lock);
+        (void)core_raise_message(MESHSYNC_E_STATE,
+                                 "the transaction has ended: start a new one with space.txn()");
         return -1;
     }
     return 0;
@@ -58,15 +59,15 @@ static PyObject *version_text(const meshsync_token *token)
     return PyUnicode_FromString(text);
 }
 
-int core_write_within(struct core_txn *txn, const struct core_write *write)
+int core_write_in_txn(struct core_txn *txn, const struct core_write *write)
 {
     meshsync_error error;
-    if (txn_take(txn) != 0) {
+    if (txn_lock(txn) != 0) {
         return -1;
     }
-    error.status = MESHSYNC_OK; /* The words are large, and few calls fail. */
+    error.status = MESHSYNC_OK; /* Cheaper than zeroing the large message buffer. */
     const meshsync_status status = txn_write(txn->handle, write, &error);
-    core_turn_end(txn->space->node, &txn->turn);
+    core_unlock_object(txn->space->node, &txn->lock);
     if (status == MESHSYNC_OK) {
         txn->writes += 1;
         return 0;
@@ -75,8 +76,8 @@ int core_write_within(struct core_txn *txn, const struct core_write *write)
     return status == MESHSYNC_E_LIMIT && txn->writes > 0 ? 1 : -1;
 }
 
-static meshsync_status write_alone(struct core_space *space, const struct core_write *write,
-                                   meshsync_token *token, meshsync_error *error)
+static meshsync_status write_autocommit(struct core_space *space, const struct core_write *write,
+                                        meshsync_token *token, meshsync_error *error)
 {
     meshsync_txn *txn = NULL;
     meshsync_status status = meshsync_txn_begin(space->handle, &txn, error);
@@ -91,24 +92,26 @@ static meshsync_status write_alone(struct core_space *space, const struct core_w
     return meshsync_txn_commit(txn, NULL, token, error);
 }
 
-/* Each waits for the disk: who does that in a loop is told of the quick way, once. */
+/* Warns once per space about many single writes in a short time, because each waits for the
+ * disk. */
 static int write_warn(struct core_space *space)
 {
     struct timespec now;
-    if (space->alone > WRITE_ALONE_MANY) {
+    if (space->autocommits > AUTOCOMMIT_WARN_COUNT) {
         return 0;
     }
     clock_gettime(CLOCK_MONOTONIC, &now);
-    if (space->alone == 0 || now.tv_sec - space->alone_since_s > WRITE_ALONE_SECONDS) {
-        space->alone = 0;
-        space->alone_since_s = now.tv_sec;
+    if (space->autocommits == 0 ||
+        now.tv_sec - space->autocommits_since_s > AUTOCOMMIT_WARN_SECONDS) {
+        space->autocommits = 0;
+        space->autocommits_since_s = now.tv_sec;
     }
-    space->alone += 1;
-    return space->alone <= WRITE_ALONE_MANY
+    space->autocommits += 1;
+    return space->autocommits <= AUTOCOMMIT_WARN_COUNT
                ? 0
                : PyErr_WarnEx(PyExc_RuntimeWarning,
-                              "many single writes: each waits for the disk. Write them with "
-                              "table.update(), or within `with space.txn():`",
+                              "many single writes, each of which waits for the disk: batch them "
+                              "with table.update() or `with space.txn():`",
                               1);
 }
 
@@ -116,18 +119,18 @@ PyObject *core_write(struct core_space *space, const struct core_write *write)
 {
     meshsync_token token = {.len = 0};
     meshsync_error error = {.status = 0};
-    struct core_txn *joined = core_space_txn(space);
-    if (joined != NULL) {
-        const int failed = core_write_within(joined, write);
-        Py_DECREF((PyObject *)joined);
+    struct core_txn *current = core_space_txn(space);
+    if (current != NULL) {
+        const int failed = core_write_in_txn(current, write);
+        Py_DECREF((PyObject *)current);
         return failed != 0 ? NULL : Py_BuildValue("");
     }
     if (PyErr_Occurred() || core_check(space->node) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(space->node);
-    const meshsync_status status = write_alone(space, write, &token, &error);
-    core_regain(space->node, state);
+    PyThreadState *state = core_release_gil(space->node);
+    const meshsync_status status = write_autocommit(space, write, &token, &error);
+    core_acquire_gil(space->node, state);
     if (status != MESHSYNC_OK) {
         return core_raise(status, &error);
     }
@@ -169,29 +172,29 @@ static void txn_dealloc(PyObject *object)
     core_free(object);
 }
 
-/* _ttl(ms): for the values that are put from now on. Returns what held before. */
+/* _ttl(ms): sets the TTL of subsequent puts, and returns the previous setting. */
 static PyObject *txn_ttl(struct core_txn *self, PyObject *args)
 {
     unsigned long long ttl_ms = 0;
     meshsync_error error = {.status = 0};
-    if (!PyArg_ParseTuple(args, "K", &ttl_ms) || txn_take(self) != 0) {
+    if (!PyArg_ParseTuple(args, "K", &ttl_ms) || txn_lock(self) != 0) {
         return NULL;
     }
     const uint64_t before_ms = self->ttl_ms;
     const meshsync_status status = meshsync_txn_set_ttl(self->handle, ttl_ms, &error);
     self->ttl_ms = status == MESHSYNC_OK ? ttl_ms : before_ms;
-    core_turn_end(self->space->node, &self->turn);
+    core_unlock_object(self->space->node, &self->lock);
     return status != MESHSYNC_OK ? core_raise(status, &error)
                                  : PyLong_FromUnsignedLongLong(before_ms);
 }
 
-/* _commit(mass): the version as text; "" when there was nothing to write. */
+/* _commit(mass): returns the version, or "" if the transaction had no writes. */
 static PyObject *txn_commit(struct core_txn *self, PyObject *args)
 {
     meshsync_token token = {.len = 0};
     meshsync_error error = {.status = 0};
     int mass = 0;
-    if (!PyArg_ParseTuple(args, "|p", &mass) || txn_take(self) != 0) {
+    if (!PyArg_ParseTuple(args, "|p", &mass) || txn_lock(self) != 0) {
         return NULL;
     }
     const meshsync_commit_options options = {.size = sizeof options, .mass = (uint64_t)mass};
@@ -200,7 +203,7 @@ static PyObject *txn_commit(struct core_txn *self, PyObject *args)
     const meshsync_status status = meshsync_txn_commit(handle, &options, &token, &error);
     PyEval_RestoreThread(state);
     self->handle = NULL;
-    core_turn_end(self->space->node, &self->turn);
+    core_unlock_object(self->space->node, &self->lock);
     return status != MESHSYNC_OK ? core_raise(status, &error) : version_text(&token);
 }
 
@@ -208,12 +211,12 @@ static PyObject *txn_abort(struct core_txn *self, PyObject *args)
 {
     (void)args;
     if (self->handle != NULL) {
-        if (txn_take(self) != 0) {
+        if (txn_lock(self) != 0) {
             return NULL;
         }
         meshsync_txn_abort(self->handle);
         self->handle = NULL;
-        core_turn_end(self->space->node, &self->turn);
+        core_unlock_object(self->space->node, &self->lock);
     }
     Py_RETURN_NONE;
 }

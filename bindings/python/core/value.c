@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keys and values between Python and the library. */
+/* Converts keys and values between Python objects and the library's types. */
 #include "core.h"
 
 #include <string.h>
@@ -15,7 +15,7 @@ int core_bytes_from(PyObject *object, meshsync_bytes *out, PyObject **kept)
             *out = (meshsync_bytes){(const uint8_t *)text, (size_t)len};
             return 0;
         }
-        /* A key that is no UTF-8 was read as surrogates. */
+        /* Keys that are not valid UTF-8 were decoded with surrogateescape. Reverse that. */
         PyErr_Clear();
         object = PyUnicode_AsEncodedString(object, "utf-8", "surrogateescape");
         if (object == NULL) {
@@ -25,13 +25,13 @@ int core_bytes_from(PyObject *object, meshsync_bytes *out, PyObject **kept)
             *kept = PyList_New(0);
         }
         const int failed = *kept == NULL ? -1 : PyList_Append(*kept, object);
-        Py_DECREF(object); /* The list has it. */
+        Py_DECREF(object); /* The list holds a reference. */
         if (failed != 0) {
             return -1;
         }
     }
     if (!PyBytes_Check(object)) {
-        PyErr_Format(PyExc_TypeError, "a key is a str or bytes, not %R", Py_TYPE(object));
+        PyErr_Format(PyExc_TypeError, "a key must be str or bytes, not %R", Py_TYPE(object));
         return -1;
     }
     if (PyBytes_AsStringAndSize(object, &bytes, &len) != 0) {
@@ -50,21 +50,21 @@ int core_path_from(PyObject *key, struct core_path *path)
     }
     const Py_ssize_t count = PyTuple_Size(key);
     if (count < 1 || count > MESHSYNC_PATH_PARTS_MAX) {
-        PyErr_Format(PyExc_ValueError, "a path has 1 to %d parts, not %zd", MESHSYNC_PATH_PARTS_MAX,
-                     count);
+        PyErr_Format(PyExc_ValueError, "a tuple key must have 1 to %d parts, not %zd",
+                     MESHSYNC_PATH_PARTS_MAX, count);
         return -1;
     }
     path->path.parts_count = (size_t)count;
     for (Py_ssize_t i = 0; i < count; i++) {
         if (core_bytes_from(PyTuple_GetItem(key, i), &path->parts[i], &path->kept) != 0) {
-            core_path_end(path);
+            core_path_release(path);
             return -1;
         }
     }
     return 0;
 }
 
-void core_path_end(struct core_path *path)
+void core_path_release(struct core_path *path)
 {
     Py_CLEAR(path->kept);
 }
@@ -102,7 +102,7 @@ PyObject *core_key(meshsync_bytes encoded, uint32_t index)
     return path;
 }
 
-/* Writing. */
+/* ---- Python to library ---- */
 
 static int pack_done(bool fits)
 {
@@ -122,7 +122,7 @@ static int pack_int(struct core_buf *out, PyObject *object)
     int overflow = 0;
     const long long number = PyLong_AsLongLongAndOverflow(object, &overflow);
     if (overflow != 0) {
-        PyErr_SetString(PyExc_OverflowError, "an int has up to 64 bits: store a larger one as str");
+        PyErr_SetString(PyExc_OverflowError, "int does not fit in 64 bits: store it as a str");
         return -1;
     }
     return number == -1 && PyErr_Occurred() ? -1 : pack_done(core_mp_put_int(out, number));
@@ -168,12 +168,12 @@ static int pack_map(struct core_buf *out, PyObject *object, int depth)
     int failed = 0;
     for (Py_ssize_t i = 0; failed == 0 && i < count; i++) {
         if (!PyUnicode_Check(PyList_GetItem(keys, i))) {
-            PyErr_Format(PyExc_TypeError, "the keys of a dict that is stored are str, not %R",
+            PyErr_Format(PyExc_TypeError, "cannot store a dict unless its keys are str: found %R",
                          PyList_GetItem(keys, i));
             failed = -1;
         }
     }
-    /* Code points and UTF-8 sort alike. */
+    /* Sorting by code point gives the same order as sorting by UTF-8 bytes. */
     failed = failed != 0 ? -1 : PyList_Sort(keys);
     failed = failed != 0 ? -1 : pack_done(core_mp_put_head(out, CORE_MP_MAP, (size_t)count, 0));
     for (Py_ssize_t i = 0; failed == 0 && i < count; i++) {
@@ -181,7 +181,7 @@ static int pack_map(struct core_buf *out, PyObject *object, int depth)
         PyObject *item = PyDict_GetItemWithError(object, key);
         Py_XINCREF(item);
         if (item == NULL && !PyErr_Occurred()) {
-            PyErr_SetString(PyExc_RuntimeError, "a dict changed while it was stored");
+            PyErr_SetString(PyExc_RuntimeError, "dict changed while it was being stored");
         }
         failed = item == NULL ? -1 : pack_str(out, key);
         failed = failed != 0 ? -1 : core_pack(out, item, depth + 1);
@@ -191,7 +191,7 @@ static int pack_map(struct core_buf *out, PyObject *object, int depth)
     return failed;
 }
 
-/* Datetimes, arrays and numbers of numpy are known to the Python layer. */
+/* Packs other types, such as datetimes and numpy values, through the Python encode hook. */
 static int pack_other(struct core_buf *out, PyObject *object, int depth)
 {
     PyObject *plain = PyObject_CallFunctionObjArgs(core.encode, object, NULL);
@@ -214,7 +214,7 @@ static int pack_other(struct core_buf *out, PyObject *object, int depth)
 int core_pack(struct core_buf *out, PyObject *object, int depth)
 {
     if (depth > CORE_DEPTH_MAX) {
-        PyErr_Format(PyExc_ValueError, "a value is nested more than %d deep", CORE_DEPTH_MAX);
+        PyErr_Format(PyExc_ValueError, "value is nested more than %d levels deep", CORE_DEPTH_MAX);
         return -1;
     }
     if (object == Py_None) {
@@ -241,13 +241,13 @@ int core_pack(struct core_buf *out, PyObject *object, int depth)
     return PyDict_Check(object) ? pack_map(out, object, depth) : pack_other(out, object, depth);
 }
 
-void core_value_end(struct core_value *value)
+void core_value_release(struct core_value *value)
 {
-    core_buf_end(&value->buf);
+    core_buf_free(&value->buf);
     Py_CLEAR(value->kept);
 }
 
-/* What has a type of its own in the library; 1: the value is anything else. */
+/* Converts an object that maps directly to a library value type. Returns 1 for other objects. */
 static int value_plain(PyObject *object, meshsync_value *value)
 {
     Py_ssize_t len = 0;
@@ -264,7 +264,7 @@ static int value_plain(PyObject *object, meshsync_value *value)
     } else if (PyLong_Check(object)) {
         value->type = MESHSYNC_VALUE_INT;
         value->integer = PyLong_AsLongLongAndOverflow(object, &overflow);
-        return overflow == 0 ? 0 : 1; /* Packing says what is wrong. */
+        return overflow == 0 ? 0 : 1; /* core_pack() raises the OverflowError. */
     } else if (PyUnicode_Check(object)) {
         value->type = MESHSYNC_VALUE_STRING;
         value->bytes.data = (const uint8_t *)PyUnicode_AsUTF8AndSize(object, &len);
@@ -272,7 +272,7 @@ static int value_plain(PyObject *object, meshsync_value *value)
         return value->bytes.data == NULL ? -1 : 0;
     } else if (PyBytes_Check(object)) {
         value->type = MESHSYNC_VALUE_BYTES;
-        (void)PyBytes_AsStringAndSize(object, &data, &len); /* Its type was checked. */
+        (void)PyBytes_AsStringAndSize(object, &data, &len); /* Cannot fail for bytes. */
         value->bytes = (meshsync_bytes){(const uint8_t *)data, (size_t)len};
     } else {
         return 1;
@@ -288,12 +288,12 @@ int core_value_from(PyObject *object, struct core_value *out)
         return plain;
     }
     if (core_pack(&out->buf, object, 0) != 0) {
-        core_value_end(out);
+        core_value_release(out);
         return -1;
     }
     out->value.type = MESHSYNC_VALUE_MSGPACK;
     out->value.bytes = (meshsync_bytes){out->buf.data, out->buf.len};
-    /* An array alone is a value that programs in C know, too. */
+    /* Store a top-level array as an ARRAY value, which C programs can read directly. */
     struct core_head head;
     meshsync_bytes left = out->value.bytes;
     if (core_mp_read(&left, &head) && head.type == CORE_MP_EXT && head.ext == CORE_EXT_ARRAY) {
@@ -303,7 +303,7 @@ int core_value_from(PyObject *object, struct core_value *out)
     return 0;
 }
 
-/* Reading. */
+/* ---- Library to Python ---- */
 
 static PyObject *other_to(PyObject *kind, meshsync_bytes bytes)
 {
@@ -350,7 +350,7 @@ static PyObject *unpack(meshsync_bytes *left, int depth)
 {
     struct core_head head;
     if (depth > CORE_DEPTH_MAX + 1 || !core_mp_read(left, &head)) {
-        PyErr_SetString(PyExc_ValueError, "a value is no canonical msgpack");
+        PyErr_SetString(PyExc_ValueError, "value is not canonical msgpack");
         return NULL;
     }
     switch (head.type) {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Named versions, what differs between two, taking back, and forgetting. */
+/* Wraps the library functions that work on the history of a space: tags, diff, undo, compaction and
+ * erasure. */
 #include "core.h"
 
 #define DIFF_NAME "meshsync.diff"
@@ -8,7 +9,7 @@
 
 enum tag_write { TAG_CREATE, TAG_ALIAS, TAG_DELETE };
 
-/* tag(space, what, name, version or other name, note) -> version */
+/* tag(space, what, name, of, note) -> version. `of` is a version, or the target of an alias. */
 static PyObject *versions_tag(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -22,12 +23,12 @@ static PyObject *versions_tag(PyObject *module, PyObject *args)
         core_check(space->node) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(space->node);
+    PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status =
         what == TAG_CREATE  ? meshsync_tag_create(space->handle, name, of, note, &token, &error)
         : what == TAG_ALIAS ? meshsync_tag_alias(space->handle, name, of, &token, &error)
                             : meshsync_tag_delete(space->handle, name, &token, &error);
-    core_regain(space->node, state);
+    core_acquire_gil(space->node, state);
     meshsync_token_format(&token, text);
     return status != MESHSYNC_OK ? core_raise(status, &error) : PyUnicode_FromString(text);
 }
@@ -76,18 +77,18 @@ static PyObject *versions_check(PyObject *module, PyObject *args)
     if (!PyArg_ParseTuple(args, "O!s", core.space, &space, &name) || core_check(space->node) != 0) {
         return NULL;
     }
-    PyThreadState *state = core_release(space->node);
+    PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_tag_check(space->handle, name, &report, &error);
-    core_regain(space->node, state);
+    core_acquire_gil(space->node, state);
     return status != MESHSYNC_OK ? core_raise(status, &error)
                                  : core_hex(report.digest, sizeof report.digest);
 }
 
-/* ---- Differences ---- */
+/* ---- Diff ---- */
 
 static void diff_free(PyObject *capsule)
 {
-    /* Closing a diff whose node was closed does nothing. */
+    /* Safe after the node has been closed: the call then does nothing. */
     meshsync_diff_close(PyCapsule_GetPointer(capsule, DIFF_NAME));
 }
 
@@ -113,8 +114,8 @@ static PyObject *diff_open(PyObject *module, PyObject *args)
                                  : PyCapsule_New(diff, DIFF_NAME, diff_free);
 }
 
-/* diff_next(space, capsule) -> (type, table, key, before, after), or None at the end. The GIL is
- * held all the time, so that no other thread closes the node meanwhile. */
+/* diff_next(space, capsule): returns (type, table, key, before, after), or None at the end. Holds
+ * the GIL throughout, so that no other thread can close the node. */
 static PyObject *diff_next(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -140,7 +141,7 @@ static PyObject *diff_next(PyObject *module, PyObject *args)
                                core_value_to(&found.before), core_value_to(&found.after));
 }
 
-/* ---- Undo ---- */
+/* ---- Undo, compaction and erasure ---- */
 
 /* undo(space, (commit, to, device, since, until, table, prefix, why, dry_run), mass)
  * -> (changes, changed, restored, left, lost, added, commits, version) */
@@ -174,9 +175,9 @@ static PyObject *versions_undo(PyObject *module, PyObject *args)
     }
     selection.dry_run = dry_run;
     selection.mass = (uint64_t)mass;
-    PyThreadState *state = core_release(space->node);
+    PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_undo(space->handle, &selection, &report, &error);
-    core_regain(space->node, state);
+    core_acquire_gil(space->node, state);
     Py_XDECREF(kept);
     meshsync_token_format(&report.version, version);
     return status != MESHSYNC_OK
@@ -205,9 +206,9 @@ static PyObject *versions_compact(PyObject *module, PyObject *args)
     }
     options.keep_ms = keep_ms;
     options.dry_run = dry_run;
-    PyThreadState *state = core_release(space->node);
+    PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_space_compact(space->handle, &options, &report, &error);
-    core_regain(space->node, state);
+    core_acquire_gil(space->node, state);
     return status != MESHSYNC_OK
                ? core_raise(status, &error)
                : Py_BuildValue("KKKKiKNs", (unsigned long long)report.changes,
@@ -223,10 +224,10 @@ static PyObject *versions_erase_paths(struct core_space *space, const meshsync_e
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX] = "";
     meshsync_erase_report report = {.size = sizeof report};
     meshsync_error error = {.status = 0};
-    PyThreadState *state = core_release(space->node);
+    PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_erase(
         space->handle, erasure->collection != NULL ? erasure : NULL, &report, &error);
-    core_regain(space->node, state);
+    core_acquire_gil(space->node, state);
     if (report.version.len > 0) {
         meshsync_token_format(&report.version, version);
     }
@@ -263,7 +264,7 @@ static PyObject *versions_erase(PyObject *module, PyObject *args)
         erasure.paths = paths;
         result = *done == count ? versions_erase_paths(space, &erasure) : NULL;
         for (size_t i = 0; i < *done; i++) {
-            core_path_end(&kept[i]);
+            core_path_release(&kept[i]);
         }
     }
     PyMem_Free(paths);

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""meshsync: the same tables at many places, without a server between them.
+"""An embedded, peer-to-peer replicated key-value store.
+
+Each node reads and writes its own copy of the data, and the copies converge without a server:
 
     import meshsync as ms
     node = ms.open("~/mesh", listen="0.0.0.0:7001")
@@ -11,26 +13,25 @@ import logging
 import os
 
 from . import _core, _errors, _values
-
-_core.setup(_errors.of_status, _values.encode, _values.decode, _values.to_us, _values.from_us)
-
-from ._access import Access, Decision, Invitation, RecoveryKey, Revoked  # noqa: E402
-from ._arguments import ArgumentWarning  # noqa: E402
-from ._columns import Columns  # noqa: E402
-from ._conflicts import Contested, Written  # noqa: E402
-from ._errors import (Busy, ClockWrong, Closed, Conflict, Corrupt, DiskFull, Error,  # noqa: E402
+from ._access import Access, Decision, Invitation, RecoveryKey, Revoked
+from ._arguments import ArgumentWarning
+from ._collections import Elements, Fields
+from ._columns import Columns
+from ._conflicts import Contested, Written
+from ._errors import (Busy, ClockWrong, Closed, Conflict, Corrupt, DiskFull, Error,
                       Exists, Expired, Forgotten, Forked, Invalid, Limit, Locked, MergeMissing,
                       NotFound, ReadOnly, Refused, Timeout, Unsupported, WrongState, WrongType)
-from ._frozen import Frozen, clean  # noqa: E402
-from ._history import Change, Op  # noqa: E402
-from ._node import Node, Snapshot, Space, Ticket, open  # noqa: E402
-from ._policy import Policy  # noqa: E402
-from ._table import (ByColumn, Counters, Elements, Entry, Fields, Maps, Sets,  # noqa: E402
-                     Table)
-from ._txn import Txn  # noqa: E402
-from ._values import Extension  # noqa: E402
-from ._versions import Compacted, Difference, Erased, Tag, Undone  # noqa: E402
-from ._watch import Event, Watch  # noqa: E402
+from ._frozen import Frozen, clean
+from ._history import Change, Op
+from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket, open
+from ._policy import Policy
+from ._table_base import Entry
+from ._txn import Txn
+from ._values import Extension
+from ._versions import Compacted, Difference, Erased, Tag, Undone
+from ._watch import Event, Watch
+
+_core.setup(_errors.of_status, _values.encode, _values.decode, _values.to_us, _values.from_us)
 
 __version__ = _core.version
 
@@ -47,8 +48,11 @@ __all__ = [
 
 
 def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str]) -> None:
-    """Restores a node from a backup into an empty or missing folder. Logs a warning if the node
-    knows no peer, as after every backup of releases 0.1 and 0.2."""
+    """Restore a node from a backup file into an empty or missing folder.
+
+    Logs a warning if the restored node knows no peer. Backups made by releases 0.1 and 0.2 never
+    contain peer addresses.
+    """
     _core.restore(os.fspath(file), os.path.expanduser(folder))
     if _core.known_peers(os.path.expanduser(folder)) == 0:
         logging.getLogger("meshsync").warning(
@@ -57,6 +61,12 @@ def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str]) -> Non
 
 
 def shrink(folder: str | os.PathLike[str]) -> int:
-    """Gives the free room in a node's file back to the disk, and returns how many bytes that was.
-    Raises `Locked` while the node is open, here or in another process."""
+    """Return the free space in a node's store file to the file system.
+
+    Returns:
+        The number of bytes freed.
+
+    Raises:
+        Locked: The node is open in this or another process.
+    """
     return _core.shrink(os.path.expanduser(folder))

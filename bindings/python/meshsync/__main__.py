@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""python -m meshsync [FOLDER]: versions, and what a folder has."""
+"""Command-line entry points: `python -m meshsync [FOLDER]` and the `meshnode` script."""
 
 from __future__ import annotations
 
@@ -14,19 +14,22 @@ from ._escape import escaped
 
 
 def meshnode() -> None:
-    """The node binary that comes with the package."""
+    """Run the meshnode binary that is installed with the package."""
     program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "meshnode")
     if not os.path.exists(program):
-        sys.exit("meshnode is not part of this build: `make meshnode` makes it")
+        sys.exit("meshnode is not part of this build: build it with `make meshnode`")
     os.execv(program, ["meshnode", *sys.argv[1:]])
 
 
 def main() -> None:
-    """Reads beside a program that has the folder open."""
+    """Print version information and, given a folder, a summary of the node in it.
+
+    The folder is opened read-only, so another process may be using it.
+    """
     print(f"pymeshsync {ms.__version__}, Python {sys.version.split()[0]}")
     print(", ".join(f"{name} {value}" for name, value in json.loads(_core.build_info).items()))
     if len(sys.argv) < 2:
-        print("python -m meshsync FOLDER shows what a node has")
+        print("python -m meshsync FOLDER lists the spaces and tables of a node")
         return
     if len(sys.argv) > 2:
         print("warning: only the first folder is shown: pass one at a time", file=sys.stderr)

@@ -1,21 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Who may do what in a space, and deciding about it."""
+"""Access control: inspecting, granting and revoking rights, and managing invitations."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from . import _core
 from ._arguments import flag
 from ._errors import Invalid, NotFound, Refused
 from ._log import logger
+from ._space_base import SpaceBase
+from ._table_base import Key
 from ._values import from_us
-
-if TYPE_CHECKING:
-    from ._node import Node
 
 _ACTIONS = {"read": 1, "write": 2, "delete": 4, "tag": 8, "invite": 16}
 _REASONS = ("stranger", "uninvited", "late", "unproven", "invited", "founder", "recovery",
@@ -27,8 +26,10 @@ _SHORT_CHARS = 16
 
 
 class RecoveryKey(str):
-    """The recovery key of a space. Its text is a secret: str() and print() show it, repr() does
-    not."""
+    """The recovery key of a space.
+
+    The key is a secret: str() and print() reveal it, but repr() does not.
+    """
 
     def __repr__(self) -> str:
         return "<meshsync recovery key: print() shows its text>"
@@ -36,26 +37,37 @@ class RecoveryKey(str):
 
 @dataclass(frozen=True)
 class Access:
-    """What a device may do in a space, and why. It is true where `allowed` is."""
+    """The rights of a device in a space, and the reason for them.
+
+    The object's truth value is `allowed`, and str() gives a readable explanation.
+    """
 
     device: str
     rights: frozenset[str]
     reason: str
-    joined: datetime | None  # By the clock of the device.
+    joined: datetime | None
+    """When the device joined, by its own clock."""
     invited_by: str | None
     invited: datetime | None
-    allowed: bool  # What space.explain() was asked; in space.access(): anything at all.
+    allowed: bool
+    """From explain(): whether the action is allowed. From access(): whether any action is."""
     words: str
-    decided_by: str | None = None  # The administrator, where one decided so.
+    """A readable explanation."""
+    decided_by: str | None = None
+    """The author of the access decision that applies to the device, if there is one."""
     decided: datetime | None = None
-    level: int | None = None  # Of an administrator.
-    name: str = ""  # That the device gave itself.
-    ticket: str | None = None  # Id of the invitation with which it joined; None in version 1.
-    withdrawn_ticket: bool = False  # It is a member only through a ticket that was withdrawn.
+    level: int | None = None
+    """The administrator level, or None if the device is not an administrator."""
+    name: str = ""
+    """The name that the device gave itself."""
+    ticket: str | None = None
+    """The ID of the invitation that the device joined with. None in a space of version 1."""
+    withdrawn_ticket: bool = False
+    """Whether the device is a member only through a ticket that has been withdrawn."""
 
     @property
     def admitted_by(self) -> str | None:
-        """The member or administrator whose signed decision makes the device a member."""
+        """The member or administrator whose signed decision admitted the device, or None."""
         return self.decided_by if self.rights else None
 
     def __bool__(self) -> bool:
@@ -67,13 +79,16 @@ class Access:
 
 @dataclass(frozen=True)
 class Decision:
-    """What an administrator decided about a device."""
+    """An access decision: a grant or a revocation."""
 
     device: str
     author: str
-    at: datetime  # By the clock of the author.
-    rights: frozenset[str]  # Empty: the device was removed.
-    level: int | None  # Of an administrator.
+    at: datetime
+    """When the decision was made, by the author's clock."""
+    rights: frozenset[str]
+    """The rights granted. Empty for a revocation."""
+    level: int | None
+    """The administrator level granted, or None."""
 
     def __str__(self) -> str:
         who, whom = self.author[:_SHORT_CHARS], self.device[:_SHORT_CHARS]
@@ -85,31 +100,41 @@ class Decision:
 
 @dataclass(frozen=True)
 class Invitation:
-    """What a ticket stands for. It does not have the ticket's text."""
+    """The public record of a ticket. It does not contain the ticket's secret text."""
 
     id: str
     inviter: str
-    made: datetime  # By the clock of the inviter.
+    made: datetime
+    """When the ticket was created, by the inviter's clock."""
     expires: datetime | None
-    uses: int | None  # Devices that it lets in; None: any number.
+    uses: int | None
+    """The maximum number of devices that the ticket admits, or None for no limit."""
     used: int
     rights: frozenset[str]
-    mine: bool  # For devices of the inviter's own.
-    open: bool  # Whether it still lets devices in.
+    mine: bool
+    """Whether the ticket is meant for the inviter's own devices."""
+    open: bool
+    """Whether the ticket still admits devices."""
 
     def __str__(self) -> str:
-        return (f"{self.id[:_SHORT_CHARS]} {'is open' if self.open else 'has ended'}: it let in "
-                f"{self.used}{f' of {self.uses}' if self.uses else ''}, to {_listed(self.rights)}"
+        return (f"{self.id[:_SHORT_CHARS]} {'is open' if self.open else 'is closed'}: admitted "
+                f"{self.used}{f' of {self.uses}' if self.uses else ''}, "
+                f"allowed to {_listed(self.rights)}"
                 + (f", until {self.expires:%Y-%m-%d %H:%M} UTC" if self.expires else ""))
 
 
 class Revoked(list[Access]):
-    """The devices that a call removed, and the tickets with which their owners could join again."""
+    """The list of devices that a call revoked.
+
+    Attributes:
+        open_tickets: Invitations with which the owners of those devices could join again.
+        withdrawn: Invitations that were withdrawn because of `withdraw_tickets=True`.
+    """
 
     def __init__(self, devices: Iterable[Access] = ()) -> None:
         super().__init__(devices)
         self.open_tickets: list[Invitation] = []
-        self.withdrawn: list[Invitation] = []  # By `withdraw_tickets=True`.
+        self.withdrawn: list[Invitation] = []
 
 
 def _rights(bits: int) -> frozenset[str]:
@@ -138,40 +163,40 @@ def devices(space: _core.Space) -> list[Access]:
     return [_access(found) for found in _core.access(space)]
 
 
-def _whole(begin: str, ids: list[str], what: str, cure: str) -> str:
-    """The one id that begins so."""
-    if not begin:
-        raise Invalid(f"the id of the {what} is empty: {cure}")
-    found = [one for one in ids if one.startswith(begin.lower())]
+def _expand_id(prefix: str, ids: list[str], what: str, remedy: str) -> str:
+    """Return the only ID in `ids` that starts with `prefix`."""
+    if not prefix:
+        raise Invalid(f"the {what} ID is empty: {remedy}")
+    found = [one for one in ids if one.startswith(prefix.lower())]
     if not found:
-        raise NotFound(f"no {what} of the space has an id that begins with {begin!r}: {cure}")
+        raise NotFound(f"no {what} of the space has an ID that starts with {prefix!r}: {remedy}")
     if len(found) > 1:
-        raise Invalid(f"{len(found)} {what}s of the space have an id that begins with {begin!r}: "
-                      "give more of it")
+        raise Invalid(f"{len(found)} {what}s of the space have an ID that starts with {prefix!r}: "
+                      "pass a longer prefix")
     return found[0]
 
 
 def device_of(space: _core.Space, device: str | Access) -> str:
-    """The whole id of a device, of which the beginning is enough."""
+    """Return the full ID of a device that is given as an ID, an ID prefix or an Access."""
     if isinstance(device, Access):
         device = device.device
     if len(device) < _ID_CHARS:
-        device = _whole(device, [one.device for one in devices(space)], "device",
-                        "access() lists them, and of others give the whole id")
+        device = _expand_id(device, [one.device for one in devices(space)], "device",
+                            "see space.access(), or pass the full ID")
     return device.lower()
 
 
 def explain(space: _core.Space, device: str | Access, action: str, table: str | None,
             key: object) -> Access:
     if action not in _ACTIONS:
-        raise Invalid(f"{action!r} is not one of {', '.join(_ACTIONS)}")
+        raise Invalid(f"invalid action {action!r}: expected one of {', '.join(_ACTIONS)}")
     device = device_of(space, device)
     return _access(_core.access_explain(space, device, _ACTIONS[action], table, key))
 
 
 def _role(role: str) -> int:
     if role not in _ROLES:
-        raise Invalid(f"{role!r} is not one of {', '.join(_ROLES)}")
+        raise Invalid(f"invalid role {role!r}: expected one of {', '.join(_ROLES)}")
     return _ROLES[role]
 
 
@@ -180,67 +205,112 @@ def ticket(space: _core.Space, expires_ms: int, uses: int | None, role: str | No
     if uses is None and role is None and not mine:
         return space._invite(expires_ms)
     if uses is not None and uses < 1:
-        raise Invalid(f"uses={uses}: a ticket lets in one device at least; None is any number")
+        raise Invalid(f"uses={uses}: pass 1 or more, or None for no limit")
     return _core.access_invite(space, expires_ms, uses or 0, 0 if role is None else _role(role),
                                mine)
 
 
-class Members(_core.Space):
-    """What administrators of a space decide. In a space of version 1 all members may do
-    everything, and decisions raise Refused until upgrade()."""
+class AccessMixin(SpaceBase):
+    """The access control methods of Space.
 
-    node: Node
+    A space of version 1 has no administrators. All its members have all rights, and access
+    decisions raise Refused until upgrade() is called.
+    """
+
+    def access(self) -> list[Access]:
+        """List the devices of the space, founder first, with their rights and how they joined."""
+        return devices(self)
+
+    def explain(self, device: str | Access, action: str, table: str | None = None,
+                key: Key | None = None) -> Access:
+        """Check whether a device may perform an action, and explain why.
+
+        Args:
+            device: A device ID, a unique ID prefix, or an item of access().
+            action: "read", "write", "delete", "tag" or "invite".
+            table: The table to check the action for.
+            key: The key in that table to check the action for.
+        """
+        return explain(self, device, action, table, key)
 
     def upgrade(self, *, anyway: bool = False) -> None:
-        """Makes the founder, who calls this, the administrator of a space that has none. Data,
-        members and their rights stay. There is no way back, no recovery key, and no more
-        compacting. Members whose meshsync is too old get no more data until they are updated: while
-        one is connected the call is refused, unless `anyway=True`."""
+        """Upgrade a space from version 1 to 2, making the founder its administrator.
+
+        Only the founder can upgrade. Data, members and their rights are kept. The upgrade cannot be
+        reversed, and the space gets no recovery key. Members that run too old a release receive no
+        more data until they are updated.
+
+        Args:
+            anyway: Upgrade even if such a member is connected.
+
+        Raises:
+            Refused: This device is not the founder.
+            WrongState: A connected member runs too old a release.
+        """
         _core.access_upgrade(self, flag("anyway", anyway))
 
     def name_device(self, name: str) -> None:
-        """Gives this device a name in any space, which access(), history and refusals show at all
-        nodes. "" takes it away."""
+        """Set the name of this device in the space, or remove it with "".
+
+        All nodes show the name in access(), histories and refusals. Spaces of either version
+        support names.
+        """
         _core.access_name(self, name)
 
     def grant(self, device: str | Access, role: str, *, level: int | None = None) -> None:
-        """Decides what a device may do from now on: as "reader", "writer" (all but invite),
-        "member" (everything) or "admin", who decides about all of a higher `level`, 2 to 15. A
-        device that had been removed comes back."""
+        """Set the role of a device, reinstating the device if it was revoked.
+
+        Args:
+            device: A device ID, a unique ID prefix, or an item of access().
+            role: "reader" (read), "writer" (read, write and delete), "member" (also tag and invite)
+                or "admin" (also change the access of devices that it outranks).
+            level: For "admin", the level from 2 (the default) to 15. An administrator outranks
+                those with a greater level number.
+        """
         if role != "admin" and level is not None:
-            raise Invalid(f"level={level} is for the role 'admin' only, not for {role!r}")
+            raise Invalid(f"level={level} applies only to the role 'admin', not to {role!r}")
         if role != "admin" and role not in _ROLES:
-            raise Invalid(f"{role!r} is not one of {', '.join(_ROLES)}, admin")
+            raise Invalid(f"invalid role {role!r}: expected one of {', '.join(_ROLES)}, admin")
         level = _ADMIN_LEVEL if level is None else level
         if not _ADMIN_LEVEL <= level <= _LEVEL_MAX:
-            raise Invalid(f"level={level} is not {_ADMIN_LEVEL} to {_LEVEL_MAX}")
+            raise Invalid(f"level={level} is out of range: it must be from {_ADMIN_LEVEL} to "
+                          f"{_LEVEL_MAX}")
         _core.access_grant(self, device_of(self, device), _ROLES.get(role, _ROLES["member"]),
                            level if role == "admin" else 0)
 
     def revoke(self, device: str | Access, *, with_invited: bool = False,
                withdraw_tickets: bool = False, dry_run: bool = False) -> Revoked:
-        """Removes a device: nothing that it writes from now on counts. `with_invited=True` also
-        removes the members that it invited or admitted, and theirs. Returns the removed devices.
-        The result's `open_tickets`, which are also logged as a warning, would let their owners join
-        again; `withdraw_tickets=True` withdraws those that this device made. `dry_run=True` changes
-        nothing."""
+        """Revoke a device's access. Its later writes are excluded on all nodes.
+
+        Args:
+            device: A device ID, a unique ID prefix, or an item of access().
+            with_invited: Also revoke the members that it invited or admitted, recursively.
+            withdraw_tickets: Withdraw the open tickets that this node created.
+            dry_run: Return the result without changing anything.
+
+        Returns:
+            The revoked devices. Their owners could join again with any ticket in the result's
+                `open_tickets`, so those tickets are also logged as a warning.
+        """
         with_invited, dry_run = flag("with_invited", with_invited), flag("dry_run", dry_run)
         withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
         device = device_of(self, device)
         invited = _core.access_invited(self, device) if with_invited else []
         if not dry_run:
             _core.access_revoke(self, device, with_invited)
-        going = [explain(self, one, "read", None, None)
+        targets = [explain(self, one, "read", None, None)
                  for one in (device, *(found[0] for found in invited))]
         if dry_run:
-            self._check_revoke(going, with_invited)
-            going = [one for one in going if one]
-        return self._check_tickets(going, withdraw_tickets, dry_run)
+            self._check_revoke(targets, with_invited)
+            targets = [one for one in targets if one]
+        return self._check_tickets(targets, withdraw_tickets, dry_run)
 
     def replace(self, old: str | Access, new: str | Access, *,
                 withdraw_tickets: bool = False) -> Revoked:
-        """Gives a new device the rights of an old one, and removes the old one. Open tickets are
-        handled as in `revoke()`."""
+        """Give the rights of the device `old` to the device `new`, and revoke `old`.
+
+        Open tickets are handled as in revoke().
+        """
         withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
         old = device_of(self, old)
         _core.access_replace(self, old, device_of(self, new))
@@ -248,64 +318,79 @@ class Members(_core.Space):
 
     def recover(self, key: str, instead: str | Access | None = None, *,
                 withdraw_tickets: bool = False) -> Revoked:
-        """Makes this node an administrator of level 1 by the recovery key, and removes another
-        device, such as a founder that is lost. Open tickets are handled as in `revoke()`."""
+        """Use the recovery key to make this device an administrator of level 1.
+
+        Args:
+            key: The recovery key from Node.create_administered().
+            instead: A device to revoke at the same time, such as a lost founder.
+            withdraw_tickets: See revoke().
+        """
         withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
         old = None if instead is None else device_of(self, instead)
         _core.access_recover(self, str(key), old)
-        going = [] if old is None else [explain(self, old, "read", None, None)]
-        return self._check_tickets(going, withdraw_tickets)
+        targets = [] if old is None else [explain(self, old, "read", None, None)]
+        return self._check_tickets(targets, withdraw_tickets)
 
-    def _check_revoke(self, going: list[Access], with_invited: bool) -> None:
-        """Raises what the revocation would raise."""
+    def _check_revoke(self, targets: list[Access], with_invited: bool) -> None:
+        """For a dry run, raise the error that the real revocation would raise."""
         if self.info()["space_version"] == 1:
-            raise Refused("nobody can be removed from a space of version 1: call upgrade() first")
-        if going[0].reason == "stranger" or not (going[0] or with_invited):
-            raise NotFound(f"{going[0].device[:_SHORT_CHARS]} is no member of the space")
+            raise Refused("cannot revoke a device in a space of version 1: call space.upgrade() "
+                          "first")
+        if targets[0].reason == "stranger" or not (targets[0] or with_invited):
+            raise NotFound(f"the space has no member {targets[0].device[:_SHORT_CHARS]}")
         own = explain(self, self.node.id, "read", None, None).level
-        for one in going:
+        for one in targets:
             if own is None or one.reason == "recovery" or (one.level and one.level <= own):
                 raise Refused(f"only an administrator who outranks {one.device[:_SHORT_CHARS]} "
                               "can revoke it")
 
-    def _check_tickets(self, going: list[Access], withdraw: bool, dry_run: bool = False) -> Revoked:
-        result = Revoked(going)
-        gone = {one.device for one in going}
+    def _check_tickets(self, targets: list[Access], withdraw: bool,
+                       dry_run: bool = False) -> Revoked:
+        result = Revoked(targets)
+        gone = {one.device for one in targets}
         for invitation in self.invitations():
             if not invitation.open or invitation.inviter in gone:
-                continue  # A revocation closes the tickets that the device made.
+                continue  # A revocation closes the tickets that the device created.
             if withdraw and invitation.inviter == self.node.id:
                 if not dry_run:
                     self.withdraw(invitation)
                 result.withdrawn.append(invitation)
             else:
                 result.open_tickets.append(invitation)
-        if going and result.open_tickets and not dry_run:
-            logger.warning("the owner of a removed device could join again with an open ticket: "
-                           "%s; call withdraw() on the device that made it",
+        if targets and result.open_tickets and not dry_run:
+            logger.warning("the owner of a revoked device could join again with an open ticket: "
+                           "%s; call space.withdraw() on the device that created it",
                            ", ".join(one.id[:_SHORT_CHARS] for one in result.open_tickets))
         return result
 
     def decisions(self) -> list[Decision]:
-        """The log: who decided what about whom, the oldest first. Also what was replaced since, or
-        what its author had no right to decide."""
+        """List all access decisions, oldest first.
+
+        The list includes superseded decisions and those that their author was not authorized to
+        make.
+        """
         found = sorted(_core.access_decisions(self), key=lambda one: one[2:4])
         return [Decision(device, author, from_us(at_ms * 1000), _rights(rights), level or None)
                 for device, author, at_ms, _, rights, level in found]
 
     def invitations(self) -> list[Invitation]:
-        """The invitations of the space, the oldest first."""
+        """List the invitations of the space, oldest first."""
         found = sorted(_core.access_invitations(self), key=lambda one: (one[2], one[0]))
         return [Invitation(id, inviter, from_us(made_ms * 1000), _time(expires_ms), uses or None,
                            used, _rights(rights), own, is_open)
                 for id, inviter, made_ms, expires_ms, uses, used, rights, own, is_open in found]
 
     def withdraw(self, invitation: str | Invitation) -> None:
-        """Ends an invitation that this node made: one of `invitations()`, or the beginning of its
-        id. Its guests that this node has seen stay. Others are marked `withdrawn_ticket` in
-        access(), and an administrator's node revokes them."""
+        """Close an invitation that this node created.
+
+        Guests that this node already knows remain members. Any other guests of the invitation are
+        marked `withdrawn_ticket` in access(), and an administrator's node revokes them.
+
+        Args:
+            invitation: An item of invitations(), its ID, or a unique ID prefix.
+        """
         text = invitation.id if isinstance(invitation, Invitation) else invitation
         if len(text) < _ID_CHARS:
-            text = _whole(text, [one.id for one in self.invitations()], "invitation",
-                          "invitations() lists them")
+            text = _expand_id(text, [one.id for one in self.invitations()], "invitation",
+                              "see space.invitations()")
         _core.access_withdraw(self, text)

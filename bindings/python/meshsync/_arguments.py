@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Checks of arguments. One that would give a wrong result is refused before anything changes; one
-that is harmless but has no effect gives an ArgumentWarning."""
+"""Argument validation.
+
+An argument that would cause a wrong result raises before anything changes. A harmless argument that
+has no effect causes an ArgumentWarning.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ _LIBRARIES = ("meshsync", "fsspec", "feast", "contextlib")
 
 
 class ArgumentWarning(UserWarning):
-    """An argument had no effect, or had the wrong type and was converted. The call went ahead."""
+    """An argument had no effect, or was converted from the wrong type. The call still ran."""
 
 
 class _Default:
@@ -36,11 +39,11 @@ class _Default:
 
 
 DEFAULT: Any = _Default()
-"""The default of a parameter for which "not given" differs from every value."""
+"""Sentinel default for parameters where "not given" differs from every value."""
 
 
 def warn(message: str) -> None:
-    """Warns at the line that called into the package."""
+    """Issue an ArgumentWarning, attributed to the user's line that called the package."""
     frame: FrameType | None = sys._getframe()
     level = 1
     while frame is not None and frame.f_globals.get("__name__", "").partition(".")[0] in _LIBRARIES:
@@ -49,7 +52,7 @@ def warn(message: str) -> None:
 
 
 def flag(name: str, value: Any) -> bool:
-    """A switch. Python treats "false" and ["a"] as true, which the caller cannot have meant."""
+    """Validate a boolean. Rejects values such as "false" and ["a"], which Python treats as true."""
     if value is True or value is False:
         return value
     if isinstance(value, numbers.Integral) or getattr(value, "dtype", None) == "bool":
@@ -62,7 +65,7 @@ def flag(name: str, value: Any) -> bool:
 
 
 def integer(name: str, value: Any, low: float, high: float = math.inf) -> int:
-    """A whole number in a range. The extension would wrap one that is outside it."""
+    """Validate an integer and its range. The extension would wrap an out-of-range value."""
     converted = isinstance(value, bool) or (isinstance(value, float) and value.is_integer())
     try:
         number = int(value) if converted else operator.index(value)
@@ -77,7 +80,7 @@ def integer(name: str, value: Any, low: float, high: float = math.inf) -> int:
 
 
 def timeout(name: str, value: Any) -> float:
-    """The length of a wait, in seconds."""
+    """Validate a timeout and return it in seconds."""
     value = _times.duration(name, value)
     if isinstance(value, timedelta):
         value = value.total_seconds()
@@ -94,12 +97,12 @@ def timeout(name: str, value: Any) -> float:
 
 
 def span(name: str, value: Any) -> timedelta:
-    """A timedelta, a number of seconds, or a text such as "1h30min"."""
+    """Convert a timedelta, a number of seconds or a string such as "1h30min" to a timedelta."""
     value = _times.duration(name, value)
     if isinstance(value, timedelta):
         return value
     if isinstance(value, bool) or not isinstance(value, numbers.Real):
-        raise TypeError(f"{name} must be a timedelta, seconds or a duration as text, not {value!r}")
+        raise TypeError(f"{name} must be a timedelta, seconds or a duration string, not {value!r}")
     try:
         return timedelta(seconds=float(value))
     except (OverflowError, ValueError):
@@ -107,7 +110,7 @@ def span(name: str, value: Any) -> timedelta:
 
 
 def expiry_ms(expires: timedelta | datetime | str | None) -> int:
-    """When a ticket expires, in Unix milliseconds; 0: never."""
+    """Return the expiry time of a ticket in Unix milliseconds, or 0 for never."""
     if expires is None:
         return 0
     expires = _times.deadline("expires", expires)
@@ -127,7 +130,7 @@ def expiry_ms(expires: timedelta | datetime | str | None) -> int:
 
 
 def text(name: str, value: Any) -> str:
-    """A string for the library, which would cut it at a null character."""
+    """Validate a string. The library would truncate it at a null character."""
     if not isinstance(value, str):
         raise TypeError(f"{name} must be a str, not {value!r}")
     if "\0" in value:
@@ -136,14 +139,14 @@ def text(name: str, value: Any) -> str:
 
 
 def texts(name: str, value: str | Iterable[str]) -> tuple[str, ...]:
-    """One string or several."""
+    """Validate one string or an iterable of strings, and return a tuple."""
     if isinstance(value, (str, bytes)) or not isinstance(value, Iterable):
         return (text(name, value),)
     return tuple(text(f"each item of {name}", item) for item in value)
 
 
 def items(name: str, value: Iterable[Any]) -> list[Any]:
-    """A list. A string in its place would be split into characters."""
+    """Convert an iterable to a list. Rejects a string, which would be split into characters."""
     if isinstance(value, bytes) or (isinstance(value, str) and len(value) != 1):
         raise TypeError(f"{name} must be a list, not a single string: pass [{value!r}]")
     if isinstance(value, str):

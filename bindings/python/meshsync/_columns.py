@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rows as columns of numpy, polars, pandas and Arrow, and frames of these as rows."""
+"""Conversion between table rows and columnar data: numpy, polars, pandas, Arrow and CSV files."""
 
 from __future__ import annotations
 
@@ -16,8 +16,7 @@ from . import _core
 from ._arguments import warn
 from ._errors import Invalid
 from ._escape import escaped
-from ._schema import Columns as Schema
-from ._schema import kind_of
+from ._schema import Schema, kind_of
 
 if TYPE_CHECKING:
     import numpy as np
@@ -30,7 +29,7 @@ Progress = bool | Callable[[int, int | None], object]
 
 
 def _fits(values: np.ndarray[Any, Any], dtype: np.dtype[Any]) -> bool:
-    """Whether a cast keeps the values. Rounding to a smaller float counts as keeping them."""
+    """Return whether a cast to `dtype` preserves the values. Float rounding is accepted."""
     import numpy as np
 
     if values.dtype == dtype or (dtype.kind == "f" and values.dtype.kind != "O"):
@@ -46,8 +45,11 @@ def _fits(values: np.ndarray[Any, Any], dtype: np.dtype[Any]) -> bool:
 
 
 class Columns:
-    """Rows as columns, the keys first. `columns["delay"]` is an array of numpy; polars, pandas,
-    pyarrow and duckdb take the whole by Arrow's interface, without a copy."""
+    """Table rows in columnar form. The first column, "key", holds the keys.
+
+    `columns["delay"]` returns a numpy array. polars, pandas, pyarrow and duckdb can read the whole
+    object through the Arrow C stream interface, without copying.
+    """
 
     def __init__(self, core: _core.Columns) -> None:
         self._core = core
@@ -62,7 +64,7 @@ class Columns:
         return iter(self._at)
 
     def keys(self) -> list[str]:
-        """The names of the columns."""
+        """Return the column names."""
         return list(self._at)
 
     def __getitem__(self, name: str) -> np.ndarray[Any, Any]:
@@ -74,9 +76,9 @@ class Columns:
             texts[:] = self._texts(name, kind, bytes(data), np.frombuffer(offsets, "<i8"))
             return texts
         if missing and kind not in ("f4", "f8"):
-            raise ValueError(f"column {escaped(name)} has {missing} missing values, which {kind} "
-                             f"has no sign for: use columns.filled({name!r}, value), or "
-                             "to_polars()")
+            raise ValueError(f"column {escaped(name)} has {missing} missing values, which a numpy "
+                             f"array of {kind} cannot represent: use columns.filled({name!r}, "
+                             "value) or to_polars()")
         return np.frombuffer(data, DTYPES[kind])
 
     def _texts(self, name: str, kind: str, data: bytes, offsets: Any) -> list[Any]:
@@ -90,19 +92,19 @@ class Columns:
         return parts
 
     def present(self, name: str) -> np.ndarray[Any, Any]:
-        """Which rows have a value in a column."""
+        """Return a boolean array that is true for the rows that have a value in a column."""
         import numpy as np
 
         bits = np.frombuffer(self._core.column(self._at[name])[4], "u1")
         return np.unpackbits(bits, count=self.rows, bitorder="little").astype(bool)
 
     def filled(self, name: str, value: Any) -> np.ndarray[Any, Any]:
-        """A column of numbers, with a value where there is none."""
+        """Return a numeric column with its missing values replaced by `value`."""
         import numpy as np
 
         kind, missing, data, _, _ = self._core.column(self._at[name])
         if not _fits(np.asarray(value), np.dtype(DTYPES[kind])):
-            message = f"value={value!r} does not fit column {name!r}, whose kind is {kind}"
+            message = f"value={value!r} does not fit column {name!r}, whose type is {kind}"
             if missing:
                 raise Invalid(f"{message}: choose another value")
             warn(message)
@@ -111,11 +113,11 @@ class Columns:
                         np.asarray(value, DTYPES[kind]))
 
     def _copy_into(self, out: Any) -> Any:
-        """Fills an array with all columns but the keys, or raises and leaves it unchanged."""
+        """Copy all columns except the keys into `out`. On error, `out` is unchanged."""
         columns = {name: self[name] for name in list(self)[1:]}
         shape = (self.rows, len(columns))
         if out.ndim != 2 or out.shape[0] != shape[0] or out.shape[1] < shape[1]:
-            raise Invalid(f"out has the shape {out.shape}, and the result needs {shape}")
+            raise Invalid(f"out has the shape {out.shape}, but the result needs {shape}")
         for name, values in columns.items():
             if not _fits(values, out.dtype):
                 raise Invalid(f"out has the dtype {out.dtype}, which cannot hold the values of "
@@ -130,13 +132,13 @@ class Columns:
         return self._core.stream()
 
     def to_polars(self) -> polars.DataFrame:
-        """As a frame of polars."""
+        """Convert to a polars DataFrame."""
         import polars
 
         return polars.DataFrame(self)
 
     def to_pandas(self) -> pandas.DataFrame:
-        """As a frame of pandas, with the keys as its index."""
+        """Convert to a pandas DataFrame, indexed by key."""
         import pandas
 
         columns = {}
@@ -158,10 +160,10 @@ class Columns:
         return f"<meshsync columns {escaped(', '.join(self))}, {self.rows} rows>"
 
 
-# Frames as rows.
+# Input for Table.load().
 
-def told(progress: Progress, total: int | None) -> Callable[[int], object] | None:
-    """What is called with the number of rows that are written."""
+def progress_reporter(progress: Progress, total: int | None) -> Callable[[int], object] | None:
+    """Return a callback that takes the number of rows written so far, or None for no progress."""
     if progress is False:
         return None
     if callable(progress):
@@ -184,7 +186,7 @@ def told(progress: Progress, total: int | None) -> Callable[[int], object] | Non
 
 
 class Source:
-    """Rows of anything that has them: names of the columns, kinds, rows as tuples, their number."""
+    """Input rows in a common form: column names, row tuples, row count and column types."""
 
     def __init__(self, names: Sequence[str], rows: Iterable[Sequence[Any]], total: int | None,
                  kinds: Mapping[str, str] | None = None) -> None:
@@ -194,17 +196,17 @@ class Source:
         self.kinds = kinds
 
 
-def _of_pandas(frame: Any) -> Source:
+def _from_pandas(frame: Any) -> Source:
     if not all(isinstance(name, (str, type(None))) for name in [*frame.columns,
                                                                  *frame.index.names]):
-        raise TypeError("the columns of a frame need names that are str")
+        raise TypeError("the column and index names of a DataFrame must be str")
     if any(frame.index.names):
         frame = frame.reset_index()
     columns, kinds = [], {}
     for name in frame.columns:
         column = frame[name]
         if column.dtype.kind == "M":
-            # Times without a zone are taken as UTC, as numpy has them.
+            # Naive times are treated as UTC, as in numpy.
             column = column.dt.tz_convert("UTC").dt.tz_localize(None) if getattr(
                 column.dt, "tz", None) else column
             kinds[name] = "time"
@@ -220,7 +222,7 @@ def _of_pandas(frame: Any) -> Source:
     return Source(frame.columns, zip(*columns), len(frame), kinds)
 
 
-def _of_polars(frame: Any) -> Source:
+def _from_polars(frame: Any) -> Source:
     names = {"Float32": "f4", "Float64": "f8", "Int8": "i1", "Int16": "i2", "Int32": "i4",
              "Int64": "i8", "UInt8": "u1", "UInt16": "u2", "UInt32": "u4", "UInt64": "i8",
              "Boolean": "bool", "String": "str", "Utf8": "str", "Categorical": "str", "Enum": "str",
@@ -235,7 +237,7 @@ def _of_polars(frame: Any) -> Source:
     return Source(frame.columns, frame.iter_rows(), frame.height, kinds)
 
 
-def _of_arrow(table: Any) -> Source:
+def _from_arrow(table: Any) -> Source:
     if hasattr(table, "read_all"):
         table = table.read_all()
     names = {"float": "f4", "double": "f8", "int8": "i1", "int16": "i2", "int32": "i4",
@@ -263,7 +265,7 @@ def _parser(kind: str) -> Callable[[str], Any]:
 
 
 def _guess(texts: Iterable[str]) -> str:
-    """The kind of a column of a csv file, from its first rows."""
+    """Infer the type of a CSV column from a sample of its values."""
     seen = [text for text in texts if text not in ("", "NA")]
     for kind in ("i8", "f8", "time"):
         try:
@@ -276,7 +278,7 @@ def _guess(texts: Iterable[str]) -> str:
     return "str"
 
 
-def _of_csv(path: str, schema: Schema | None) -> Source:
+def _from_csv(path: str, schema: Schema | None) -> Source:
     def opened() -> TextIO:
         if path.endswith(".gz"):
             return gzip.open(path, "rt", encoding="utf-8", newline="")
@@ -297,13 +299,13 @@ def _of_csv(path: str, schema: Schema | None) -> Source:
             next(reader)
             for row in reader:
                 if len(row) != len(names):
-                    raise ValueError(f"{path}, line {reader.line_num}: {len(row)} fields, and "
-                                     f"{len(names)} columns")
+                    raise ValueError(f"{path}, line {reader.line_num}: expected {len(names)} "
+                                     f"fields, found {len(row)}")
                 yield [parse(text) for parse, text in zip(parsers, row)]
     return Source(names, rows(), None, kinds)
 
 
-def _of_dicts(rows: Iterable[Mapping[str, Any]], schema: Schema | None) -> Source:
+def _from_dicts(rows: Iterable[Mapping[str, Any]], schema: Schema | None) -> Source:
     total = len(rows) if isinstance(rows, Sequence) else None
     iterator = iter(rows)
     first = next(iterator, None)
@@ -315,7 +317,7 @@ def _of_dicts(rows: Iterable[Mapping[str, Any]], schema: Schema | None) -> Sourc
         row: Mapping[str, Any] | None = first
         while row is not None:
             if not row.keys() <= set(names):
-                raise ValueError(f"a row has columns that the first one lacks: "
+                raise ValueError(f"a row has columns that the first row lacks: "
                                  f"{sorted(row.keys() - set(names))}")
             yield [row.get(name) for name in names]
             row = next(iterator, None)
@@ -325,17 +327,17 @@ def _of_dicts(rows: Iterable[Mapping[str, Any]], schema: Schema | None) -> Sourc
 
 
 def source_of(frame: Any, schema: Schema | None) -> Source:
-    """The rows of a frame of pandas or polars, a table of Arrow, a csv file, or of dicts."""
+    """Wrap a DataFrame, an Arrow table, a CSV path, a dict of columns or an iterable of dicts."""
     if isinstance(frame, (str, os.PathLike)):
-        return _of_csv(os.fspath(frame), schema)
+        return _from_csv(os.fspath(frame), schema)
     if hasattr(frame, "reset_index"):
-        return _of_pandas(frame)
+        return _from_pandas(frame)
     if hasattr(frame, "collect") and hasattr(frame, "lazy"):
         frame = frame.collect()
     if hasattr(frame, "iter_rows"):
-        return _of_polars(frame)
+        return _from_polars(frame)
     if hasattr(frame, "schema") and hasattr(frame, "read_all") or hasattr(frame, "num_rows"):
-        return _of_arrow(frame)
+        return _from_arrow(frame)
     if isinstance(frame, Mapping):
         lengths = {name: len(column) for name, column in frame.items()}
         if len(set(lengths.values())) > 1:
@@ -343,12 +345,12 @@ def source_of(frame: Any, schema: Schema | None) -> Source:
         return Source(list(frame), zip(*frame.values()), None,
                       {name: kind_of(getattr(column, "dtype", None) or type(column[0]))
                        for name, column in frame.items()})
-    return _of_dicts(frame, schema)
+    return _from_dicts(frame, schema)
 
 
 def keyed(source: Source, key: str | Sequence[str] | Callable[[dict[str, Any]], str],
           schema: Schema) -> Iterator[tuple[str, tuple[Any, ...]]]:
-    """Each row with its key. Parts of a key are joined by "/"."""
+    """Yield (key, row) pairs with the row in schema order. Composite keys are joined with "/"."""
     places = {name: i for i, name in enumerate(source.names)}
     columns = [places.get(name) for name, _ in schema]
     if callable(key):
@@ -357,7 +359,7 @@ def keyed(source: Source, key: str | Sequence[str] | Callable[[dict[str, Any]], 
                    tuple(None if at is None else row[at] for at in columns))
         return
     parts = [places[name] for name in ([key] if isinstance(key, str) else key)]
-    # Picked in C when each column is there, for this runs for each row.
+    # This runs once per row, so use the faster itemgetter if the source has every column.
     whole = len(columns) > 1 and None not in columns
     pick: Callable[[Any], tuple[Any, ...]] = (
         itemgetter(*cast("list[int]", columns)) if whole

@@ -1,22 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Keys that were written concurrently, and resolving them."""
+"""Inspecting and resolving conflicts: keys that have several concurrently written values."""
 
 from __future__ import annotations
 
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from . import _core, _schema
 from ._escape import escaped
-from ._table import _REGISTER, _REPLACING_SEEN, Key
+from ._space_base import SpaceBase
+from ._table_base import _REGISTER, _REPLACING_SEEN, Key
 from ._values import to_us
-
-if TYPE_CHECKING:
-    from ._node import Space
 
 
 class Written(NamedTuple):
-    """One of several values that were written at the same time."""
+    """One of the concurrent values of a key, with its author and time."""
 
     value: Any
     device: str
@@ -24,9 +22,15 @@ class Written(NamedTuple):
 
 
 class Contested:
-    """A key at which several places wrote without knowing of each other."""
+    """A key that several nodes wrote concurrently.
 
-    def __init__(self, space: Space, table: str, key: Key, written: list[Written],
+    Attributes:
+        table: The name of the table.
+        key: The key. For a by-column table it is (row, column).
+        siblings: The concurrent values, as Written tuples.
+    """
+
+    def __init__(self, space: SpaceBase, table: str, key: Key, written: list[Written],
                  seen: bytes) -> None:
         self._space = space
         self._seen = seen
@@ -36,15 +40,18 @@ class Contested:
 
     @property
     def values(self) -> list[Any]:
-        """The values, the last writer's at the end."""
+        """The concurrent values, with the last writer's value at the end."""
         return [one.value for one in self.siblings]
 
     def resolve(self, value: Any) -> None:
-        """Replaces the values that are listed here. One that came since stays, as a conflict."""
-        facts = self._space._collection(self.table)
+        """Replace the listed values with `value`.
+
+        A value that arrived after this object was created is kept, and conflicts with `value`.
+        """
+        info = self._space._collection(self.table)
         columns = _schema.stored(self._space, self.table)
         plain = _core.Table(self._space, self.table, None, None,
-                            columns if facts is not None and facts["type"] == _REGISTER else None)
+                            columns if info is not None and info["type"] == _REGISTER else None)
         plain._put(self.key, _schema.cell(columns, self.key, to_us, value), _REPLACING_SEEN,
                    self._seen)
 

@@ -1,22 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What calls raise. Each class is also the built-in exception that people catch."""
+"""The exception classes, and the mapping from library statuses to them.
+
+Most classes also derive from the matching built-in exception. For example, NotFound is a KeyError.
+"""
 
 from __future__ import annotations
 
 import threading
 
 from ._escape import escaped
+from ._messages import for_python
 
 
 class Error(Exception):
-    """A call of meshsync failed. The message names the cause and the cure."""
+    """Base class of all meshsync errors. The message states the cause and any remedy."""
 
     code: int = 0
-    """The library's status, below 0."""
+    """The library's negative status code, or 0 if the package itself raised the error."""
     name: str = ""
     """The name of the status, such as "MESHSYNC_E_LIMIT"."""
     errno: int | None = None
-    """The system's error number that caused it, if there is one."""
+    """The underlying operating system error number, or None."""
 
     def __str__(self) -> str:
         return escaped(str(self.args[0])) if self.args else ""
@@ -27,65 +31,69 @@ class Invalid(Error, ValueError):
 
 
 class NotFound(Error, KeyError):
-    """There is no such key, table, space or file."""
+    """The key, table, space or file does not exist."""
 
 
 class Exists(Error, ValueError):
-    """There is one of that name already."""
+    """The name is already in use."""
 
 
 class Limit(Error, ValueError):
-    """Over a documented limit."""
+    """A documented limit was exceeded."""
 
 
 class WrongState(Error, RuntimeError):
-    """Not possible now."""
+    """The operation is not possible in the current state."""
 
 
 class Conflict(Error):
-    """The condition of a write does not hold: read again, and decide again."""
+    """The condition of a write does not hold. Read the value again before retrying."""
 
 
 class Unsupported(Error, NotImplementedError):
-    """Not possible with this version."""
+    """The operation is not supported by this release, store, space or table."""
 
 
 class Forked(Error, RuntimeError):
-    """The object belongs to the parent process."""
+    """The object was created before a fork and belongs to the parent process."""
 
 
 class Busy(Error):
-    """Too much is in flight: try again."""
+    """Too many operations are in progress. Try again later."""
 
 
 class Timeout(Error, TimeoutError):
-    """The time ran out. `version` names a commit that is durable here and may yet arrive."""
+    """A wait timed out.
+
+    If `version` is set, it is the version that was awaited. A commit with that version is not
+    rolled back, and may still replicate.
+    """
 
     version: str | None = None
 
 
 class Closed(Error, ValueError):
-    """The object, or what it belongs to, was closed."""
+    """The object, or the node that it belongs to, has been closed."""
 
 
 class Expired(Error):
-    """The snapshot was open for too long: take another one."""
+    """The snapshot was open for too long. Take a new snapshot."""
 
 
 class Forgotten(Error, LookupError):
-    """The version is older than the history that this node keeps; another node may have it."""
+    """This node has compacted the requested version. Another node may still have it."""
 
 
 class WrongType(Error, TypeError):
-    """The table has another type."""
+    """The collection or value has a different type than the operation requires."""
 
 
 class ReadOnly(Error, PermissionError):
-    """Opened for reading only."""
+    """A write was attempted on a read-only node or a snapshot."""
 
 
 class DiskFull(Error, OSError):
-    """No room on the disk, or the store reached its cap. Deletes still work."""
+    """The disk is full, or the store has reached `store_bytes_max`. Deletes may still succeed."""
 
 
 class Corrupt(Error, OSError):
@@ -101,11 +109,11 @@ class ClockWrong(Error):
 
 
 class Refused(Error, ConnectionError):
-    """A peer cannot be reached, or refused."""
+    """The operation is not permitted, or a peer is unreachable or refused the connection."""
 
 
 class MergeMissing(Error, LookupError):
-    """The table names a merge function that this program has not registered."""
+    """The table uses a merge function that this program has not registered."""
 
 
 _CLASSES: dict[str, type[Error]] = {
@@ -117,29 +125,33 @@ _CLASSES: dict[str, type[Error]] = {
     "STORE_LOCKED": Locked, "CLOCK": ClockWrong, "STORE_VERSION": Unsupported,
     "UNREACHABLE": Refused, "AUTH": Refused, "REFUSED": Refused,
 }
-# What a Python program can do about it, where the library speaks to C programs.
-_CURES = {
-    "STORE_LOCKED": "open it with read_only=True, or close it there",
-    "EXPIRED": "take another snapshot, or raise snapshot_ms_max in open()",
+# Remedies in Python terms, appended to the library's message.
+_REMEDIES = {
+    "STORE_LOCKED": "open it with read_only=True, or close it in the other process",
+    "EXPIRED": "take another snapshot, or raise snapshot_ms_max in meshsync.open()",
 }
 
 
-_ending = False
+_exiting = False
 
 
-def process_ends() -> None:
-    """Nodes close when the process ends. Daemon threads that still use one end in silence."""
-    global _ending
-    _ending = True
+def mark_exiting() -> None:
+    """Record that the process is exiting and its nodes are being closed.
+
+    From then on, a daemon thread that uses a closed node exits silently instead of raising Closed.
+    """
+    global _exiting
+    _exiting = True
 
 
 def of_status(code: int, name: str, errno: int, message: str) -> BaseException:
-    """The exception for a status of the library."""
+    """Create the exception for a library status."""
     short = name.removeprefix("MESHSYNC_E_")
-    if _ending and short == "CANCELLED" and threading.current_thread().daemon:
+    if _exiting and short == "CANCELLED" and threading.current_thread().daemon:
         return SystemExit()
-    cure = _CURES.get(short)
-    error = _CLASSES.get(short, Error)(f"{message}: {cure}" if cure else message)
+    message = for_python(message)
+    remedy = _REMEDIES.get(short)
+    error = _CLASSES.get(short, Error)(f"{message}: {remedy}" if remedy else message)
     error.code = code
     error.name = name
     error.errno = errno or None

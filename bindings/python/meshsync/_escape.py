@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Makes text that another device wrote safe for a terminal, as the library and meshnode do."""
+"""Escapes control characters so that text from other devices is safe to print on a terminal.
+
+The rules match those of the library and meshnode.
+"""
 
 from __future__ import annotations
 
@@ -11,5 +14,5 @@ _CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066
 
 
 def escaped(text: str) -> str:
-    """The text with each control character, newlines included, written as \\u001B."""
+    """Replace each control character, including newlines, with an escape such as \\u001B."""
     return _CONTROL.sub(lambda found: f"\\u{ord(found[0]):04X}", text)

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Frozen tables: a state as files that numpy maps, for training.
+"""Frozen tables: read-only exports of a table as memory-mapped numpy files, for model training.
 
-Readers of the store keep old pages on disk, and a forked one has trouble. Files have neither. A
-folder is named by what is in it, so all processes of a machine share one."""
+A long-lived reader of the store prevents old pages from being reused, and cannot be used after a
+fork. Plain files have neither problem. Each export's folder is named after its content, so all
+processes on a machine share one copy.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +20,11 @@ from urllib.parse import quote
 from ._arguments import integer
 from ._columns import DTYPES, Columns
 from ._errors import Invalid, NotFound
+from ._space_base import SnapshotBase
+from ._table_base import TableBase
 
 if TYPE_CHECKING:
     import numpy as np
-
-    from ._node import Snapshot
 
 _FORMAT = 1
 _TEXT = ("str", "bytes")
@@ -31,18 +33,18 @@ _TEXT = ("str", "bytes")
 class _Column(NamedTuple):
     kind: str
     place: int
-    """Among the columns of its kind, which share a file."""
+    """For numbers, the index in that type's matrix. For strings, the number in the file name."""
     missing: int
 
 
 def _name_of(table: str, digest: str, columns: object) -> str:
-    """A schema that grew gives other files for the same rows."""
+    """Return the folder name. It covers the schema, because added columns change the files."""
     of_schema = hashlib.sha256(json.dumps([digest, columns]).encode())
     return f"{quote(table, safe='')}-{of_schema.hexdigest()[:32]}"
 
 
 def _write(folder: str, columns: Columns) -> dict[str, _Column]:
-    """Numbers of one kind are one matrix, which a batch takes whole rows of."""
+    """Write the column files. Each numeric type gets one row-major matrix, for fast batch reads."""
     import numpy as np
 
     kinds: dict[str, list[str]] = {}
@@ -67,44 +69,48 @@ def _write(folder: str, columns: Columns) -> dict[str, _Column]:
     return found
 
 
-def freeze(snapshot: Snapshot, table: str, folder: str | None) -> Frozen:
-    """Writes the rows of a snapshot's table, unless that was done before."""
-    wanted = snapshot[table]
-    # A tag has one digest at all nodes. Other earlier versions have a place in this node's log.
+def freeze(snapshot: SnapshotBase, wanted: TableBase, folder: str | None) -> Frozen:
+    """Export a table that was opened from `snapshot`, or reuse an existing export."""
+    table = wanted.name
+    # A tag has the same digest on all nodes. Any other past version is identified by its position
+    # in this node's log.
     digest = (snapshot._collection(table) if snapshot.tag is None else snapshot.digest
               or hashlib.sha256(snapshot.cursor.encode()).hexdigest())
-    kinds = getattr(wanted, "columns_kinds", None)  # Maps, sets and counters have none.
+    kinds = getattr(wanted, "columns_kinds", None)  # Maps, sets and counters have no schema.
     if digest is None or kinds is None:
         raise Invalid(f"{table} has no columns: only a table with a schema can be frozen")
     if snapshot.tag is not None:
-        digest += snapshot._erased()  # An erasure takes rows out of earlier versions, too.
+        digest += snapshot._erased()  # An erasure also removes rows from past versions.
     base = folder or os.path.join(snapshot.space.node.path, "frozen")
     path = os.path.join(base, _name_of(table, digest, kinds))
     if os.path.exists(path):
         os.utime(path)
         return Frozen(path)
     os.makedirs(base, exist_ok=True)
-    beside = tempfile.mkdtemp(prefix=".", dir=base)
+    staging = tempfile.mkdtemp(prefix=".", dir=base)
     try:
         columns = wanted.columns()
-        found = _write(beside, columns)
-        with open(f"{beside}/meta.json", "w", encoding="utf-8") as file:
+        found = _write(staging, columns)
+        with open(f"{staging}/meta.json", "w", encoding="utf-8") as file:
             json.dump({"format": _FORMAT, "table": table, "digest": path.rsplit("-", 1)[1],
                        "space_digest": snapshot.digest, "version": snapshot.version,
                        "rows": columns.rows, "columns": found}, file, indent=1)
-        os.chmod(beside, 0o755)
+        os.chmod(staging, 0o755)
         try:
-            os.rename(beside, path)
+            os.rename(staging, path)
         except OSError:
-            if not os.path.exists(path):  # Else another process was faster, with the same files.
+            if not os.path.exists(path):  # Otherwise another process wrote the same export first.
                 raise
     finally:
-        shutil.rmtree(beside, ignore_errors=True)
+        shutil.rmtree(staging, ignore_errors=True)
     return Frozen(path)
 
 
 class Frozen(Mapping[str, Any]):
-    """Rows in files. `frozen["delay"]` is an array that is mapped, not read."""
+    """A table exported by Snapshot.freeze(), as a mapping from column names to numpy arrays.
+
+    Numeric columns, such as `frozen["delay"]`, are memory-mapped rather than read into memory.
+    """
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
         self.path = os.path.abspath(os.fspath(path))
@@ -112,20 +118,20 @@ class Frozen(Mapping[str, Any]):
             with open(f"{self.path}/meta.json", encoding="utf-8") as file:
                 meta = json.load(file)
         except FileNotFoundError:
-            raise NotFound(f"{self.path} is no frozen table") from None
+            raise NotFound(f"{self.path} is not a frozen table") from None
         if meta["format"] != _FORMAT:
-            raise Invalid(f"{self.path} was written by a later version")
+            raise Invalid(f"{self.path} was written by a newer release: upgrade pymeshsync")
         self.table: str = meta["table"]
         self.digest: str = meta["digest"]
-        """Names the rows: the same at every node and in every run that has them."""
+        """Identifies the content. Equal rows have the same digest on every node."""
         self.version: str = meta["version"]
-        """The version of the space that was frozen."""
+        """The version of the data that was frozen."""
         self.rows: int = meta["rows"]
-        self._columns = {name: _Column(*facts) for name, facts in meta["columns"].items()}
+        self._columns = {name: _Column(*info) for name, info in meta["columns"].items()}
         self._files: dict[str, Any] = {}
 
     def __reduce__(self) -> tuple[type[Frozen], tuple[str]]:
-        return Frozen, (self.path,)  # A worker maps the files by itself.
+        return Frozen, (self.path,)  # Each worker process maps the files itself.
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._columns)
@@ -134,21 +140,21 @@ class Frozen(Mapping[str, Any]):
         return len(self._columns)
 
     def kind(self, name: str) -> str:
-        """The kind of a column."""
+        """Return the type of a column, such as "f4"."""
         return self._columns[name].kind
 
     def _file(self, name: str) -> np.ndarray[Any, Any]:
         import numpy as np
 
         if name not in self._files:
-            # Torch warns of memory that it may not write to: this is private to the process.
+            # Map copy-on-write, because torch warns about read-only arrays.
             mode: Any = "c" if self.rows else None
             self._files[name] = np.asarray(np.load(f"{self.path}/{name}.npy", mmap_mode=mode))
         found: np.ndarray[Any, Any] = self._files[name]
         return found
 
     def matrix(self, kind: str) -> np.ndarray[Any, Any]:
-        """All columns of one kind, a line for each row."""
+        """Return all columns of one numeric type as an array of shape (rows, columns)."""
         return self._file(kind)
 
     def __getitem__(self, name: str) -> np.ndarray[Any, Any]:
@@ -158,7 +164,10 @@ class Frozen(Mapping[str, Any]):
         return self._file(column.kind)[:, column.place]
 
     def present(self, name: str) -> np.ndarray[Any, Any]:
-        """Which rows have a value in a column; where there is none, numbers are NaN or 0."""
+        """Return a boolean array that is true for the rows that have a value in a column.
+
+        Missing numbers read as NaN or 0.
+        """
         import numpy as np
 
         at = list(self._columns).index(name)
@@ -166,12 +175,12 @@ class Frozen(Mapping[str, Any]):
                 else np.ones(self.rows, bool))
 
     def texts(self, name: str, rows: Any) -> np.ndarray[Any, Any]:
-        """The text of some rows in a column."""
+        """Return the values of a str or bytes column at the given row indexes."""
         import numpy as np
 
         column = self._columns[name]
         if column.kind not in _TEXT:
-            raise Invalid(f"column {name!r} has the kind {column.kind}, not text: use "
+            raise Invalid(f"column {name!r} has the type {column.kind}, not text: use "
                           f"frozen[{name!r}]")
         ends, data = self._file(f"{column.place}.ends"), self._file(f"{column.place}.bytes")
         found = np.empty(len(rows), dtype=object)
@@ -186,8 +195,11 @@ class Frozen(Mapping[str, Any]):
 
 
 def clean(folder: str | os.PathLike[str], keep: int = 3) -> int:
-    """Removes all but the `keep` frozen tables of a folder that were used last. Processes that have
-    one mapped go on reading it. Returns how many were removed."""
+    """Delete all but the `keep` most recently used frozen tables in a folder.
+
+    Processes can still read the files that they have already mapped. Returns the number of tables
+    deleted.
+    """
     keep = integer("keep", keep, 0)
     found = [entry for entry in os.scandir(folder)
              if os.path.exists(os.path.join(entry.path, "meta.json"))]

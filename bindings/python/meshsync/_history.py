@@ -1,39 +1,39 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Looking back: who changed a key, when and why."""
+"""The history of a key: which commits changed it, when, on which device and why."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, NamedTuple, TypedDict, cast
+from typing import Any, NamedTuple
 
 from . import _core
+from ._space_base import SpaceBase
 from ._values import from_us, to_us
-from ._watch import KINDS
 
-if TYPE_CHECKING:
-    from ._node import Space
-
-
-_OPS = {**KINDS, 37: "erased"}
+# Operation types, with their values in the library's enum meshsync_event_type.
+OP_KINDS = {1: "put", 2: "delete", 3: "add", 4: "reset", 5: "set_add", 6: "touch", 7: "clear",
+            8: "other"}
+_OPS = {**OP_KINDS, 37: "erased"}
 _PUT = 1
 
 
 class Op(NamedTuple):
-    """What a change did at a key."""
+    """One operation that a change performed on a key."""
 
     kind: str
-    """As in events: "put", "delete", "add", "reset", "set_add", "touch", "clear"; or "erased":
-    a put whose value was erased since."""
+    """One of "put", "delete", "add", "reset", "set_add", "touch" and "clear", as in events, or
+    "erased" for a put whose value has since been erased.
+    """
     key: Any
     value: Any
 
 
 class Change(NamedTuple):
-    """One commit that touched a key."""
+    """A commit that changed a key."""
 
     version: str
-    """space.at(change.version) shows all as it was then."""
+    """Pass this to space.at() to read the data as of this commit."""
     at: datetime
     device: str
     device_name: str
@@ -45,58 +45,35 @@ class Change(NamedTuple):
     ops: list[Op]
 
 
-class Said(TypedDict, total=False):
-    """What space.txn() takes to say why."""
-
-    why: str | None
-    job: str | None
-    run: str | None
-    inputs: Sequence[str]
-    notes: Mapping[str, str] | None
-
-
-class Reason(NamedTuple):
-    """Why a transaction is made, and from what."""
-
-    why: str | None = None
-    job: str | None = None
-    run: str | None = None
-    inputs: Sequence[str] = ()
-    notes: Mapping[str, str] | None = None
-
-    def give(self, txn: _core.Txn) -> None:
-        """Puts it into the commit."""
-        inputs = (self.inputs,) if isinstance(self.inputs, str) else tuple(self.inputs)
-        notes = tuple(text for pair in (self.notes or {}).items() for text in pair)
-        _core.explain(txn, self.why, self.job, self.run, inputs, notes)
-
-
 def version_of(version: str | datetime) -> str:
-    """The library's form of a version: a time is one, too."""
+    """Convert a version or a datetime to the library's version syntax."""
     if isinstance(version, str):
         return version
-    if isinstance(version, int):  # Of seconds or milliseconds, which nobody could tell.
-        raise TypeError(f"{version!r} is no version: give a text or a datetime with a time zone")
+    if isinstance(version, int):  # Ambiguous: it could be seconds or milliseconds.
+        raise TypeError(f"no version can be derived from the number {version!r}: pass a str or a "
+                        "datetime with a time zone")
     return f"time:{max(to_us(version), 0) // 1000}"
 
 
-class Past:
-    """What tables of all kinds have."""
+class HistoryMixin(_core.Table):
+    """Adds history() to tables, counters, sets and maps."""
 
-    space: Space
+    space: SpaceBase
 
-    def _shown(self, key: Any, value: Any) -> Any:
-        """A value as events have it, like a read shows it."""
+    def _convert(self, key: Any, value: Any) -> Any:
+        """Convert a raw value from an event, history or diff to the form that reads return."""
         del key
         return value
 
     def history(self, key: Any) -> Iterator[Change]:
-        """The changes that touched a key, the newest first, also when it was deleted since. A tuple
-        is an element of a set, or a field of a map."""
-        found = _core.history(self.space, cast(_core.Table, self).name, key)
+        """Iterate over the changes to a key, newest first, even if the key has been deleted.
+
+        A tuple key selects an element of a set or a field of a map.
+        """
+        found = _core.history(self.space, self.name, key)
         while (step := _core.history_next(self.space, found)) is not None:
             version, hlc, device, name, why, job, run, inputs, notes, ops = step
             yield Change(version, from_us((hlc >> 16) * 1000), device, name, why, job, run, inputs,
                          notes, [Op(_OPS.get(kind, "other"), at,
-                                    self._shown(at, value) if kind == _PUT else value)
+                                    self._convert(at, value) if kind == _PUT else value)
                                  for kind, at, value in ops])

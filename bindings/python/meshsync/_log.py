@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Log lines of the library go to logging.getLogger("meshsync").
+"""Forwards the library's log messages to logging.getLogger("meshsync").
 
-They wait in the extension for a thread of Python: a thread of the library that waited for the
-interpreter could wait for ever, for one that waits for the library."""
+The extension queues the messages, and a Python thread fetches them. A library thread must not wait
+for the GIL, because the thread that holds it may be waiting for the library.
+"""
 
 from __future__ import annotations
 
@@ -10,26 +11,27 @@ import logging
 import threading
 
 from . import _core
+from ._messages import for_python
 
 logger = logging.getLogger("meshsync")
 _LEVELS = {1: logging.ERROR, 2: logging.WARNING, 3: logging.INFO, 4: logging.DEBUG}
 _thread: threading.Thread | None = None
 
 
-def _pass_on(line: tuple[int, str, str]) -> None:
+def _forward(line: tuple[int, str, str]) -> None:
     level, component, message = line
-    logger.log(_LEVELS.get(level, logging.INFO), "%s: %s", component, message)
+    logger.log(_LEVELS.get(level, logging.INFO), "%s: %s", component, for_python(message))
 
 
 def _run() -> None:
     while True:
         line = _core.Node._log(60_000)
         if line is not None:
-            _pass_on(line)
+            _forward(line)
 
 
 def start() -> None:
-    """Begins to pass lines on, once in a process."""
+    """Start the forwarding thread, unless it is already running."""
     global _thread
     if _thread is None:
         _thread = threading.Thread(target=_run, name="meshsync-log", daemon=True)
@@ -37,13 +39,13 @@ def start() -> None:
 
 
 def drain() -> None:
-    """Passes on what waits."""
+    """Forward all queued messages."""
     while (line := _core.Node._log(0)) is not None:
-        _pass_on(line)
+        _forward(line)
 
 
 def after_fork() -> None:
-    """In a child the thread is gone, and the parent's lines are the parent's."""
+    """Reset logging in a forked child, which inherits the parent's queue but not its thread."""
     global _thread
     _thread = None
     _core.Node._log_reset()

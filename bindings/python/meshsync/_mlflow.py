@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Frozen tables as sources of MLflow's datasets. MLflow finds this by itself, as a plugin."""
+"""An MLflow plugin, loaded through an entry point, that records frozen tables as data sources."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ._frozen import Frozen
 
 
 class MeshDatasetSource(DatasetSource):
-    """Says in a run which rows it was made from."""
+    """Identifies the frozen table that an MLflow run used."""
 
     def __init__(self, path: str, table: str, digest: str, version: str) -> None:
         self.path = path
@@ -33,26 +33,27 @@ class MeshDatasetSource(DatasetSource):
         return cls(raw_source.path, raw_source.table, raw_source.digest, raw_source.version)
 
     def load(self) -> Frozen:
-        """The same rows, from the files of the frozen table."""
+        """Open the frozen table, and verify that it has the recorded digest."""
         try:
             found = Frozen(self.path)
         except NotFound:
-            raise NotFound(f"{self.path} is not here: copy the folder from where the run was, or "
-                           f"freeze table {self.table} again where it has digest {self.digest}"
+            raise NotFound(f"{self.path} does not exist: copy the folder from the machine of the "
+                           f"run, or freeze table {self.table} again from data with digest "
+                           f"{self.digest}"
                            ) from None
         if found.digest != self.digest:
-            raise Invalid(f"{self.path} has digest {found.digest}, and the run had {self.digest}")
+            raise Invalid(f"{self.path} has digest {found.digest}, but the run used {self.digest}")
         return found
 
     def to_dict(self) -> dict[str, Any]:
-        """What the run keeps."""
+        """Return the fields that MLflow stores with the run."""
         return {"path": self.path, "table": self.table, "digest": self.digest,
                 "version": self.version}
 
     @classmethod
     def from_dict(cls, source_dict: dict[Any, Any]) -> MeshDatasetSource:
-        """The source that a run kept."""
+        """Recreate a source from the result of to_dict()."""
         missing = {"path", "table", "digest", "version"} - set(source_dict)
         if missing:
-            raise Invalid(f"this is no source of meshsync: it lacks {', '.join(sorted(missing))}")
+            raise Invalid(f"invalid meshsync dataset source: it lacks {', '.join(sorted(missing))}")
         return cls(*(str(source_dict[name]) for name in ("path", "table", "digest", "version")))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The arguments of open(): which of them apply to which node, and what opening creates."""
+"""Validates the options of open(), and lists the files that opening a new node creates."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ _NEED_NETWORK = ("compression", "exchange", "history_ms", "keepalive_ms", "meter
                  "send_peer_bytes_per_s")
 _NEED_WRITER = (*_NEED_NETWORK, "busy_wait_ms", "clock_ahead_ms_max", "remember", "store_bytes_max")
 _ONLY_FOR_OPENING = ("busy_wait_ms", "create", "mode")
-# No data, limit or promise depends on these.
+# These options affect no data, limit or guarantee.
 _TUNING = ("compression", "keepalive_ms", "log_level", "readers_max", "retry_ms_max")
 
 
 def exists(name: str) -> bool:
-    """Whether the library has an option of this name."""
+    """Return whether the library has an option with this name."""
     try:
         _core.options({name: ""})
     except NotFound:
@@ -43,20 +43,20 @@ def _text(name: str, value: object) -> str:
 
 
 def checked(options: Mapping[str, object]) -> dict[str, str]:
-    """The options as the library reads them. Raises for an unknown name or an invalid value."""
+    """Convert options to the strings that the library parses. Raises for a bad name or value."""
     texts = {name: _text(name, value) for name, value in options.items()}
     _core.options(texts)
     return texts
 
 
 def _differing(wanted: Mapping[str, str], have: Mapping[str, str]) -> list[str]:
-    """Compares what the library makes of the options, so that "1KiB" equals 1024."""
+    """Return the options whose parsed values differ, so that "1KiB" equals 1024."""
     return [name for name, text in wanted.items()
             if _core.options({**have, name: text}) != _core.options(dict(have))]
 
 
 def for_new_node(texts: Mapping[str, str], read_only: bool, network: bool) -> dict[str, str]:
-    """Warns about the options that cannot take effect, and returns those to open the node with."""
+    """Warn about options that cannot take effect, and return the options to open the node with."""
     needs = _NEED_WRITER if read_only else () if network else _NEED_NETWORK
     idle = [name for name in _differing(texts, {})
             if name in needs or (read_only and name == "create" and int(texts[name]))]
@@ -65,12 +65,15 @@ def for_new_node(texts: Mapping[str, str], read_only: bool, network: bool) -> di
                         f"{'read_only=True' if read_only else 'network=False'}: remove it")
     if read_only:
         return {**{name: text for name, text in texts.items() if name not in idle}, "mode": "1"}
-    return dict(texts)  # Node.start() may yet turn the network on.
+    return dict(texts)  # Node.start() may still turn the network on.
 
 
 def check_open_node(texts: Mapping[str, str], have: Mapping[str, str], path: str, read_only: bool,
                     network: bool) -> None:
-    """Options are fixed while a node is open: refuses a different value, if it matters."""
+    """Check options against an open node, whose options cannot change.
+
+    A different value raises if it affects behavior, and causes a warning otherwise.
+    """
     idle = _NEED_WRITER if read_only else () if network else _NEED_NETWORK
     for name in _differing(texts, have):
         if name in _ONLY_FOR_OPENING:
@@ -84,13 +87,13 @@ def check_open_node(texts: Mapping[str, str], have: Mapping[str, str], path: str
 
 def check_offline(read_only: bool, listen: Sequence[str], peers: Sequence[str], lan: bool | None,
                   network: bool | None) -> None:
-    """Checks the network arguments of a node that will not use the network."""
+    """Check the network arguments of a node that will not use the network."""
     setting = "read_only=True" if read_only else "network=False"
     if listen or lan:
         raise WrongState(f"{'listen' if listen else 'lan'} needs the network, which a node with "
                          f"{setting} does not use: remove one of the two arguments")
     if peers and read_only:
-        raise ReadOnly("a node with read_only=True dials no peers: give them to the process that "
+        raise ReadOnly("a node with read_only=True dials no peers: pass them in the process that "
                        "writes")
     if peers or network:
         _arguments.warn(f"{'peers' if peers else 'network=True'} has no effect with {setting}: "
@@ -98,7 +101,7 @@ def check_offline(read_only: bool, listen: Sequence[str], peers: Sequence[str], 
 
 
 def files_to_create(folder: str) -> list[str]:
-    """What opening adds when the folder has no node yet, in the order in which to remove it."""
+    """Return the paths that opening a new node creates, in the order in which to remove them."""
     if os.path.lexists(os.path.join(folder, "data.mdb")):
         return []
     paths = [*(os.path.join(folder, name) for name in _NODE_FILES), folder]

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What holds for a table at all nodes: when its values end, how many may be deleted at once, and
-how much history is kept."""
+"""Replicated per-table policies: time to live (TTL), delete guard and history retention."""
 
 from __future__ import annotations
 
@@ -12,9 +11,9 @@ from . import _arguments, _core, _times
 from ._errors import Invalid
 
 Span = timedelta | float | str
-"""A time to live: a timedelta, seconds, or a text such as "1h30min"; math.inf for none."""
+"""A TTL: a timedelta, seconds, a string such as "1h30min", or math.inf for no expiry."""
 History = Span | Literal["all", "live", "off"]
-"""How long earlier versions are kept; "off": each node decides."""
+"""How long past versions are retained. With "off", each node decides for itself."""
 
 _NEVER = 2**64 - 1
 _LONGEST_MS = 2**48 - 1
@@ -23,27 +22,27 @@ _HISTORIES: dict[Literal["all", "live", "off"], int] = {"all": _NEVER, "live": 1
 
 class _Parts(NamedTuple):
     ttl: timedelta | None
-    """Values that are written end after so long."""
+    """The TTL of newly written values, or None if they do not expire."""
     guard_keys: int
-    """So many keys may be deleted at once; 0: there is no guard."""
+    """A delete of up to this many keys is always allowed. 0 disables the delete guard."""
     guard_percent: int
-    """And more, as long as they are at most so many of a hundred."""
+    """A larger delete is allowed if it removes at most this percentage of the keys."""
 
 
 class Policy(_Parts):
-    """What space.set_policy() has said of a table."""
+    """The policy of a table, as set by Space.set_policy()."""
 
     history: timedelta | Literal["all", "live", "off"] = "off"
-    """Earlier versions are kept for so long. It is no element of the tuple."""
+    """How long past versions are retained. This attribute is not an element of the tuple."""
 
 
 def ttl_ms(ttl: Span) -> int:
-    """The library's form of a time to live."""
+    """Convert a TTL to the library's milliseconds."""
     span = _times.duration("ttl", ttl)
     seconds = span.total_seconds() if isinstance(span, timedelta) else span
     if isinstance(seconds, bool) or not seconds > 0:
-        raise Invalid(f"ttl={ttl!r}: a time to live is a timedelta or seconds, more than 0, or "
-                      "math.inf for none")
+        raise Invalid(f"invalid ttl={ttl!r}: pass a positive timedelta or number of seconds, or "
+                      "math.inf for no expiry")
     return _NEVER if seconds * 1000 > _LONGEST_MS else math.ceil(seconds * 1000)
 
 
@@ -54,31 +53,46 @@ def _history_ms(history: History) -> int:
     span = _times.duration("history (or 'all', 'live', 'off')", history)
     seconds = span.total_seconds() if isinstance(span, timedelta) else span
     if isinstance(seconds, bool) or not seconds > 0:
-        raise Invalid(f"history={history!r}: it is a timedelta or seconds, more than 0, or "
-                      "'all', 'live' or 'off'")
+        raise Invalid(f"invalid history={history!r}: pass a positive timedelta or number of "
+                      "seconds, 'all', 'live' or 'off'")
     return ttl_ms(seconds)
 
 
-def get(space: _core.Space, table: str) -> Policy:
-    """The policy of a table."""
-    ms, keys, percent, kept_ms = space._policy(table)
-    words = [word for word, its in _HISTORIES.items() if its == kept_ms]
-    policy = Policy(timedelta(milliseconds=min(ms, _LONGEST_MS)) if ms else None, keys, percent)
-    policy.history = words[0] if words else timedelta(milliseconds=min(kept_ms, _LONGEST_MS))
-    return policy
+class PolicyMixin(_core.Space):
+    """The policy methods of Space."""
 
+    def policy(self, table: str) -> Policy:
+        """Return the policy of a table."""
+        ms, keys, percent, kept_ms = self._policy(table)
+        words = [word for word, value in _HISTORIES.items() if value == kept_ms]
+        policy = Policy(timedelta(milliseconds=min(ms, _LONGEST_MS)) if ms else None, keys, percent)
+        policy.history = words[0] if words else timedelta(milliseconds=min(kept_ms, _LONGEST_MS))
+        return policy
 
-def change(space: _core.Space, table: str, ttl: Span | None, keys: int | None,
-           percent: int | None, history: History | None) -> None:
-    """Changes the parts of a policy that are not None."""
-    ms, old_keys, old_percent, kept_ms = space._policy(table)
-    if history is not None:
-        kept_ms = _history_ms(history)
-    if ttl is not None:
-        ms = ttl_ms(ttl) % _NEVER
-    keys = old_keys if keys is None else _arguments.integer("guard_keys", keys, 0, _NEVER)
-    if percent is not None:
-        percent = _arguments.integer("guard_percent", percent, 1, 99)
-    if percent is not None and not keys:
-        raise Invalid(f"guard_percent={percent!r}: it is 1 to 99, and goes with guard_keys")
-    space._set_policy(table, ms, keys, (percent or old_percent) if keys else 0, kept_ms)
+    def set_policy(self, table: str, *, ttl: Span | None = None,
+                   guard_keys: int | None = None, guard_percent: int | None = None,
+                   history: History | None = None) -> None:
+        """Change the policy of a table on all nodes. Arguments that are None stay unchanged.
+
+        Args:
+            table: The name of the table.
+            ttl: The TTL of values written from now on, as a timedelta or seconds. math.inf removes
+                it.
+            guard_keys: Refuse a commit that deletes more than this many keys and more than
+                `guard_percent` of the keys, unless it uses `mass=True`. 0 disables the guard.
+            guard_percent: That percentage, from 1 to 99. The default is 50.
+            history: How long nodes retain past versions before compacting them. "all" retains
+                everything, "live" retains only current values, and "off" lets each node decide.
+        """
+        ms, keys, percent, kept_ms = self._policy(table)
+        if history is not None:
+            kept_ms = _history_ms(history)
+        if ttl is not None:
+            ms = ttl_ms(ttl) % _NEVER
+        if guard_keys is not None:
+            keys = _arguments.integer("guard_keys", guard_keys, 0, _NEVER)
+        if guard_percent is not None:
+            percent = _arguments.integer("guard_percent", guard_percent, 1, 99)
+            if not keys:
+                raise Invalid(f"guard_percent={percent!r} requires guard_keys of 1 or more")
+        self._set_policy(table, ms, keys, percent if keys else 0, kept_ms)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Durations and times as text. The library reads them, so Python, C and meshnode agree."""
+"""Parses durations and times with the library, so that Python, C and meshnode share one syntax."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _T = TypeVar("_T")
 
 
 def duration(name: str, value: _T | str) -> _T | timedelta:
-    """Converts a text such as "1h30min" or "P30D", and leaves any other value as it is."""
+    """Parse a string such as "1h30min" or "P30D". Any other type is returned unchanged."""
     if not isinstance(value, str):
         return value
     try:
@@ -25,7 +25,7 @@ def duration(name: str, value: _T | str) -> _T | timedelta:
 
 
 def deadline(name: str, value: _T | str) -> _T | timedelta | datetime:
-    """The same for an argument that takes a time or a duration."""
+    """Parse a string as a time or else as a duration. Any other type is returned unchanged."""
     if not isinstance(value, str):
         return value
     try:

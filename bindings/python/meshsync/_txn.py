@@ -1,64 +1,94 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Transactions as `with` blocks."""
+"""Transactions as context managers, and the lineage (why, job, inputs) stored with a commit."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from contextvars import Token
-from typing import TYPE_CHECKING, cast
+from typing import NamedTuple, TypedDict, cast
 
-from . import _core
+from . import _arguments, _core, _policy
+from ._arguments import U32_MAX, flag, integer, warn
 from ._errors import Refused, WrongState
-from ._history import Reason
+from ._space_base import SpaceBase
 
-if TYPE_CHECKING:
-    from ._node import Space
+_TXN_TIMEOUT_S = 30
+
+
+class LineageArgs(TypedDict, total=False):
+    """The lineage keyword arguments of Space.txn()."""
+
+    why: str | None
+    job: str | None
+    run: str | None
+    inputs: Sequence[str]
+    notes: Mapping[str, str] | None
+
+
+class Lineage(NamedTuple):
+    """Why a transaction was made, and from which inputs."""
+
+    why: str | None = None
+    job: str | None = None
+    run: str | None = None
+    inputs: Sequence[str] = ()
+    notes: Mapping[str, str] | None = None
+
+    def attach(self, txn: _core.Txn) -> None:
+        """Store the lineage with the transaction's commit."""
+        inputs = (self.inputs,) if isinstance(self.inputs, str) else tuple(self.inputs)
+        notes = tuple(text for pair in (self.notes or {}).items() for text in pair)
+        _core.explain(txn, self.why, self.job, self.run, inputs, notes)
 
 
 class _Outermost(_core.Txn):
-    """The library's transaction, with what the blocks that join it need to know."""
+    """The library's transaction, with the state that nested blocks share."""
 
     peers = 0
-    spoiled = False
-    """An inner block failed after it had written. Its writes cannot be removed one by one."""
+    poisoned = False
+    """Whether a nested block failed after writing. Its writes cannot be rolled back separately."""
 
 
 class Txn:
-    """All writes of the `with` block, whole or not at all. Within another one it joins that: if it
-    then fails after a write, the outer one commits nothing."""
+    """A transaction, which commits all writes of its `with` or `async with` block atomically.
 
-    def __init__(self, space: Space, peers: int, timeout: float) -> None:
+    A nested transaction becomes part of the outer one. If the nested block fails after writing, the
+    outer transaction commits nothing.
+    """
+
+    def __init__(self, space: SpaceBase, peers: int, timeout: float) -> None:
         self._space = space
         self._peers = peers
         self._timeout = timeout
         self._core: _Outermost | None = None
         self._writes_before = 0
         self._token: Token[_core.Txn | None] | None = None
-        self._reason = Reason()
+        self._lineage = Lineage()
         self._ttl_ms: int | None = None
         self._outer_ttl_ms: int | None = None
         self._mass = False
         self.version: str | None = None
-        """What the commit made; None before, and within an outer transaction."""
+        """The version of the commit. None before the commit, and for a nested transaction."""
 
     @property
     def writes(self) -> int:
-        """How many writes it has."""
+        """The number of writes in the transaction."""
         return 0 if self._core is None else self._core.writes
 
     def __enter__(self) -> Txn:
         if self._core is not None:
-            raise WrongState("a transaction is used once: take another space.txn()")
-        outer = cast("_Outermost | None", self._space._joined.get())
+            raise WrongState("a transaction cannot be reused: call space.txn() again")
+        outer = cast("_Outermost | None", self._space._current_txn.get())
         if outer is not None:
-            if self._reason != Reason():
-                raise WrongState("a transaction within another one has no reason of its own: give "
-                                 "it to the outer one")
+            if self._lineage != Lineage():
+                raise WrongState("a nested transaction cannot have why, job, run, inputs or notes: "
+                                 "pass them to the outer one")
             if self._mass:
-                raise WrongState("a transaction within another one is not committed by itself: "
-                                 "give mass=True to the outer one")
+                raise WrongState("a nested transaction does not commit by itself: pass mass=True "
+                                 "to the outer one")
             if self._peers > outer.peers:
-                raise WrongState("a transaction within another one is not committed by itself: "
-                                 f"give peers={self._peers} to the outer one")
+                raise WrongState("a nested transaction does not commit by itself: pass "
+                                 f"peers={self._peers} to the outer one")
             self._core, self._writes_before = outer, outer.writes
             if self._ttl_ms is not None:
                 self._outer_ttl_ms = outer._ttl(self._ttl_ms)
@@ -67,37 +97,37 @@ class Txn:
         self._core.peers = self._peers
         if self._ttl_ms is not None:
             self._core._ttl(self._ttl_ms)
-        if self._reason != Reason():
-            self._reason.give(self._core)
-        self._token = self._space._joined.set(self._core)
-        self._space._joining(1)
+        if self._lineage != Lineage():
+            self._lineage.attach(self._core)
+        self._token = self._space._current_txn.set(self._core)
+        self._space._count_txn(1)
         return self
 
-    def _rehearse(self) -> None:
-        """Raises what entering the transaction would raise, and commits nothing."""
+    def _validate(self) -> None:
+        """Raise any error that entering the transaction would raise, without committing."""
         self.__enter__()
         self.__exit__(GeneratorExit)
 
     def _leave(self, failed: bool) -> bool:
-        """Whether there is something to end: an inner transaction leaves that to the outer one."""
+        """Leave the block. Returns true if it is the outermost, which must commit or abort."""
         if self._outer_ttl_ms is not None:
             cast(_core.Txn, self._core)._ttl(self._outer_ttl_ms)
             self._outer_ttl_ms = None
         if self._token is None:
             if failed and self._core is not None and self.writes > self._writes_before:
-                self._core.spoiled = True
+                self._core.poisoned = True
             return False
-        self._space._joined.reset(self._token)
-        self._space._joining(-1)
+        self._space._current_txn.reset(self._token)
+        self._space._count_txn(-1)
         self._token = None
         return True
 
     def _commit(self) -> None:
         core = cast(_Outermost, self._core)
-        if core.spoiled:
+        if core.poisoned:
             core._abort()
-            raise WrongState("nothing was committed: an inner transaction or bulk write failed "
-                             "after writing a part. Retry the whole transaction")
+            raise WrongState("nothing was committed: a nested transaction or bulk write failed "
+                             "after a partial write. Retry the whole transaction")
         if self._peers and core.writes and not self._space.node._network:
             core._abort()
             raise Refused(f"nothing was committed: peers={self._peers} needs the network, and this "
@@ -125,3 +155,41 @@ class Txn:
                 await asyncio.to_thread(self._commit)
             else:
                 cast(_core.Txn, self._core)._abort()
+
+
+class TxnMixin(SpaceBase):
+    """Adds txn() to Space."""
+
+    def txn(self, *, peers: int = 0, timeout: float = _TXN_TIMEOUT_S, why: str | None = None,
+            job: str | None = None, run: str | None = None, inputs: Sequence[str] = (),
+            notes: Mapping[str, str] | None = None, ttl: _policy.Span | None = None,
+            mass: bool = False) -> Txn:
+        """Return a transaction. All writes in `with space.txn():` appear atomically on every node.
+
+        `why`, `job`, `run`, `inputs` and `notes` are stored with the commit, and Table.history()
+        returns them.
+
+        Args:
+            peers: After committing, wait until this many peers have the commit on disk.
+            timeout: The maximum time to wait for `peers`, in seconds. Timeout is raised after that,
+                but the commit stands.
+            why: The reason for the commit.
+            job: The job that made the commit.
+            run: The run of that job.
+            inputs: The sources from which the data was derived.
+            notes: Further metadata, as a mapping of strings.
+            ttl: How long until the written values expire, as a timedelta or seconds.
+            mass: Confirm a mass delete, so that no delete guard refuses it.
+        """
+        peers = integer("peers", peers, 0, U32_MAX)
+        if peers:
+            timeout = _arguments.timeout("timeout", timeout)
+        elif timeout != _TXN_TIMEOUT_S:
+            warn("timeout has no effect without peers: it limits only the wait for them")
+        txn = Txn(self, peers, timeout)
+        txn._ttl_ms = None if ttl is None else _policy.ttl_ms(ttl)
+        txn._mass = flag("mass", mass)
+        for pair in (notes or {}).items():
+            _arguments.texts("notes", pair)
+        txn._lineage = Lineage(why, job, run, _arguments.texts("inputs", inputs), notes or None)
+        return txn

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Values that the extension does not know: times, arrays, numbers of numpy, JSON.
+"""Encodes and decodes the values that the C extension does not handle: datetimes, arrays, JSON.
 
-They are stored as extension types within a MSGPACK value, which every node keeps and forwards."""
+Datetimes and arrays are stored as msgpack extension types, which any node can store and forward.
+"""
 
 from __future__ import annotations
 
@@ -14,39 +15,39 @@ from . import _core
 from ._errors import Error
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_TIME = -1  # The timestamp of msgpack's specification.
+_TIME = -1  # msgpack's standard timestamp extension.
 _ARRAY = 5
-# Types of elements by their number in an array's first byte (meshsync/array.h).
+# Element types, indexed by the first byte of an encoded array (meshsync/array.h).
 _DTYPES = ("", "?", "i1", "i2", "i4", "i8", "u1", "u2", "u4", "u8", "f2", "f4", "f8")
 _BFLOAT16 = 13
-# Earlier builds stored arrays as [dtype, shape, bytes] in msgpack, which begins so.
+# First byte of the legacy array encoding, the msgpack array [dtype, shape, bytes].
 _PACKED = b"\x93"
-_NO_ARRAY = (ValueError, TypeError, IndexError, struct.error, Error)
+_NOT_AN_ARRAY = (ValueError, TypeError, IndexError, struct.error, Error)
 
 
 class Extension(NamedTuple):
-    """A value of a type that this version does not know, as it was stored."""
+    """The raw bytes of a value whose type this release does not know."""
 
     code: int | str
     data: bytes
 
 
 def to_us(value: Any) -> int:
-    """Microseconds since 1970, UTC."""
+    """Convert a time to microseconds since 1970, UTC."""
     if isinstance(value, int):
         return value
     if isinstance(value, datetime):
         if value.tzinfo is None:
             raise ValueError(f"{value!r} has no time zone: use datetime.now(timezone.utc), or "
-                             "value.astimezone() when it is local time")
+                             "value.astimezone() for local time")
         return (value - _EPOCH) // timedelta(microseconds=1)
     if type(value).__module__ == "numpy" and hasattr(value, "astype"):
         return int(value.astype("datetime64[us]").astype("int64"))
-    raise TypeError(f"{value!r} is no time")
+    raise TypeError(f"{value!r} is not a time: pass a datetime with a time zone")
 
 
 def from_us(us: int) -> datetime:
-    """The time, in UTC."""
+    """Convert microseconds since 1970 to a datetime in UTC."""
     return _EPOCH + timedelta(microseconds=us)
 
 
@@ -76,7 +77,7 @@ def _array_bytes(array: Any, dtype: int) -> bytes:
 
 
 def _array_of(data: bytes) -> Any:
-    """Raises one of _NO_ARRAY when it is none."""
+    """Decode an array. Raises one of _NOT_AN_ARRAY if the data is malformed."""
     import numpy as np
 
     if data[:1] == _PACKED:
@@ -85,7 +86,7 @@ def _array_of(data: bytes) -> Any:
     dtype, dims = data[:2]
     shape = struct.unpack_from(f"<{dims}Q", data, 2)
     start = 2 + 8 * dims
-    if dtype == _BFLOAT16:  # Which numpy does not have: the upper half of a float.
+    if dtype == _BFLOAT16:  # numpy lacks bfloat16, which is the upper half of a float32.
         halves = np.frombuffer(data, dtype="<u2", offset=start).astype("u4")
         return (halves << 16).view("f4").reshape(shape)
     return np.frombuffer(data, dtype=np.dtype(_DTYPES[dtype]).newbyteorder("<"),
@@ -93,13 +94,13 @@ def _array_of(data: bytes) -> Any:
 
 
 def encode(value: Any) -> tuple[int | None, Any]:
-    """(extension type, bytes), or (None, a plainer value)."""
+    """Return (extension type, bytes), or (None, an equivalent value that the extension handles)."""
     if isinstance(value, datetime):
         return _TIME, _time_bytes(value)
     if isinstance(value, (bytearray, memoryview)):
         return None, bytes(value)
     known = None
-    if hasattr(value, "detach"):  # A tensor of torch, on any device.
+    if hasattr(value, "detach"):  # A torch tensor, on any device.
         value = value.detach().cpu()
         if str(value.dtype) == "torch.bfloat16":
             import torch
@@ -113,15 +114,15 @@ def encode(value: Any) -> tuple[int | None, Any]:
             return None, array.item()
         name = array.dtype.str.lstrip("<>|=").replace("b1", "?")
         if known is None and name not in _DTYPES:
-            raise TypeError(f"arrays of {array.dtype} cannot be stored: bool, int, uint and float "
-                            "can. Store array.view() or array.astype() of one of these")
+            raise TypeError(f"arrays of {array.dtype} cannot be stored: convert to a bool, int, "
+                            "uint or float dtype with array.astype() or array.view()")
         return _ARRAY, _array_bytes(array, known or _DTYPES.index(name))
-    raise TypeError(f"{type(value).__name__} cannot be stored: None, bool, int, float, str, bytes, "
-                    "datetime, arrays, lists, and dicts with str keys can")
+    raise TypeError(f"{type(value).__name__} cannot be stored: use None, bool, int, float, str, "
+                    "bytes, datetime, arrays, lists, or dicts with str keys")
 
 
 def decode(code: int | str, data: bytes) -> Any:
-    """The value that was encoded so."""
+    """Decode a msgpack extension type, or a "json", "row" or "opaque" library value."""
     if code == "json":
         return json.loads(data)
     if code == _TIME and len(data) in (4, 8, 12):
@@ -129,8 +130,8 @@ def decode(code: int | str, data: bytes) -> Any:
     if code == _ARRAY:
         try:
             return _array_of(data)
-        except _NO_ARRAY:
-            return Extension(_ARRAY, data)  # Of a program that means something else by it.
-    if code == "row":  # Read without the names of its columns. The first is its version.
+        except _NOT_AN_ARRAY:
+            return Extension(_ARRAY, data)  # Another program uses this code differently.
+    if code == "row":  # A row read without its schema. Element 0 is the schema version.
         return _core.unpack(data)[1:]
     return Extension(code, data)

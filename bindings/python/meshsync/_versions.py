@@ -1,19 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Named versions of a space, and what differs between two."""
+"""Operations on the history of a space: tags, diff, undo, compaction and erasure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-from . import _arguments, _access, _core, _schema
+from . import _arguments, _core, _schema, _times
+from ._access import Access, device_of
+from ._arguments import flag, warn
 from ._errors import Invalid
 from ._history import version_of
 from ._values import from_us
-
-if TYPE_CHECKING:
-    from ._node import Space
 
 _CREATE, _ALIAS, _DELETE = 0, 1, 2
 _KINDS = {1: "added", 2: "changed", 3: "removed"}
@@ -22,119 +21,102 @@ _HOLDERS = {0: None, 1: "history", 2: "tag", 3: "peer", 4: "administrator"}
 
 
 class Tag(NamedTuple):
-    """A named version, or an alias of one."""
+    """A named version of the data, or an alias for one."""
 
     name: str
     of: str
-    """What an alias stands for; "" for a tag."""
+    """The target of an alias, or "" for a tag."""
     note: str
     at: datetime
     device: str
     device_name: str
     version: str
-    """space.wait(tag.version) returns when another node has the tag, and all that it needs."""
+    """Pass this to space.wait() on another node to wait for the tag and its data."""
     digest: str
-    """Equal where the data is. Zeros for an alias."""
+    """The digest of the tagged data. All zeros for an alias."""
     clash: bool
-    """Two nodes made it at the same time, of different data: delete it."""
+    """Whether two nodes concurrently gave this name to different data. If so, delete the tag."""
 
 
 class Difference(NamedTuple):
-    """A place that differs between two versions."""
+    """A key, set element or map field that differs between two versions."""
 
     kind: str
-    """"added", "changed" or "removed"."""
+    """One of "added", "changed" and "removed"."""
     table: str
     key: Any
-    """A tuple is an element of a set, or a field of a map."""
+    """The key. A tuple identifies a set element or a map field."""
     before: Any
     after: Any
 
 
 class Undone(NamedTuple):
-    """What an undo did, or would do. A key, an element and a field are a place each."""
+    """The result of Space.undo(). A path is a key, a set element or a map field."""
 
     changes: int
-    """Changes that were selected."""
+    """The number of changes selected."""
     changed: int
-    """Places where something was taken away or brought back."""
+    """The number of paths at which a value was removed or restored."""
     restored: int
-    """Of these: where something came back."""
+    """The number of changed paths at which a value was restored."""
     left: int
-    """Places that stay as they are, because newer writes stand there."""
+    """The number of paths left unchanged because they have newer writes."""
     lost: int
-    """Places where something cannot come back."""
+    """The number of paths whose earlier value was erased or has expired."""
     added: int
-    """Counters that had been removed, and got their numbers back: docs/guides/undo.md."""
+    """The number of deleted counters that were restored by addition. See docs/guides/undo.md."""
     commits: int
     version: str
-    """What the last of the commits made; "" without one."""
+    """The version of the last commit, or "" if nothing was committed."""
 
 
 class Compacted(NamedTuple):
-    """What compacting a space did, and what it left."""
+    """The result of Space.compact()."""
 
     changes: int
-    """Changes that were forgotten."""
+    """The number of changes discarded."""
     bytes: int
-    """Bytes of the store's file that are free for new data now."""
+    """The number of bytes in the store file that became free for new data."""
     looked_at: int
-    """Changes that were looked at, or in a dry run would be."""
+    """The number of changes examined or, in a dry run, that would be examined."""
     readable_since: datetime | None
-    """From when on versions can be read here; None: all can."""
+    """The time of the oldest version that this node can read, or None if it can read all."""
     held_by: str | None
-    """What keeps more from being forgotten: "history", "tag", "peer" or "administrator"; None:
-    nothing does."""
+    """What blocks further compaction: "history", "tag", "peer", "administrator" or None."""
     held_since: datetime | None
-    """When the tag was made, the device's first missing change, or the history's beginning."""
+    """The time of that tag, of the device's first missing change, or of the retention cutoff."""
     device: str
-    """The peer or administrator; "" when none holds."""
+    """The ID of the peer or administrator that blocks compaction, or ""."""
     name: str
-    """The tag, or the device's name."""
+    """The name of the tag, table or device that blocks compaction, or ""."""
 
 
 class Erased(NamedTuple):
-    """How far erasing has come at this node."""
+    """The result of Space.erase(): the progress of erasure on this node."""
 
     values: int
-    """Values that this node destroyed."""
+    """The number of values that this node destroyed."""
     version: str
-    """Names the erasure, for `space.wait()`; "" when no key was given."""
+    """The version of the erasure, for space.wait(). "" if no keys were given."""
     waits_for: str | None
-    """The administrator's device whose confirmation is missing; None: all is carried out here."""
+    """The ID of an administrator who has yet to confirm, or None if erasure is complete here."""
     name: str
-    """That device's name."""
+    """The name of that administrator's device."""
 
 
-def erase(space: Space, table: str | None, keys: tuple[Any, ...], why: str | None) -> Erased:
-    if table is not None and not keys:
-        raise ValueError(f"name the keys of {table!r} whose values are to be erased")
-    values, version, held_by, device, name = _core.erase(space, table, keys, why)
-    return Erased(values, version, device if held_by else None, name)
+def _version_or_none(version: str | datetime | None) -> str | None:
+    return None if version is None else version_of(version)
 
 
-def tags(space: Space) -> list[Tag]:
+def tags(space: _core.Space) -> list[Tag]:
     return [Tag(name, of, note, from_us((hlc >> 16) * 1000), device, device_name, version, digest,
                 clash)
             for name, of, note, hlc, device, device_name, version, digest, clash
             in _core.tags(space)]
 
 
-def tag(space: Space, name: str, version: str | datetime | None, note: str | None) -> str:
-    return _core.tag(space, _CREATE, name, None if version is None else version_of(version), note)
-
-
-def alias(space: Space, name: str, of: str) -> str:
-    return _core.tag(space, _ALIAS, name, of, None)
-
-
-def untag(space: Space, name: str) -> str:
-    return _core.tag(space, _DELETE, name, None, None)
-
-
-def resolve(space: Space, name: str) -> Tag | None:
-    """The tag of a name, or of an alias; None when there is none: the name may be of another
-    form."""
+def resolve(space: _core.Space, name: str) -> Tag | None:
+    """Return the tag for a name, following aliases, or None if no usable tag has that name."""
     found = {one.name: one for one in tags(space)}
     one = found.get(name)
     for _ in range(_ALIASES_MAX):
@@ -144,41 +126,125 @@ def resolve(space: Space, name: str) -> Tag | None:
     return one if one is not None and not one.of and not one.clash else None
 
 
-def diff(space: Space, before: str | datetime | None, after: str | datetime | None,
+def diff(space: _core.Space, before: str | datetime | None, after: str | datetime | None,
          table: str | None, prefix: str) -> Iterator[Difference]:
-    found = _core.diff(space, None if before is None else version_of(before),
-                       None if after is None else version_of(after), table, prefix)
-    now = space.snapshot()
-    shown: dict[str, Any] = {}
+    """Yield the differences between two versions, with values not yet converted to rows."""
+    found = _core.diff(space, _version_or_none(before), _version_or_none(after), table, prefix)
     while (step := _core.diff_next(space, found)) is not None:
         kind, name, key, old, new = step
-        if name == _schema.TABLE:
-            continue
-        if name not in shown:
-            shown[name] = now[name]._shown
-        yield Difference(_KINDS[kind], name, key, None if old is None else shown[name](key, old),
-                         None if new is None else shown[name](key, new))
-
-
-def undo(space: Space, commit: str | None, to: str | datetime | None,
-         device: str | _access.Access | None, times: tuple[str | datetime | None, ...],
-         only: tuple[str | None, str, str | None, bool], mass: bool = False) -> Undone:
-    since, until = (None if time is None else version_of(time) for time in times)
-    return Undone(*_core.undo(space, (
-        commit, None if to is None else version_of(to),
-        None if device is None else _access.device_of(space, device), since, until, *only), mass))
+        if name != _schema.TABLE:
+            yield Difference(_KINDS[kind], name, key, old, new)
 
 
 def _time_of(ms: int) -> datetime | None:
     return None if ms == 0 else from_us(ms * 1000)
 
 
-def compact(space: Space, keep: timedelta | float | None, dry_run: bool) -> Compacted:
-    keep_ms = 0 if keep is None else _arguments.span("keep", keep) // timedelta(milliseconds=1)
-    if keep_ms < 0:
-        raise Invalid(f"keep is {keep}: it is how much history stays, and cannot be negative")
-    changes, free, looked_at, readable_ms, held_by, held_ms, device, name = _core.compact(
-        space, keep_ms, dry_run)
-    holder = _HOLDERS.get(held_by, "other")
-    return Compacted(changes, free, looked_at, _time_of(readable_ms), holder, _time_of(held_ms),
-                     device if holder in ("peer", "administrator") else "", name)
+class VersionsMixin(_core.Space):
+    """The tag, undo, compaction and erasure methods of Space."""
+
+    def tag(self, name: str, *, version: str | datetime | None = None,
+            note: str | None = None) -> str:
+        """Give a name to a version of the data.
+
+        A tag never changes, and space.at(name) returns the same data on every node.
+
+        Args:
+            name: The name of the tag.
+            version: The version or time to tag. The default is the current data.
+            note: A description to store with the tag.
+
+        Returns:
+            The version of the commit that created the tag.
+        """
+        return _core.tag(self, _CREATE, name, _version_or_none(version), note)
+
+    def alias(self, name: str, of: str) -> str:
+        """Point the alias `name` at the tag `of`, and return the commit's version."""
+        return _core.tag(self, _ALIAS, name, of, None)
+
+    def untag(self, name: str) -> str:
+        """Delete a tag or an alias, but no data. Returns the commit's version."""
+        return _core.tag(self, _DELETE, name, None, None)
+
+    def tags(self) -> list[Tag]:
+        """List the tags and aliases of the space, sorted by name."""
+        return tags(self)
+
+    def check(self, tag: str) -> str:
+        """Verify that this node has the same data at a tag as the tag's creator had.
+
+        Reads all data at the tag and returns its digest. Raises Conflict on a mismatch.
+        """
+        return _core.tag_check(self, tag)
+
+    def undo(self, commit: str | None = None, *, to: str | datetime | None = None,
+             device: str | Access | None = None, since: str | datetime | None = None,
+             until: str | datetime | None = None, table: str | None = None, prefix: str = "",
+             why: str | None = None, dry_run: bool = False,
+             mass: bool = False) -> Undone:
+        """Revert changes on all nodes. Newer writes are kept.
+
+        Select the changes with `commit`, with `to`, or with any of `device`, `since` and `until`.
+
+        Args:
+            commit: Undo the commit with this version.
+            to: Undo everything that this node has applied since this version.
+            device: Undo only the changes of this device.
+            since: Undo only changes from this time on.
+            until: Undo only changes up to this time.
+            table: Limit the undo to this table.
+            prefix: Limit the undo to keys with this prefix.
+            why: The reason, stored with the undo's commits.
+            dry_run: Return the result without changing anything.
+            mass: Confirm a mass delete, so that no delete guard refuses it.
+
+        Raises:
+            Refused: A delete guard refuses the undo. This also applies to a dry run.
+        """
+        dry_run, mass = flag("dry_run", dry_run), flag("mass", mass)
+        since, until, to = (_version_or_none(version) for version in (since, until, to))
+        author = None if device is None else device_of(self, device)
+        return Undone(*_core.undo(
+            self, (commit, to, author, since, until, table, prefix, why, dry_run), mass))
+
+    def compact(self, *, keep: timedelta | float | str | None = None,
+                dry_run: bool = False) -> Compacted:
+        """Discard obsolete history on this node, so that new data can reuse its disk space.
+
+        Tags stay readable.
+
+        Args:
+            keep: The retention period. Versions within it stay readable.
+            dry_run: Discard nothing, and only report what blocks compaction.
+        """
+        span, dry_run = _times.duration("keep", keep), flag("dry_run", dry_run)
+        keep_ms = 0 if span is None else _arguments.span("keep", span) // timedelta(milliseconds=1)
+        if keep_ms < 0:
+            raise Invalid(f"keep={span} is negative: pass the length of history to retain")
+        changes, free, looked_at, readable_ms, held_by, held_ms, device, name = _core.compact(
+            self, keep_ms, dry_run)
+        holder = _HOLDERS.get(held_by, "other")
+        return Compacted(changes, free, looked_at, _time_of(readable_ms), holder, _time_of(held_ms),
+                         device if holder in ("peer", "administrator") else "", name)
+
+    def erase(self, table: str | None = None, *keys: str | bytes | tuple[str | bytes, ...],
+              why: str | None = None) -> Erased:
+        """Delete keys and irreversibly destroy all their past values, on all nodes.
+
+        The values also disappear from histories and tags. Without arguments, the call only reports
+        whether an erasure is still waiting for an administrator.
+
+        Args:
+            table: The name of the table.
+            *keys: The keys to erase. A tuple selects a field of a map.
+            why: The reason, stored with the erasure.
+        """
+        if table is None and keys:
+            raise Invalid("keys were given without a table: name the table to erase them from")
+        if table is None and why is not None:
+            warn("why has no effect without keys to erase")
+        if table is not None and not keys:
+            raise ValueError(f"no keys were given: name the keys of {table!r} to erase")
+        values, version, held_by, device, name = _core.erase(self, table, keys, why)
+        return Erased(values, version, device if held_by else None, name)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Following what is written, in `for` and in `async for`."""
+"""Change feeds that can be consumed with `for` or `async for`."""
 
 from __future__ import annotations
 
@@ -7,24 +7,21 @@ import math
 import time
 from collections.abc import AsyncIterator, Iterator
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from . import _arguments, _core
+from ._history import OP_KINDS, HistoryMixin
+from ._space_base import SpaceBase
 from ._values import from_us
 
-if TYPE_CHECKING:
-    from ._node import Space
-    from ._table import Table
-
-KINDS = {1: "put", 2: "delete", 3: "add", 4: "reset", 5: "set_add", 6: "touch", 7: "clear",
-         8: "other", 20: "peer_up", 21: "peer_down", 22: "synced", 23: "alarm", 24: "overflow",
-         26: "mapped", 27: "unmapped", 28: "member", 31: "held"}
-_OF_NODE = 20  # Events from here on are the node's.
+_KINDS = {**OP_KINDS, 20: "peer_up", 21: "peer_down", 22: "synced", 23: "alarm", 24: "overflow",
+          26: "mapped", 27: "unmapped", 28: "member", 31: "held"}
+_FIRST_NODE_EVENT = 20  # Lower numbers are writes.
 _SLICE_MS = 100
 
 
 class Event(NamedTuple):
-    """Something that was written, at this node or elsewhere."""
+    """A write on this or another node, or an event of the node itself."""
 
     kind: str
     table: str | None
@@ -34,14 +31,17 @@ class Event(NamedTuple):
     at: datetime
     version: str
     cursor: str
-    """watch(since=event.cursor) goes on behind this event."""
+    """Pass this as `since` to watch() to resume after this event."""
     local: bool
 
 
 class Watch(Iterator[Event], AsyncIterator[Event]):
-    """Events in causal order. It never ends by itself: break, or close() it from elsewhere."""
+    """An endless iterator over events, in causal order.
 
-    def __init__(self, space: Space, table: Table | None, prefix: str | None,
+    To stop, break out of the loop or call close() from another thread.
+    """
+
+    def __init__(self, space: SpaceBase, table: HistoryMixin | None, prefix: str | None,
                  since: str | None, node_events: bool) -> None:
         self._queue = _core.Queue(space, table.name if table is not None else None, prefix or "",
                                   since, since is None)
@@ -49,25 +49,25 @@ class Watch(Iterator[Event], AsyncIterator[Event]):
         self._pause = 0.02 if space.node.read_only else 1
         self._node_events = node_events
         self.cursor = since
-        """Behind the last event that was taken; None before the first."""
+        """The position after the last event returned. Initially `since`."""
 
     def _take(self, wait_ms: int) -> Event | None:
-        """The next event that is wanted, or None."""
+        """Return the next event that passes the filter, or None after `wait_ms`."""
         while (found := self._queue.next(wait_ms)) is not None:
             number, table, key, value, device, hlc, version, cursor, local, _, _ = found
-            if number >= _OF_NODE:
+            if number >= _FIRST_NODE_EVENT:
                 if not self._node_events:
                     continue
             else:
                 self.cursor = cursor
             if self._table is not None and number == 1:
-                value = self._table._shown(key, value)
-            return Event(KINDS.get(number, "other"), table, key, value, device,
+                value = self._table._convert(key, value)
+            return Event(_KINDS.get(number, "other"), table, key, value, device,
                          from_us((hlc >> 16) * 1000), version, cursor, local)
         return None
 
     def next(self, timeout: float | None = None) -> Event | None:
-        """The next event, or None when none came in so many seconds."""
+        """Return the next event, or None if none arrives within `timeout` seconds."""
         seconds = math.inf if timeout is None else _arguments.timeout("timeout", timeout)
         until = time.monotonic() + seconds
         while True:
@@ -89,7 +89,7 @@ class Watch(Iterator[Event], AsyncIterator[Event]):
         return self
 
     async def __anext__(self) -> Event:
-        import asyncio  # Takes longer to import than all of this package.
+        import asyncio  # Imported late: it loads more slowly than this whole package.
 
         loop = asyncio.get_running_loop()
         while True:
@@ -100,7 +100,8 @@ class Watch(Iterator[Event], AsyncIterator[Event]):
             descriptor = self._queue.fileno()
             loop.add_reader(descriptor, came.set)
             try:
-                # Closing the node, and what another process wrote, is seen by asking again.
+                # Poll as well: neither closing the node nor another process's writes signal the
+                # descriptor.
                 await asyncio.wait_for(came.wait(), self._pause)
             except TimeoutError:
                 pass
@@ -108,7 +109,7 @@ class Watch(Iterator[Event], AsyncIterator[Event]):
                 loop.remove_reader(descriptor)
 
     def close(self) -> None:
-        """Ends the watch. A thread that waits in it gets Closed."""
+        """Close the watch. A thread that is waiting for an event gets Closed."""
         self._queue.close()
 
     def __enter__(self) -> Watch:

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""An online store for Feast: features are served from the node that is near, without a network.
+"""A Feast online store that serves features from a local meshsync node.
 
-In feature_store.yaml:
+Configure it in feature_store.yaml:
 
     online_store:
         type: meshsync.feast.MeshOnlineStore
@@ -34,26 +34,26 @@ from ._values import from_us, to_us
 Row = tuple[EntityKey, dict[str, Value], datetime, datetime | None]
 Found = tuple[datetime | None, dict[str, Value] | None]
 _TIME = struct.Struct(">Q")
-_FIRST = 1 << 63  # So that times before 1970 come first.
+_TIME_BIAS = 1 << 63  # Makes times before 1970 sort first as unsigned numbers.
 
 
 class MeshOnlineStoreConfig(FeastConfigBaseModel):
-    """What stands in feature_store.yaml."""
+    """The `online_store` section of feature_store.yaml."""
 
     type: Literal["meshsync.feast.MeshOnlineStore"] = "meshsync.feast.MeshOnlineStore"
     node: str
-    """The node's folder; a relative one begins at the feature repository."""
+    """The node's folder. A relative path starts at the feature repository."""
     space: str = "feast"
     read_only: bool = False
-    """To serve beside the process that writes to the folder."""
+    """Serve features while another process writes to the folder."""
     network: bool | None = None
-    """On by default, unless this process has the node open already without it."""
+    """Whether to use the network. On by default, unless the node is already open offline."""
 
 
 def _stored(features: dict[str, Value], at: datetime) -> bytes:
-    """Begins with the time of the event, so that the greatest value is the newest."""
+    """Encode a row. The event time comes first, so that merge="max" selects the newest row."""
     us = to_us(at if at.tzinfo is not None else at.replace(tzinfo=UTC))
-    return _TIME.pack(us + _FIRST) + _core.pack(
+    return _TIME.pack(us + _TIME_BIAS) + _core.pack(
         {name: value.SerializeToString() for name, value in features.items()})
 
 
@@ -65,15 +65,15 @@ def _found(data: bytes | None, wanted: Sequence[str] | None) -> Found:
         if wanted is None or name in wanted:
             features[name] = Value()
             features[name].ParseFromString(value)
-    return from_us(_TIME.unpack_from(data)[0] - _FIRST), features
+    return from_us(_TIME.unpack_from(data)[0] - _TIME_BIAS), features
 
 
 class MeshOnlineStore(OnlineStore):
-    """A table for each feature view. Of rows that several places wrote, the newest event wins."""
+    """Stores each feature view in a table. Among concurrent rows, the newest event time wins."""
 
     @property
     def async_supported(self) -> SupportedAsyncMethods:
-        """Reads take microseconds; writes wait in a thread."""
+        """Both are supported: reads take microseconds, and writes run in a thread."""
         return SupportedAsyncMethods(read=True, write=True)
 
     def _space(self, config: RepoConfig) -> _node.Space:
@@ -94,7 +94,7 @@ class MeshOnlineStore(OnlineStore):
 
     def online_write_batch(self, config: RepoConfig, table: FeatureView, data: list[Row],
                            progress: Callable[[int], Any] | None) -> None:
-        """Writes rows, but none over one whose event is newer."""
+        """Write rows, skipping any whose stored row has a newer event time."""
         rows: dict[bytes, bytes] = {}
         for key, features, at, _ in data:
             name, row = self._key(config, key), _stored(features, at)
@@ -111,7 +111,7 @@ class MeshOnlineStore(OnlineStore):
             try:
                 stored._bulk(write, rows.items())
                 break
-            except Conflict:  # Rows came in meanwhile, which may be newer.
+            except Conflict:  # A row changed in the meantime and may be newer. Compare again.
                 continue
         if progress is not None:
             progress(len(data))
@@ -119,16 +119,16 @@ class MeshOnlineStore(OnlineStore):
     async def online_write_batch_async(self, config: RepoConfig, table: FeatureView,
                                        data: list[Row],
                                        progress: Callable[[int], Any] | None) -> None:
-        """The same, for asyncio."""
+        """Asynchronous version of online_write_batch()."""
         await asyncio.to_thread(self.online_write_batch, config, table, data, progress)
 
     def online_read(self, config: RepoConfig, table: FeatureView, entity_keys: list[EntityKey],
                     requested_features: list[str] | None = None) -> list[Found]:
-        """The features of some entities, all of one state."""
+        """Read the features of the given entities from a single snapshot."""
         with self._space(config).snapshot() as now:
             try:
                 stored = now[self._name(config, table)]
-            except NotFound:  # Not written yet, or not here yet.
+            except NotFound:  # The table has not been written or replicated yet.
                 return [(None, None)] * len(entity_keys)
             return [_found(stored.get(self._key(config, key)), requested_features)
                     for key in entity_keys]
@@ -136,20 +136,20 @@ class MeshOnlineStore(OnlineStore):
     async def online_read_async(self, config: RepoConfig, table: FeatureView,
                                 entity_keys: list[EntityKey],
                                 requested_features: list[str] | None = None) -> list[Found]:
-        """The same, for asyncio."""
+        """Asynchronous version of online_read()."""
         return self.online_read(config, table, entity_keys, requested_features)
 
     def update(self, config: RepoConfig, tables_to_delete: Sequence[FeatureView],
                tables_to_keep: Sequence[FeatureView], entities_to_delete: Sequence[Entity],
                entities_to_keep: Sequence[Entity], partial: bool) -> None:
-        """Makes the tables of feature views, and empties those that are gone."""
+        """Create the tables of the current feature views, and clear those of deleted views."""
         for view in tables_to_keep:
             self._space(config).table(self._name(config, view), merge="max")
         self.teardown(config, tables_to_delete, entities_to_delete)
 
     def teardown(self, config: RepoConfig, tables: Sequence[FeatureView],
                  entities: Sequence[Entity]) -> None:
-        """Deletes all rows of feature views, at every node."""
+        """Delete all rows of the given feature views, on all nodes."""
         space = self._space(config)
         for view in tables:
             if self._name(config, view) in space.tables():

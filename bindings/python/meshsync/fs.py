@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Values as files of fsspec: meshsync://space/table/key, for all that takes such addresses."""
+"""An fsspec file system that exposes values as files at meshsync://space/table/key."""
 
 from __future__ import annotations
 
@@ -17,21 +17,22 @@ from fsspec.transaction import Transaction
 from . import _core, _node, _options
 from ._arguments import DEFAULT, flag, integer, warn
 from ._errors import Conflict, Invalid, Limit, NotFound, ReadOnly, WrongType
-from ._table import Table
+from ._node import Table
 
 FILE_BYTES_MAX = 4 << 20
 _NAME_BYTES_MAX = 64
 # Arguments that fsspec itself uses or passes along. They concern caching and progress, not results.
-_OF_FSSPEC = {"asynchronous", "block_size", "cache_options", "cache_type", "callback", "detail",
-              "listings_expiry_time", "loop", "max_paths", "maxdepth", "on_error", "refresh",
-              "size", "skip_instance_cache", "use_listings_cache", "withdirs"}
-_OF_WRITES = {"if_absent", "if_seen", "ttl"}
+_FSSPEC_OPTIONS = {
+    "asynchronous", "block_size", "cache_options", "cache_type", "callback", "detail",
+    "listings_expiry_time", "loop", "max_paths", "maxdepth", "on_error", "refresh", "size",
+    "skip_instance_cache", "use_listings_cache", "withdirs"}
+_WRITE_OPTIONS = {"if_absent", "if_seen", "ttl"}
 
 
 def _unused(options: dict[str, Any]) -> None:
-    """Reports keyword arguments that this file system does not implement."""
-    for name in sorted(options.keys() - _OF_FSSPEC):
-        if name in _OF_WRITES and options[name]:
+    """Reject or warn about keyword arguments that this file system does not implement."""
+    for name in sorted(options.keys() - _FSSPEC_OPTIONS):
+        if name in _WRITE_OPTIONS and options[name]:
             raise Invalid(f"{name} is not supported for files: use Table.put({name}=...)")
         warn(f"{name} has no effect on the meshsync file system: remove it")
 
@@ -53,8 +54,7 @@ def _file(table: Table, path: str, key: str) -> dict[str, Any]:
 
 
 def _children(table: Table, prefix: str) -> Iterator[tuple[str, bool]]:
-    """What follows the prefix up to the next "/", and whether it is a folder. What is below a
-    folder is skipped, not read."""
+    """Yield (name, is_folder) for each direct child of a prefix, without scanning subfolders."""
     start: str | None = None
     while True:
         for key in table.keys(prefix=prefix, start=start):
@@ -68,8 +68,8 @@ def _children(table: Table, prefix: str) -> Iterator[tuple[str, bool]]:
             return
 
 
-class _Writing(io.BytesIO):
-    """A file that is stored as a whole when it is closed, or not at all."""
+class _WriteBuffer(io.BytesIO):
+    """A writable file that is buffered in memory and stored atomically on close."""
 
     def __init__(self, fs: MeshFileSystem, path: str, data: bytes, new: bool, now: bool) -> None:
         super().__init__(data)
@@ -80,25 +80,25 @@ class _Writing(io.BytesIO):
         self._data = b""
 
     def write(self, data: Any) -> int:
-        """Refuses what would not fit, before it is held in memory."""
+        """Buffer data. Raises Limit before the buffer would exceed the maximum file size."""
         if self.tell() + memoryview(data).nbytes > FILE_BYTES_MAX:
             self._wanted = False
             raise Limit(f"meshsync://{self.path} would be over {FILE_BYTES_MAX >> 20} MiB, the "
-                        "most that a value has: write it in parts, with a key for each")
+                        "maximum size of a value: write it in parts, each under its own key")
         return super().write(data)
 
     def commit(self) -> None:
-        """Stores it. A transaction of the file system does so at its end."""
+        """Store the file. An fsspec transaction calls this when it completes."""
         if self._wanted:
             self._wanted = False
             self._fs._store(self.path, self._data if self.closed else self.getvalue(), self._new)
 
     def discard(self) -> None:
-        """Leaves what was there before."""
+        """Drop the buffered data, leaving the stored file unchanged."""
         self._wanted = False
 
     def close(self) -> None:
-        """Stores it, unless a transaction of the file system will."""
+        """Close the file and store it, unless an fsspec transaction will store it later."""
         if not self.closed:
             self._data = self.getvalue() if self._wanted else b""
             super().close()
@@ -111,15 +111,15 @@ class _Writing(io.BytesIO):
         self.close()
 
 
-class _Together(Transaction):
-    """`with fs.transaction:` makes the files of a space visible at once, everywhere."""
+class _FileTransaction(Transaction):
+    """Implements `with fs.transaction:`. The files of each space appear atomically on all nodes."""
 
     def complete(self, commit: bool = True) -> None:
-        """Stores all files, or none."""
+        """Store all files, or none if `commit` is false."""
         with contextlib.ExitStack() as spaces:
             try:
                 if commit:
-                    for file in self.files:  # A transaction does not see tables that come later.
+                    for file in self.files:  # A transaction cannot see tables created later.
                         self.fs._table(file.path)
                     for name in {file.path.split("/")[0] for file in self.files}:
                         spaces.enter_context(self.fs._space(name).txn())
@@ -130,22 +130,27 @@ class _Together(Transaction):
 
 
 class MeshFileSystem(AbstractFileSystem):
-    """The tables of a node as folders, and their values of bytes or text as files of up to 4 MiB.
+    """Exposes spaces and tables as folders, and bytes or str values as files of up to 4 MiB.
 
-    `node` is the node's folder. With `read_only=True` it is read beside the process that writes.
-    Further options are those of meshsync.open().
-    A space is made by mkdir() or by the node; a table comes with its first file."""
+    Create a space with mkdir() or through the node. A table is created with its first file.
+
+    Args:
+        node: The node's folder.
+        read_only: Open for reading only, which works while another process writes.
+        network: Pass False to stay offline.
+        **options: Further arguments for meshsync.open().
+    """
 
     protocol = "meshsync"
     root_marker = ""
-    transaction_type = _Together
+    transaction_type = _FileTransaction
 
     def __init__(self, node: str | os.PathLike[str] | None = None, read_only: bool = False,
                  network: bool = DEFAULT, **options: Any) -> None:
         super().__init__(**options)
         if node is None:
-            raise Invalid('which node? Give its folder, as in fsspec.open(url, node="~/mesh") or '
-                          'storage_options={"node": "~/mesh"}, or set FSSPEC_MESHSYNC_NODE')
+            raise Invalid('no node given: pass its folder, as in fsspec.open(url, node="~/mesh") '
+                          'or storage_options={"node": "~/mesh"}, or set FSSPEC_MESHSYNC_NODE')
         self._folder = os.fspath(node)
         self._read_only = flag("read_only", read_only)
         self._settings = {name: value for name, value in options.items()
@@ -155,10 +160,10 @@ class MeshFileSystem(AbstractFileSystem):
             self._settings["network"] = flag("network", network)
         self._node: _node.Node | None = None
 
-    # Names.
+    # Path resolution.
 
     def _opened(self) -> _node.Node:
-        if self._node is None or self._node.closed:  # A parent's node counts as closed.
+        if self._node is None or self._node.closed:  # After a fork, the node reports closed.
             self._node = _node.open(self._folder, read_only=self._read_only, **self._settings)
         return self._node
 
@@ -166,7 +171,8 @@ class MeshFileSystem(AbstractFileSystem):
         try:
             return self._opened().space(name, create=False)
         except (NotFound, Invalid):
-            raise _missing(name, "no such space: mkdir() makes it, node.join() joins it") from None
+            raise _missing(name, "no such space: create it with mkdir() or join it with "
+                           "node.join()") from None
 
     def _parts(self, path: str) -> tuple[str, str, str]:
         space, _, rest = self._strip_protocol(path).partition("/")
@@ -174,13 +180,13 @@ class MeshFileSystem(AbstractFileSystem):
         return space, table, key
 
     def _table(self, path: str) -> Table:
-        """The table of a path, for writing."""
+        """Return the table of a path for writing, creating it if necessary."""
         space, table, _ = self._parts(path)
         return self._space(space).table(table)
 
     @contextlib.contextmanager
     def _reading(self, path: str) -> Iterator[tuple[Table, str]]:
-        """The table of a path as it is now, and the key."""
+        """Yield the table of a path in a new snapshot, and the key."""
         space, table, key = self._parts(path)
         with self._space(space).snapshot() as now:
             try:
@@ -188,29 +194,30 @@ class MeshFileSystem(AbstractFileSystem):
             except (NotFound, Invalid):
                 raise _missing(path) from None
             if not isinstance(found, Table):
-                raise WrongType(f"meshsync://{space}/{table} has no files: {found!r}")
+                raise WrongType(f"meshsync://{space}/{table} is not a table and cannot hold files: "
+                                f"{found!r}")
             yield found, key
 
     @contextlib.contextmanager
     def _viewing(self, path: str) -> Iterator[memoryview]:
-        """What a file has, without a copy."""
+        """Yield a zero-copy view of a file's content."""
         with self._reading(path) as (table, key):
             if not key:
-                raise IsADirectoryError(EISDIR, "a table, which is a folder", f"meshsync://{path}")
+                raise IsADirectoryError(EISDIR, "a table is a folder, not a file", f"meshsync://{path}")
             try:
                 data = table.view(key)
             except NotFound:
                 raise _missing(path) from None
             except WrongType:
-                raise WrongType(f"meshsync://{path} is neither bytes nor text, and so no file: "
-                                "read it from its table") from None
+                raise WrongType(f"meshsync://{path} is not a file, because it is neither bytes nor "
+                                "str: read it with table[key]") from None
             with data:
                 yield data
 
     # Reading.
 
     def info(self, path: str, **options: Any) -> dict[str, Any]:
-        """Name, size and type of a file or folder."""
+        """Return the name, size and type of a file or folder."""
         _unused(options)
         path = self._strip_protocol(path)
         space, table, _ = self._parts(path)
@@ -228,7 +235,7 @@ class MeshFileSystem(AbstractFileSystem):
         raise _missing(path)
 
     def ls(self, path: str, detail: bool = True, **options: Any) -> list[Any]:
-        """What is in a folder; the parts of a key between "/" are folders, too."""
+        """List a folder. A "/" within a key separates subfolders."""
         _unused(options)
         detail = flag("detail", detail)
         path = self._strip_protocol(path)
@@ -249,7 +256,7 @@ class MeshFileSystem(AbstractFileSystem):
         return found if detail else [one["name"] for one in found]
 
     def ukey(self, path: str) -> str:
-        """Names the content, so that caches see a change."""
+        """Return a hash of a file's content, so that caches can detect changes."""
         with self._viewing(self._strip_protocol(path)) as data:
             return hashlib.sha256(data).hexdigest()
 
@@ -257,7 +264,7 @@ class MeshFileSystem(AbstractFileSystem):
               **options: Any) -> io.BytesIO:
         _unused(options)
         if mode not in ("rb", "wb", "ab", "xb"):
-            raise Invalid(f"a file is opened to read, write, append or create, not as {mode!r}")
+            raise Invalid(f"unsupported mode {mode!r}: use 'rb', 'wb', 'ab' or 'xb'")
         data = b""
         if mode in ("rb", "ab"):
             try:
@@ -273,9 +280,9 @@ class MeshFileSystem(AbstractFileSystem):
         if not self._parts(path)[2]:
             raise Invalid(f"meshsync://{path} has no key: write to meshsync://space/table/key")
         space, table, key = self._parts(path)
-        # The library checks the table name and the key here, before a table is created for them.
+        # Let the library validate the table name and the key before any table is created.
         _core.Table(self._space(space), table, None, None, None).get(key)
-        return _Writing(self, path, data, mode == "xb", autocommit)
+        return _WriteBuffer(self, path, data, mode == "xb", autocommit)
 
     # Writing.
 
@@ -283,10 +290,10 @@ class MeshFileSystem(AbstractFileSystem):
         try:
             self._table(path).put(self._parts(path)[2], data, if_absent=new)
         except Conflict:
-            raise FileExistsError(EEXIST, "there already", f"meshsync://{path}") from None
+            raise FileExistsError(EEXIST, "file exists", f"meshsync://{path}") from None
 
     def mkdir(self, path: str, create_parents: bool = True, **options: Any) -> None:
-        """Makes a space, and a table in it; folders below come with their files."""
+        """Create a space and, if the path names one, a table. Subfolders need no creation."""
         _unused(options)
         space, table, _ = self._parts(path)
         parents = flag("create_parents", create_parents)
@@ -297,19 +304,19 @@ class MeshFileSystem(AbstractFileSystem):
             made.table(table)
 
     def makedirs(self, path: str, exist_ok: bool = False) -> None:
-        """Like mkdir()."""
+        """Create a space and a table, like mkdir()."""
         if not flag("exist_ok", exist_ok) and self.exists(path):
             warn(f"exist_ok=False is not enforced: meshsync://{self._strip_protocol(path)} exists")
         self.mkdir(path)
 
     def cp_file(self, path1: str, path2: str, **options: Any) -> None:
-        """Copies one file."""
+        """Copy one file."""
         _unused(options)
         if not self.isdir(path1):
             self.pipe_file(path2, self.cat_file(path1))
 
     def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
-        """Deletes files, and with `recursive` all that are in a folder. Tables stay."""
+        """Delete files, or with `recursive` all files in a folder. Tables are not deleted."""
         recursive = flag("recursive", recursive)
         if maxdepth is not None:
             maxdepth = integer("maxdepth", maxdepth, 1)
@@ -320,8 +327,8 @@ class MeshFileSystem(AbstractFileSystem):
             if self.info(one)["type"] != "directory":
                 files.append(one)
             elif not recursive:
-                raise IsADirectoryError(EISDIR, "a folder: use recursive=True", f"meshsync://{one}")
-        for one in files:  # Only now, so that a refused call deletes nothing.
+                raise IsADirectoryError(EISDIR, "is a folder: use recursive=True", f"meshsync://{one}")
+        for one in files:  # Delete after all checks, so that a refused call deletes nothing.
             self.rm_file(one)
 
     def _rm(self, path: str) -> None:

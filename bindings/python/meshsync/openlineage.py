@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Events of OpenLineage: which job read and wrote which tables, with digests as their versions."""
+"""Emits OpenLineage events about the tables that a job read and wrote, versioned by digest."""
 
 from __future__ import annotations
 
@@ -16,14 +16,13 @@ from . import _core
 from ._arguments import text, warn
 from ._errors import Invalid, NotFound
 from ._frozen import Frozen, _name_of
-from ._node import Space
-from ._table import Table
+from ._node import Space, Table
 
 PRODUCER = f"urn:meshsync:python:{_core.version}"
 
 
 def digest(of: Frozen | Table) -> str:
-    """Names the rows that a table has now, or in its snapshot: what freeze() would name them."""
+    """Return the digest of a table's rows, as Snapshot.freeze() would compute it."""
     if isinstance(of, Frozen):
         return of.digest
     if of._snapshot is None:
@@ -36,7 +35,7 @@ def digest(of: Frozen | Table) -> str:
 
 
 def facets(of: Frozen | Table) -> dict[str, Any]:
-    """Version and columns of a table, for a dataset in an event of your own."""
+    """Return the version and schema facets of a table, for use in a custom event."""
     found: dict[str, Any] = {"version": dataset_version_dataset.DatasetVersionDatasetFacet(
         datasetVersion=digest(of), producer=PRODUCER)}
     columns: Mapping[str, str] = (
@@ -64,13 +63,24 @@ def _datasets(name: str, given: Iterable[Frozen | Table], space: Space) -> list[
 def emit(space: Space, job: str, inputs: Iterable[Frozen | Table] = (),
          outputs: Iterable[Frozen | Table] = (), *, state: str = "COMPLETE",
          run: str | None = None, client: OpenLineageClient | None = None) -> str:
-    """Sends an event, and returns the id of the run, to be given as `run` with its next event.
+    """Send a run event.
 
-    `state` is START, RUNNING, COMPLETE, ABORT, FAIL or OTHER. Tables are of this space, and named
-    as in its addresses, "meshsync://space" and "table". Without a `client`, OpenLineage's own
-    configuration says where events go."""
+    Datasets get the namespace "meshsync://space" and the name of their table.
+
+    Args:
+        space: The space that the tables belong to.
+        job: The name of the job.
+        inputs: The tables that the job read.
+        outputs: The tables that the job wrote.
+        state: "START", "RUNNING", "COMPLETE", "ABORT", "FAIL" or "OTHER".
+        run: The ID of an existing run, or None to start a new run.
+        client: The client to send with. The default follows OpenLineage's own configuration.
+
+    Returns:
+        The run ID. Pass it as `run` with the run's next event.
+    """
     if state not in RunState.__members__:
-        raise Invalid(f"no state {state!r}: it is one of {', '.join(RunState.__members__)}")
+        raise Invalid(f"invalid state {state!r}: expected one of {', '.join(RunState.__members__)}")
     inputs, outputs = _datasets("inputs", inputs, space), _datasets("outputs", outputs, space)
     text("job", job)
     if run is not None and not text("run", run):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Batches for PyTorch from a frozen table, in an order that a checkpoint can name."""
+"""A PyTorch dataset that reads batches from a frozen table in a reproducible, resumable order."""
 
 from __future__ import annotations
 
@@ -17,18 +17,33 @@ from ._frozen import Frozen
 
 
 class Batches(IterableDataset):
-    """Shuffled batches: DataLoader(Batches(frozen, batch=256), batch_size=None, num_workers=8).
+    """An iterable dataset of shuffled batches.
 
-    The order follows from digest, seed and epoch alone, whatever the number of workers. A batch is
-    a tensor with a line for each row when all columns have one kind, else a dict of tensors and
-    lists. Ranks of a distributed run get as many batches each; the last rows, which do not fill one
-    for every rank, are left out. A single process gets them as a shorter batch."""
+    Use it as `DataLoader(Batches(frozen, batch=256), batch_size=None, num_workers=8)`. The order
+    depends only on the table's digest, the seed and the epoch, not on the number of workers.
+
+    If all columns have the same numeric type, a batch is a tensor of shape (rows, columns).
+    Otherwise it is a dict of tensors and lists.
+
+    In a distributed run, every rank gets the same number of batches, and leftover rows are dropped.
+    A single process gets the leftover rows as a shorter last batch.
+
+    Args:
+        frozen: The result of Snapshot.freeze().
+        batch: The number of rows per batch.
+        seed: The seed of the shuffle.
+        rank: The index of this process in a distributed run.
+        world: The number of processes in the run.
+        columns: The columns to include. The default is all columns except "key".
+        shuffle: Pass False to keep the rows in key order.
+    """
 
     def __init__(self, frozen: Frozen, batch: int, *, seed: int = 0, rank: int = 0, world: int = 1,
                  columns: Sequence[str] | None = None, shuffle: bool = True) -> None:
         super().__init__()
         if batch < 1 or not 0 <= rank < world:
-            raise Invalid(f"no batches of {batch} rows for rank {rank} of {world}")
+            raise Invalid(f"invalid batch={batch}, rank={rank} or world={world}: batch must be 1 "
+                          "or more, and rank from 0 to world - 1")
         batch, world = integer("batch", batch, 1), integer("world", world, 1)
         rank, shuffle = integer("rank", rank, 0), flag("shuffle", shuffle)
         if seed is None:
@@ -45,8 +60,8 @@ class Batches(IterableDataset):
         self.columns = ([name for name in frozen if name != "key"] if columns is None
                         else items("columns", columns))
         if unknown := set(self.columns) - set(frozen):
-            raise NotFound(f"columns names {sorted(unknown)}, and the table has {list(frozen)}")
-        self._first = 0  # The step that the loader begins with.
+            raise NotFound(f"unknown columns {sorted(unknown)}: the table has {list(frozen)}")
+        self._first = 0  # The step at which the next iteration starts.
 
     def __len__(self) -> int:
         rows = self.frozen.rows
@@ -54,38 +69,41 @@ class Batches(IterableDataset):
         return (whole if self.world > 1 else -(-rows // self.batch)) - self._first
 
     def set_epoch(self, epoch: int) -> None:
-        """The next loop goes through the rows in another order, from the beginning."""
+        """Select the order of an epoch, and start the next iteration from the first batch."""
         self.epoch = epoch
         self._first = 0
 
     # Resuming.
 
     def state(self, steps: int) -> dict[str, Any]:
-        """For a checkpoint, after so many batches of this loop."""
+        """Return the state to checkpoint after `steps` batches of the current iteration."""
         return {"digest": self.frozen.digest, "seed": self.seed, "epoch": self.epoch,
                 "step": self._first + integer("steps", steps, 0), "batch": self.batch,
                 "world": self.world, "shuffle": self.shuffle}
 
     def _check(self, state: dict[str, Any]) -> None:
-        """Refuses a checkpoint that names other batches."""
+        """Reject a checkpoint that was made for a different sequence of batches."""
         for name, here in (("digest", self.frozen.digest), ("batch", self.batch),
                            ("world", self.world), ("shuffle", self.shuffle)):
             if state[name] != here:
-                raise Invalid(f"the checkpoint has {name} {state[name]}, and this is {here}: the "
-                              "batches would be others")
+                raise Invalid(f"the checkpoint has {name} {state[name]}, but this dataset has "
+                              f"{here}: resume with the same data and settings")
 
     def load_state(self, state: dict[str, Any]) -> None:
-        """The next loop goes on where the checkpoint was made, with any number of workers."""
+        """Make the next iteration resume from a checkpoint, with any number of workers."""
         self._check(state)
         self.seed, self.epoch, self._first = state["seed"], state["epoch"], state["step"]
 
     def state_dict(self) -> dict[str, Any]:
-        """Where the next loop begins. The iterator of a loop has a state_dict(), too: torchdata's
-        StatefulDataLoader asks both, in each worker, and resumes behind the last batch it gave."""
+        """Return the position at which the next iteration starts.
+
+        The iterator also has a state_dict(). torchdata's StatefulDataLoader saves both in each
+        worker, and resumes after the last batch that it returned.
+        """
         return self.state(0)
 
     def load_state_dict(self, state: dict[str, Any]) -> None:
-        """The next loop begins there."""
+        """Restore the result of state_dict()."""
         self.load_state(state)
 
     # Reading.
@@ -105,7 +123,7 @@ class Batches(IterableDataset):
             taken = frozen.matrix(kind)[rows]
             places = [frozen._columns[name].place for name in self.columns]
             every = places == list(range(taken.shape[1]))
-            return torch.from_numpy(_known(taken if every else taken[:, places]))
+            return torch.from_numpy(_widen_unsigned(taken if every else taken[:, places]))
         found: dict[str, Any] = {}
         for name in self.columns:
             if frozen.kind(name) in ("str", "bytes"):
@@ -113,17 +131,20 @@ class Batches(IterableDataset):
             else:
                 values = frozen[name][rows]
                 found[name] = torch.from_numpy(
-                    _known(values.view("<i8") if values.dtype.kind == "M" else values))
+                    _widen_unsigned(values.view("<i8") if values.dtype.kind == "M" else values))
         return found
 
     def __iter__(self) -> Iterator[Any]:
         worker = get_worker_info()
-        return _Loop(self, *((worker.id, worker.num_workers) if worker is not None else (0, 1)))
+        turn, workers = (0, 1) if worker is None else (worker.id, worker.num_workers)
+        return _BatchIterator(self, turn, workers)
 
 
-class _Loop(Iterator[Any]):
-    """One way through the batches, or what a worker has of it. DataLoader takes one batch of each
-    worker in turn, which restores the order."""
+class _BatchIterator(Iterator[Any]):
+    """One pass over the batches, or one worker's share of a pass.
+
+    DataLoader takes one batch from each worker in turn, which restores the overall order.
+    """
 
     def __init__(self, data: Batches, turn: int, workers: int) -> None:
         self._data = data
@@ -141,22 +162,23 @@ class _Loop(Iterator[Any]):
         return data._rows(self._order[begin:begin + data.batch])
 
     def state_dict(self) -> dict[str, Any]:
-        """Where this worker goes on."""
+        """Return this worker's position."""
         return {**self._data.state(0), "step": self._step, "workers": self._workers}
 
     def load_state_dict(self, state: dict[str, Any]) -> None:
-        """Goes on where a worker with the same place among as many workers was."""
+        """Restore this worker's position. The number of workers must be unchanged."""
         if state["workers"] != self._workers:
-            raise Invalid(f"the checkpoint is of {state['workers']} workers, and here are "
-                          f"{self._workers}: Batches.state() and load_state() serve any number")
+            raise Invalid(f"the checkpoint has {state['workers']} workers, but this loader has "
+                          f"{self._workers}: use Batches.state() and load_state() to change the "
+                          "number")
         self._data._check(state)
         if (state["seed"], state["epoch"]) != (self._data.seed, self._data.epoch):
-            raise Invalid("the checkpoint is of another seed or epoch: load that of the batches "
-                          "before")
+            raise Invalid("the checkpoint has a different seed or epoch: call "
+                          "Batches.load_state_dict() first")
         self._step = state["step"]
 
 
-def _known(values: np.ndarray[Any, Any]) -> np.ndarray[Any, Any]:
-    """Torch has no unsigned numbers but bytes."""
+def _widen_unsigned(values: np.ndarray[Any, Any]) -> np.ndarray[Any, Any]:
+    """Convert uint16 and uint32 to wider signed types, because torch supports only uint8."""
     wider = {"uint16": "int32", "uint32": "int64"}.get(values.dtype.name)
     return values if wider is None else values.astype(wider)

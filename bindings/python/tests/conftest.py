@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Nodes in folders of their own, and programs in processes of their own."""
+"""Fixtures that open nodes in temporary folders and run programs in subprocesses."""
 
 import os
 import signal
@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-# What is left to a campaign, as if it was not installed.
+# Hide the optional packages that only the campaign tests with.
 for name in os.environ.get("MESHSYNC_WITHOUT", "").split():
     sys.modules[name] = None
 
@@ -18,7 +18,7 @@ import meshsync as ms  # noqa: E402
 
 
 def pytest_sessionfinish(session):
-    """Where all packages are installed, a test that was skipped is a fault."""
+    """Fail the run if a test was skipped although all optional packages are installed."""
     reporter = session.config.pluginmanager.get_plugin("terminalreporter")
     skipped = reporter.stats.get("skipped", ()) if os.environ.get("MESHSYNC_WITH_ALL") else ()
     for report in skipped:
@@ -39,7 +39,7 @@ def space(node):
 
 @pytest.fixture
 def pair(tmp_path):
-    """One space at two nodes that are in touch."""
+    """One space on two connected nodes."""
     with ms.open(tmp_path / "one", listen="127.0.0.1:0") as one:
         with ms.open(tmp_path / "two") as two:
             here = one.space("lab")
@@ -47,20 +47,20 @@ def pair(tmp_path):
 
 
 def start(program, *args, **more):
-    """A program on this build of the package, with its output."""
+    """Start a program that uses this build of the package, capturing its output."""
     return subprocess.Popen([sys.executable, "-c", textwrap.dedent(program), *map(str, args)],
                             stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, **more)
 
 
 @pytest.fixture
 def run():
-    """Runs a program to its end; `interrupt` sends Ctrl-C once it has said "ready"."""
+    """Run a program to completion. `interrupt` sends Ctrl-C after its first line of output."""
     def run_it(program, *args, interrupt=False, code=0):
         process = start(program, *args)
         first = ""
         if interrupt:
             first = process.stdout.readline()
-            time.sleep(0.2)  # It is in the call by then.
+            time.sleep(0.2)  # Give it time to enter the call.
             process.send_signal(signal.SIGINT)
         out, err = process.communicate(timeout=30)
         assert process.returncode == code and (code or not err), (

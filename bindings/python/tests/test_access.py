@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Who may do what in a space, and why."""
+"""Listing and explaining the rights of devices."""
 
 import pytest
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A device that is not admitted says why: in waits, in refusal() and in peers()."""
+"""A device that is not admitted reports why: in waits, in refusal() and in peers()."""
 
 import contextlib
 import time

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rows that are stored by column work like packed ones, and two places can change one of them."""
+"""By-column tables behave like packed tables, and two nodes can change one row concurrently."""
 
 import pickle
 from datetime import datetime, UTC
@@ -16,7 +16,7 @@ NONE = dict.fromkeys(SCHEMA)
 
 @pytest.fixture
 def both(space):
-    """The same rows by column and packed."""
+    """The same rows in a by-column table and a packed table."""
     tables = space.table("rows", SCHEMA, by_column=True), space.table("packed", SCHEMA)
     for table in tables:
         table["a"] = FULL
@@ -108,7 +108,7 @@ def test_two_places_change_one_row(tmp_path):
 
 
 def test_more_rows_than_a_transaction_holds(space):
-    """Each row is whole in one transaction, and its columns count."""
+    """A row is never split across transactions, and each column counts toward the limits."""
     rows = space.table("rows", {"a": int, "b": int, "text": str}, by_column=True)
     before = space.snapshot().cursor
     rows.update((f"{i:05}", (i, i, "x" * (i % 3))) for i in range(25000))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rows as columns and back, frozen tables, and batches that resume."""
+"""Columnar reads and bulk loads, frozen tables, and resumable batches."""
 
 import hashlib
 import json
@@ -43,7 +43,7 @@ def test_columns(rows):
 @pytest.mark.parametrize("dtype", ["?", "i1", "i2", "i4", "i8", "u1", "u2", "u4", "u8", "f2", "f4",
                                    "f8", ">f4", ">i2"])
 def test_arrays(space, dtype):
-    """Alone they are arrays for programs in C, too; so within a list the bytes are the same."""
+    """A top-level array is an ARRAY value that C can read. In a list it has the same bytes."""
     given = np.arange(24).reshape(2, 3, 4).astype(dtype)
     table = space.table("arrays")
     table.update(alone=given, inside=[given, {"a": given[:, :, 0]}], none=given[:0])
@@ -60,7 +60,7 @@ def test_arrays_that_cannot_be_stored(space):
 
 
 def test_arrays_in_other_forms():
-    """Those of earlier builds are read, and what is no array does not hide the values beside it."""
+    """Legacy arrays are readable, and a malformed array does not hide the values beside it."""
     def inside(data):
         return ms._core.unpack(b"\x92" + bytes([0xc7, len(data), 5]) + data + b"\x07")
 
@@ -72,7 +72,7 @@ def test_arrays_in_other_forms():
 
 
 def test_arrays_of_c(space):
-    """What the node binary's form of an array says is what Python stores."""
+    """Python stores an array in the same form as meshnode."""
     table = space.table("arrays")
     table["a"] = np.array([[1.5, 2.5]], "f4")
     assert table.entry("a").value.tolist() == [[1.5, 2.5]]
@@ -230,8 +230,8 @@ def test_batches_resume(space):
 
 @pytest.mark.parametrize("workers", [0, 2, 3])
 def test_the_loader_of_torchdata_resumes(space, workers):
-    """StatefulDataLoader goes on behind the last batch that it gave, in the middle of an epoch, at
-    its end, and when the loop began in the middle itself."""
+    """StatefulDataLoader resumes after the last batch that it returned: in the middle of an
+    epoch, at its end, and when the loop itself began in the middle."""
     pytest.importorskip("torch")
     StatefulDataLoader = pytest.importorskip("torchdata.stateful_dataloader").StatefulDataLoader
     from meshsync.torch import Batches
@@ -259,7 +259,7 @@ def test_the_loader_of_torchdata_resumes(space, workers):
         state = json.loads(json.dumps(begun.state_dict()))
         again = loader()
         again.load_state_dict(state)
-        if taken == 16:  # The next epoch is a whole one.
+        if taken == 16:  # The next epoch is complete.
             assert len(rest(again)) == 16
         else:
             assert seen + rest(again) == every
@@ -295,7 +295,7 @@ def test_a_killed_run_resumes(space):
     try:
         seen = [json.loads(process.stdout.readline()) for _ in range(5)]
     finally:
-        # With its workers: one that starts late does not notice the kill, and keeps the pipes open.
+        # Kill the workers too: one that starts late would miss the kill and keep the pipes open.
         os.killpg(process.pid, signal.SIGKILL)
         process.communicate(timeout=60)
     resumed = Batches(frozen, batch=64)

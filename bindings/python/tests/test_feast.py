@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Feast serves features from the node that is near, and the newest event wins everywhere."""
+"""Feast serves features from a local node, and the newest event wins on all nodes."""
 
 import asyncio
 
@@ -13,7 +13,7 @@ pd = pytest.importorskip("pandas")
 
 @pytest.fixture
 def feature_store(tmp_path):
-    """Feature stores of Feast with one registry, by the folders of their nodes."""
+    """Feast feature stores that share a registry, keyed by node folder."""
     (tmp_path / "repo").mkdir()
     at = pd.Timestamp("2026-01-02", tz="UTC")
     pd.DataFrame({"driver": [1, 2], "trips": [10, 20], "name": ["a", "ü"], "at": [at, at]}
@@ -73,7 +73,7 @@ def test_of_features_from_two_places_the_newest_event_wins(feature_store, pair):
     there.node.close()
     write_trips(one, 5, "2026-01-05")
     cut = feature_store("two", "lab", network=False)
-    write_trips(cut, 3, "2026-01-03")  # Written later, and yet older.
+    write_trips(cut, 3, "2026-01-03")  # Written later, but with an older event time.
     assert trips(cut, 1, 2) == [3, 20]
     ms.open(there.node.path).close()
     with ms.open(there.node.path) as again:

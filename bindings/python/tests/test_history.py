@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Looking back: commits that say why, the history of a key, and earlier versions."""
+"""Commit lineage, the history of a key, and reading past versions."""
 
 from datetime import UTC, datetime, timedelta
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The packages that ML people use, with meshsync behind them. What is not installed is skipped."""
+"""The fsspec, MLflow and OpenLineage integrations. Tests of missing packages are skipped."""
 
 import json
 import os
@@ -11,8 +11,8 @@ import pytest
 
 import meshsync as ms
 
-# MLflow reports its use to its makers unless it is told not to, before it is imported. Runs are
-# kept in files here, which it wants to be asked for.
+# MLflow sends telemetry unless that is disabled before the import. Its file store, which these
+# tests use, must be enabled explicitly.
 os.environ.update(MLFLOW_DISABLE_TELEMETRY="true", DO_NOT_TRACK="true",
                   MLFLOW_ALLOW_FILE_STORE="true")
 PROJECT = os.path.join(os.path.dirname(__file__), "..", "..", "..", "pyproject.toml")
@@ -101,7 +101,7 @@ def test_files_say_what_is_wrong(files, space):
                               ("lab/t/x", "r+b", ms.Invalid)):
         with pytest.raises(error):
             files.open(path, mode)
-    with pytest.raises(ms.Invalid, match="which node"):
+    with pytest.raises(ms.Invalid, match="no node given"):
         type(files)()
 
 
@@ -190,7 +190,7 @@ def test_events_of_openlineage_have_digests(frozen, space, tmp_path):
     assert rows["facets"]["version"]["datasetVersion"] == frozen.digest
     assert [(one["name"], one["type"]) for one in rows["facets"]["schema"]["fields"]] == [
         ("delay", "f4"), ("late", "bool")]
-    assert last["inputs"] == first["inputs"]  # A table has the name that its frozen rows have.
+    assert last["inputs"] == first["inputs"]  # A table and its export share a digest.
     before = last["outputs"][0]["facets"]["version"]["datasetVersion"]
     with space.snapshot() as old:
         scores["a"] = 0.6

@@ -86,7 +86,7 @@ def test_async(pair):
     async def write(name):
         async with here.txn(peers=1, timeout=20) as txn:
             notes[f"{name}1"] = 1
-            await asyncio.sleep(0)  # The other task's transaction is another one.
+            await asyncio.sleep(0)  # Each task has its own transaction.
             notes[f"{name}2"] = 2
         return txn.version
 
@@ -103,7 +103,7 @@ def test_async(pair):
 
 
 def test_conflicts(tmp_path):
-    """Both places write while the link is cut. Afterwards both values are there."""
+    """Both nodes write during a partition. Afterwards both values exist."""
     with ms.open(tmp_path / "one", listen="127.0.0.1:0") as one:
         here = one.space("lab")
         notes, rows = here.table("notes"), here.table("rows", {"x": int})
@@ -143,7 +143,7 @@ def test_conflicts(tmp_path):
 
 
 def test_log(tmp_path):
-    """Lines of the library's threads arrive on a thread of Python."""
+    """Log messages from the library's threads arrive on a Python thread."""
     came = threading.Event()
     lines = []
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Misuse raises and never crashes: closed and forked nodes, threads, finalisers, ends."""
+"""Misuse raises and never crashes: closed and forked nodes, threads, finalizers, process exit."""
 
 import contextlib
 import gc
@@ -107,11 +107,11 @@ def test_threads_on_one_object(space):
                 assert held[str(i)] == i and len(held) == 300
             for key in scan:
                 seen.append(key)
-        except Exception as error:  # Threads do not pass them on.
+        except Exception as error:  # Exceptions do not leave a thread.
             wrong.append(error)
 
     interval = sys.getswitchinterval()
-    sys.setswitchinterval(1e-6)  # They meet as often as can be.
+    sys.setswitchinterval(1e-6)  # Switch threads as often as possible.
     try:
         threads = [threading.Thread(target=work) for _ in range(6)]
         for thread in threads:
@@ -124,7 +124,7 @@ def test_threads_on_one_object(space):
 
 
 def test_a_finaliser_in_the_middle_of_a_call(space):
-    """The collector may run anything while a value is made: here it reads the same snapshot."""
+    """The garbage collector runs a finalizer during a read, which reads the same snapshot."""
     table = space.table("notes")
     table["a"] = [[[i], {"x": [i]}] for i in range(50)]
     held = space.snapshot()["notes"]
@@ -148,7 +148,7 @@ def test_a_finaliser_in_the_middle_of_a_call(space):
 
 
 def test_views(tmp_path):
-    """Memory of the store stays as it is for as long as somebody looks at it."""
+    """The memory behind a view stays unchanged until the view is released."""
     node = ms.open(tmp_path / "a", network=False, snapshot_ms_max=1000)
     table = node.space("lab").table("notes")
     table["a"] = b"x" * 10000
@@ -169,7 +169,7 @@ def test_views(tmp_path):
 
 
 def test_views_past_the_age_of_a_snapshot(tmp_path):
-    """A view keeps its snapshot, which else expires. The pages are written to meanwhile."""
+    """A view keeps its snapshot from expiring while the store is being written."""
     with ms.open(tmp_path / "a", network=False, snapshot_ms_max=300) as node:
         space = node.space("lab")
         table = space.table("notes")
@@ -192,7 +192,7 @@ def test_views_past_the_age_of_a_snapshot(tmp_path):
 
 
 def test_threads_on_everything(tmp_path):
-    """Threads share each object there is. Calls take turns, or say why not; none is wrong."""
+    """Threads share objects of every type. Each call either succeeds or raises a clear error."""
     with ms.open(tmp_path / "a", network=False) as node:
         space = node.space("lab")
         notes, rows = space.table("notes"), space.table("rows", {"x": int}, by_column=True)
@@ -232,7 +232,7 @@ def test_threads_on_everything(tmp_path):
                     done.add(calls.index(call))
                 except (ms.Error, StopIteration):
                     pass
-                except BaseException as error:  # Threads do not pass them on.
+                except BaseException as error:  # Exceptions do not leave a thread.
                     wrong.append((calls.index(call), error))
                     return
 
@@ -323,7 +323,7 @@ def test_nothing_is_kept(space):
     apart.update(a=(1, "t"), b=(2, None))
 
     def refused(call, *args):
-        try:  # pytest.raises() keeps something itself.
+        try:  # pytest.raises() would itself retain objects.
             call(*args)
         except (TypeError, ValueError, KeyError, OverflowError):
             return

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Drawn stories at three nodes that are cut and joined, beside a model made of dicts, and drawn
-values, ranges and bytes. MESHSYNC_EXAMPLES sets their number; MESHSYNC_RANDOM=1 draws new ones."""
+"""Randomized scenarios on three nodes with partitions, compared with a dict model, and randomized
+values.
+"""
 
 import contextlib
 import os
@@ -13,7 +14,7 @@ import pytest
 import meshsync as ms
 from meshsync import _core
 
-# It keeps tables of Unicode, and else does so in the folder that one is in.
+# Otherwise Hypothesis caches its Unicode tables in the working directory.
 os.environ.setdefault("HYPOTHESIS_STORAGE_DIRECTORY", os.path.join(tempfile.gettempdir(),
                                                                    "hypothesis"))
 pytest.importorskip("hypothesis")
@@ -38,14 +39,14 @@ STEP = st.one_of(
 
 
 def told(value):
-    """A value with its types; dicts have come back in the order of their keys."""
+    """A value together with its types. Dicts are read back sorted by key."""
     if isinstance(value, dict):
         return repr({key: told(value[key]) for key in sorted(value)})
     return repr([told(one) for one in value]) if isinstance(value, list) else repr(value)
 
 
 class Place:
-    """What one node should have: which writes live at a key, of all that it knows."""
+    """The expected state of one node: the writes that it knows, and which of them are live."""
 
     def __init__(self):
         self.seen, self.live, self.added = {}, {}, {}
@@ -55,7 +56,7 @@ class Place:
         self.live[key] = {number}
 
     def merge(self, other):
-        """A write lives on unless one side knows it and has replaced it."""
+        """A write stays live unless one side knows it and has superseded it."""
         for key in self.live.keys() | other.live.keys():
             mine, yours = self.live.get(key, set()), other.live.get(key, set())
             self.live[key] = ((mine & yours) | {one for one in mine if one not in other.seen}
@@ -75,7 +76,7 @@ class Place:
 
 
 class Story:
-    """Three nodes, of which the first has links to the others, and what each should have."""
+    """Three nodes, with the first connected to the others, and the expected state of each."""
 
     def __init__(self, spaces, name):
         self.spaces = spaces
@@ -89,7 +90,7 @@ class Story:
         self.counters += [space.counters(name + "+") for space in spaces[1:]]
 
     def meet(self):
-        """Returns when all that are linked have the same."""
+        """Wait until all connected nodes have converged."""
         far = [i for i in (1, 2) if self.linked[i]]
         for i in far:
             self.spaces[0].wait(self.spaces[i].version, timeout=20)
@@ -170,7 +171,7 @@ def test_ranges_beside_a_dict(space):
         assert list(table) == sorted(rows, key=str.encode) and told(dict(table)) == told(rows)
         wanted = [key for key in table if key.startswith(prefix)]
         assert list(table.keys(prefix=prefix, limit=limit or None)) == wanted[:limit or None]
-        # Downwards, the first one wanted is the greatest.
+        # In reverse order, `start` is the greatest key.
         wanted = sorted((key for key in rows if not start or (
             key <= start if reverse else key >= start)), key=str.encode, reverse=reverse)
         assert list(table.keys(start=start or None, reverse=reverse)) == wanted
@@ -185,7 +186,7 @@ def test_ranges_beside_a_dict(space):
 @given(st.one_of(st.binary(max_size=60), VALUES.map(_core.pack)), st.integers(0, 60), st.binary(
     max_size=4))
 def test_bytes_that_are_no_value_raise(data, at, other):
-    """What another program stored is read without harm, whatever it is."""
+    """Arbitrary bytes that another program stored can be read safely."""
     data = data[:at] + other + data[at + len(other):]
     try:
         value = _core.unpack(data)
@@ -195,7 +196,7 @@ def test_bytes_that_are_no_value_raise(data, at, other):
 
 
 def test_the_model_knows_conflicts():
-    """The model itself: two writes at once live on, and a third that knows both replaces them."""
+    """In the model, two concurrent writes stay live until a later write supersedes both."""
     here, there = Place(), Place()
     here.put("a", 0, "x")
     there.put("a", 1, "y")

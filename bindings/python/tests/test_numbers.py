@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Numbers as limits, spans, increments and dates are read as meant, or the call says otherwise."""
+"""Numbers given as limits, durations, increments and dates are read correctly or rejected."""
 
 import logging
 import math

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Values that end, and guards against mass deletion."""
+"""TTLs, history retention, and guards against mass deletion."""
 
 import math
 import time
@@ -91,7 +91,7 @@ def test_a_frozen_table_is_named_by_the_rows_that_are_left(tmp_path):
         with space.snapshot() as now:
             after = now.freeze("rows")
     assert list(after["n"]) == [1]
-    assert before.digest != after.digest or before.rows == 1  # On a slow day it had ended already.
+    assert before.digest != after.digest or before.rows == 1  # It may already have expired.
 
 
 def test_a_guard_refuses_what_is_not_meant(space):

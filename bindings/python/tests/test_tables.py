@@ -126,7 +126,7 @@ def test_more_than_a_transaction_holds(space):
 
 
 def test_a_scan_goes_on_behind_a_value_that_fails(space, monkeypatch):
-    """Scans read ahead; what happens at an entry still happens when its turn comes."""
+    """Scans read ahead, but raise an entry's error only when iteration reaches that entry."""
     table = space.table("notes")
     table.update((f"{i:02}", i) for i in range(40))
     monkeypatch.setattr(_values, "_time_bytes", lambda value: struct.pack(">Iq", 0, 1 << 40))
@@ -183,14 +183,14 @@ def test_rows(space):
                          "small": None, "raw": None}
     for row, error, words in (({"dely": 1}, ValueError, "no column 'dely'"),
                               ({"small": 300}, OverflowError, "does not fit into i1"),
-                              ({"carrier": 5}, TypeError, "column carrier: 5 is no str"),
+                              ({"carrier": 5}, TypeError, "column carrier: 5 is not a valid str"),
                               ({"count": 1.5}, TypeError, "column count"),
                               ({"delay": "x"}, TypeError, "column delay"),
                               ((1, 2), TypeError, "all 7 columns"), (5, TypeError, "has rows")):
         with pytest.raises(error, match=words):
             rows["x"] = row
     assert _core.unpack(_core.pack([1, "a"])) == [1, "a"]
-    # Whoever opens it without a schema has the same, and columns come at the end.
+    # Opening without a schema uses the stored one, and new columns are appended.
     assert space.table("rows")["a"] == rows["a"]
     more = space.table("rows", {**dict(rows.columns_kinds), "new": "u2"})
     assert more["a"]["new"] is None

@@ -18,7 +18,7 @@ MS = timedelta(milliseconds=1)
 
 
 def forms(at):
-    """Each spelling of a time, with the time that is left of it at that precision."""
+    """Each spelling of a time, with the time truncated to that precision."""
     second = at.replace(microsecond=0)
     minute = second.replace(second=0)
     year, week, day = at.isocalendar()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""bindings/vectors.json: what all bindings do alike. tests/unit/api/test_vectors.c runs it, too."""
+"""Runs bindings/vectors.json, the conformance cases that all language bindings share."""
 
 import json
 import os
@@ -16,7 +16,7 @@ with open(FILE, encoding="utf-8") as file:
 
 
 def part_of(part):
-    """A key, or a part of one: text, or bytes that are none, which come back as surrogates."""
+    """A key or key part. Bytes that are not UTF-8 are read back as surrogates."""
     if isinstance(part, str):
         return part
     data = bytes(part["zeros"]) if "zeros" in part else bytes.fromhex(part["bytes"])
@@ -24,7 +24,7 @@ def part_of(part):
 
 
 def value_of(typed):
-    """A value of Python, from {type: content}."""
+    """Convert {type: content} to a Python value."""
     (kind, content), = typed.items()
     if kind == "array":
         np = pytest.importorskip("numpy")
@@ -43,7 +43,7 @@ def write(tables, op):
     name, *path = op["at"]
     table, path, what = tables[name], [part_of(part) for part in path], op["do"]
     if isinstance(table, ms.Maps) and len(path) > 1:
-        table = ms.Fields(table, tuple(path[:-1]))  # It comes with its first field.
+        table = ms.Fields(table, tuple(path[:-1]))  # Its first field creates it.
     if what == "put" and isinstance(table, (ms.Table, ms.Counters)):
         key = path[0] if len(path) == 1 else tuple(path)
         put = table.put if isinstance(table, ms.Table) else table._put
@@ -60,7 +60,7 @@ def write(tables, op):
 
 
 def leaves(table, path=()):
-    """All that is there, like the state of a story."""
+    """The whole content, in the form of a scenario's expected state."""
     if isinstance(table, ms.Elements):
         return [((*path, one), None) for one in table]
     if not isinstance(table, (ms.Table, ms.Counters, ms.Sets, ms.Maps, ms.Fields)):
@@ -102,7 +102,7 @@ def test_packed(vector):
 
 @pytest.mark.parametrize("vector", VECTORS["rows"], ids=("full", "empty"))
 def test_rows(space, vector):
-    """A row is stored so, whichever language writes it."""
+    """A row has the same encoding, whichever language writes it."""
     rows = space.table("rows", dict(vector["columns"]))
     row = [value_of(value) for value in vector["row"]]
     rows["a"] = tuple(row)

@@ -41,7 +41,7 @@ def test_training_data_of_a_tag_has_one_name(pair):
     here.untag("prod")
     here.untag("v1")
     rows["k9"] = {"n": 0}
-    there.wait(here.tag("v1"))  # The name is free, and the data another.
+    there.wait(here.tag("v1"))  # Reuse the name for different data.
     assert there.at("v1").freeze("rows").digest != frozen[0].digest
 
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rows that are stored by column: a map for each row, with a field for each column that has
- * something. Reads bring the fields together to what a packed row is, so that all that shows rows
- * knows one form. A write leaves alone what it does not change, for another place may change that.
+ * Reads and writes by-column tables, in which each row is a map with one field per non-null column.
+ *
+ * Reads assemble the fields into a packed row, so the other files handle only one row format.
+ * Writes skip unchanged columns, because another node may be changing them concurrently.
  */
 #include "core.h"
 
@@ -11,11 +12,11 @@
 
 enum {
     FIELDS_BATCH = 32,
-    FIELDS_WRITE_BYTES = 96 /* The most that a write has in a transaction besides key and value. */
+    FIELDS_WRITE_BYTES = 96 /* Upper bound on a write's overhead beyond key and value. */
 };
 
 struct core_field {
-    meshsync_bytes name; /* Belongs to the str in table->columns. */
+    meshsync_bytes name; /* Borrowed from the str in table->columns. */
     uint32_t column;
 };
 
@@ -42,7 +43,7 @@ int core_fields_make(struct core_table *table)
         table->fields[i].column = (uint32_t)i;
         if (core_bytes_from(name, &table->fields[i].name, &kept) != 0 || kept != NULL) {
             Py_XDECREF(kept);
-            PyErr_Format(PyExc_ValueError, "the name of a column is no text: %R", name);
+            PyErr_Format(PyExc_ValueError, "column name is not valid UTF-8 text: %R", name);
             return -1;
         }
     }
@@ -50,7 +51,7 @@ int core_fields_make(struct core_table *table)
     return 0;
 }
 
-/* Cells of a row that is being read: where each column's packed value stands. */
+/* A row being assembled: the packed cells, and the position of each column's cell among them. */
 struct fields_row {
     struct core_buf cells;
     struct fields_cell {
@@ -76,7 +77,7 @@ static bool cell_pack(struct core_buf *out, const meshsync_value *value)
         if (core_mp_read(&left, &head) && left.len == 0) {
             return core_mp_put(out, bytes.data, bytes.len);
         }
-        break; /* Somebody put an array there; no column has such, and so it comes as bytes. */
+        break; /* No column type holds a msgpack array or map, so return it as bytes. */
     default: break;
     }
     return core_mp_put_head(out, CORE_MP_BIN, bytes.len, 0) &&
@@ -90,7 +91,7 @@ static bool row_add(const struct core_table *table, struct fields_row *row, mesh
     const struct core_field *field =
         bsearch(&wanted, table->fields, (size_t)table->columns_count, sizeof wanted, field_compare);
     if (field == NULL) {
-        return true; /* A later version of the schema has it. */
+        return true; /* The column belongs to a newer schema. */
     }
     struct fields_cell *cell = &row->at[field->column];
     cell->at = row->cells.len;
@@ -99,7 +100,7 @@ static bool row_add(const struct core_table *table, struct fields_row *row, mesh
     return fits;
 }
 
-/* Appends the packed row. */
+/* Appends the assembled row to `out` in packed form. */
 static bool row_pack(const struct core_table *table, const struct fields_row *row,
                      struct core_buf *out)
 {
@@ -148,19 +149,19 @@ meshsync_status core_fields_read(const struct core_table *table, meshsync_snapsh
         status = fields_scan(table, scan, &row, &some, error);
         meshsync_scan_close(scan);
     }
-    if (status == MESHSYNC_OK && !some) { /* A row without anything, or none. */
+    if (status == MESHSYNC_OK && !some) { /* The row has no fields or does not exist. */
         meshsync_entry entry;
         status = meshsync_get(snapshot, table->name, &path, &entry, error);
     }
     if (status == MESHSYNC_OK && !row_pack(table, &row, out)) {
         status = MESHSYNC_E_NO_MEMORY;
     }
-    core_buf_end(&row.cells);
+    core_buf_free(&row.cells);
     free(row.at);
     return status;
 }
 
-/* Hands over the row that the fields up to here were of, and begins another one. */
+/* Passes the assembled row to `put`, and resets `row` for the next one. */
 static meshsync_status each_put(const struct core_table *table, struct fields_row *row,
                                 struct core_buf *packed, const struct core_buf *key,
                                 core_fields_fn put, void *user, meshsync_error *error)
@@ -197,7 +198,7 @@ meshsync_status core_fields_each(const struct core_table *table, meshsync_scan *
         }
         some = true;
         key.len = 0;
-        /* Without a second part it says that the row is there. */
+        /* An entry without a second path part only records that the row exists. */
         const bool field = meshsync_entry_part(entry.key, 1, name, &column.len) == MESHSYNC_OK;
         if (!core_mp_put(&key, part, part_len) ||
             (field && !row_add(table, &row, column, &entry.value))) {
@@ -207,9 +208,9 @@ meshsync_status core_fields_each(const struct core_table *table, meshsync_scan *
     if (status == MESHSYNC_E_END && some) {
         status = each_put(table, &row, &packed, &key, put, user, error);
     }
-    core_buf_end(&row.cells);
-    core_buf_end(&packed);
-    core_buf_end(&key);
+    core_buf_free(&row.cells);
+    core_buf_free(&packed);
+    core_buf_free(&key);
     free(row.at);
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
@@ -227,11 +228,12 @@ PyObject *core_fields_get(struct core_table *table, struct core_snapshot *snapsh
     } else if (status != MESHSYNC_E_NOT_FOUND) {
         (void)core_raise(status, &error);
     }
-    core_buf_end(&row);
+    core_buf_free(&row);
     return found;
 }
 
-/* The next cell of a packed row, as it stands there; nothing behind the end of a shorter one. */
+/* Returns the encoded bytes of the next cell of a packed row. Past the end of the row, returns an
+ * empty slice and sets `head` to NIL. */
 static meshsync_bytes cell_next(meshsync_bytes *left, struct core_head *head)
 {
     const meshsync_bytes before = *left;
@@ -259,21 +261,22 @@ static meshsync_value cell_value(const struct core_head *head)
     return (meshsync_value){.type = MESHSYNC_VALUE_BYTES, .bytes = head->data};
 }
 
-/* Writes the columns that differ from what is there, or `all` that have something; `there` is empty
- * when there is no row. */
-static int fields_differ(const struct core_table *table, struct core_txn *txn, meshsync_bytes key,
-                         meshsync_bytes there, meshsync_bytes wanted, bool all)
+/* Writes the columns of `wanted` that differ from `stored`. With `all`, also rewrites unchanged
+ * non-null columns. `stored` is empty if the row does not exist. */
+static int fields_write_changed(const struct core_table *table, struct core_txn *txn,
+                                meshsync_bytes key, meshsync_bytes stored, meshsync_bytes wanted,
+                                bool all)
 {
     struct core_head head, old;
     meshsync_bytes parts[2] = {key};
     const meshsync_path path = {parts, 2}, row = {parts, 1};
-    bool empty = true, same = there.len > 0;
+    bool empty = true, same = stored.len > 0;
     int failed = 0;
-    (void)core_mp_read(&there, &old);
+    (void)core_mp_read(&stored, &old);
     (void)core_mp_read(&wanted, &head);
     for (Py_ssize_t i = 0; failed == 0 && i < table->columns_count; i++) {
-        PyObject *kept = NULL; /* Stays so: names were looked at when the table was made. */
-        const meshsync_bytes before = cell_next(&there, &old), now = cell_next(&wanted, &head);
+        PyObject *kept = NULL; /* Stays NULL: core_fields_make() checked the names. */
+        const meshsync_bytes before = cell_next(&stored, &old), now = cell_next(&wanted, &head);
         const bool none = head.type == CORE_MP_NIL;
         empty = empty && none;
         if ((none && old.type == CORE_MP_NIL) ||
@@ -287,17 +290,18 @@ static int fields_differ(const struct core_table *table, struct core_txn *txn, m
                                          .path = &path,
                                          .value = &value};
         failed = core_bytes_from(PyTuple_GetItem(table->columns, i), &parts[1], &kept);
-        failed = failed != 0 ? failed : core_write_within(txn, &write);
+        failed = failed != 0 ? failed : core_write_in_txn(txn, &write);
     }
-    if (failed == 0 && empty && !same) { /* A map without fields is there when somebody says so. */
+    if (failed == 0 && empty && !same) { /* A map without fields exists only if touched. */
         const struct core_write write = {
             .kind = CORE_TOUCH, .collection = table->name, .path = &row};
-        failed = core_write_within(txn, &write);
+        failed = core_write_in_txn(txn, &write);
     }
-    return failed == 0 ? 0 : -1; /* Half a row is no success, also where another one would fit. */
+    return failed == 0 ? 0 : -1; /* A partly written row cannot be retried, so never return 1. */
 }
 
-/* A row is written whole or not at all, so there must be room for all of its columns. */
+/* Reserves capacity for all columns of a row, because a row must not be split across transactions.
+ * Returns false if the transaction is too full. */
 static bool fields_fit(const struct core_table *table, struct core_txn *txn, meshsync_bytes key,
                        meshsync_bytes row)
 {
@@ -314,11 +318,11 @@ static bool fields_fit(const struct core_table *table, struct core_txn *txn, mes
     return true;
 }
 
-/* Does a column of the row end, or will one that is written now? Then all are written, so that the
- * row ends as a whole. */
-static meshsync_status fields_timed(const struct core_table *table, const struct core_txn *txn,
-                                    meshsync_snapshot *snapshot, const meshsync_path *row,
-                                    bool *timed, meshsync_error *error)
+/* Sets `timed` if a stored column of the row has a TTL, or if a column written now would get one.
+ * The caller then writes all columns, so that the row expires as a whole. */
+static meshsync_status fields_have_ttl(const struct core_table *table, const struct core_txn *txn,
+                                       meshsync_snapshot *snapshot, const meshsync_path *row,
+                                       bool *timed, meshsync_error *error)
 {
     meshsync_policy policy = {.size = sizeof policy};
     const meshsync_scan_options options = {.size = sizeof options, .below = *row};
@@ -344,36 +348,37 @@ int core_fields_put(const struct core_table *table, struct core_txn *txn, const 
                     const struct core_value *row)
 {
     const meshsync_bytes key = path->parts[0], wanted = row->value.bytes;
-    struct core_buf there = {NULL, 0, 0};
+    struct core_buf stored = {NULL, 0, 0};
     meshsync_error error = {.status = 0};
     if (path->parts_count != 1) {
-        PyErr_Format(PyExc_TypeError, "the key of a row is one str, not a tuple of %zu",
+        PyErr_Format(PyExc_TypeError, "the key of a row must be one str, not a tuple of %zu items",
                      path->parts_count);
         return -1;
     }
     if (!fields_fit(table, txn, key, wanted)) {
-        (void)core_raise_words(MESHSYNC_E_LIMIT, "the transaction has no room for another row");
+        (void)core_raise_message(MESHSYNC_E_LIMIT,
+                                 "the transaction is full: write fewer rows in it");
         return 1;
     }
     struct core_snapshot *snapshot = core_snapshot_new(table->space, txn);
-    if (snapshot == NULL || core_snapshot_take(snapshot) != 0) {
+    if (snapshot == NULL || core_snapshot_lock(snapshot) != 0) {
         Py_XDECREF((PyObject *)snapshot);
         return -1;
     }
     bool timed = false;
-    meshsync_status status = core_fields_read(table, snapshot->handle, key, &there, &error);
+    meshsync_status status = core_fields_read(table, snapshot->handle, key, &stored, &error);
     if (status == MESHSYNC_OK) {
-        status = fields_timed(table, txn, snapshot->handle, path, &timed, &error);
+        status = fields_have_ttl(table, txn, snapshot->handle, path, &timed, &error);
     }
-    core_snapshot_end(snapshot);
+    core_snapshot_unlock(snapshot);
     Py_DECREF((PyObject *)snapshot);
     int failed = -1;
     if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
         (void)core_raise(status, &error);
     } else {
-        const meshsync_bytes before = {there.data, there.len};
-        failed = fields_differ(table, txn, key, before, wanted, timed);
+        const meshsync_bytes before = {stored.data, stored.len};
+        failed = fields_write_changed(table, txn, key, before, wanted, timed);
     }
-    core_buf_end(&there);
+    core_buf_free(&stored);
     return failed;
 }

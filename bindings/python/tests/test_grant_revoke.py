@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What administrators of a space decide, on nodes that are in touch."""
+"""Granting and revoking access, upgrading and recovering a space, on connected nodes."""
 
 import time
 from datetime import UTC, datetime, timedelta
@@ -78,7 +78,7 @@ def test_an_upgraded_space_has_an_administrator(mesh):
     assert dict(ben.table("notes")) == {"first": 1, "second": 2}
 
 
-def test_a_removed_device_counts_no_more(mesh, fleet):
+def test_writes_of_a_revoked_device_are_excluded(mesh, fleet):
     """Carl has not heard of the removal when he gets what Ben writes after it."""
     ben, carl = (mesh(name).join(fleet.invite(), wait=20) for name in ("ben", "carl"))
     removed, founder = ben.node.id, fleet.node.id
@@ -137,14 +137,14 @@ def test_a_ticket_for_one_reader(mesh, fleet):
     assert not invitation.open and (invitation.uses, invitation.used) == (1, 1)
     assert invitation.rights == {"read"} and invitation.inviter == fleet.node.id
     assert timedelta(minutes=59) < invitation.expires - datetime.now(UTC) < timedelta(hours=1)
-    assert "has ended: it let in 1 of 1, to read, until 2" in str(invitation)
+    assert "is closed: admitted 1 of 1, allowed to read, until 2" in str(invitation)
     fleet.grant(dora.node.id, "writer")
     dora.wait(fleet.version, timeout=20)
     fleet.wait(dora.table("notes").put("k", "v"), timeout=20)
     assert fleet.table("notes")["k"] == "v"
 
 
-def test_invitations_end(fleet):
+def test_invitations_expire_and_can_be_withdrawn(fleet):
     fleet.invite()
     fleet.invite(mine=True)
     plain, mine = sorted(fleet.invitations(), key=lambda one: one.mine)
@@ -181,7 +181,7 @@ def test_the_key_takes_the_place_of_a_lost_founder(mesh):
     assert anna.explain("ab" * 32, "write").level == 3 and not anna.explain(ben.node.id, "read")
 
 
-def test_who_goes_along(mesh, fleet):
+def test_revoking_with_invited_members(mesh, fleet):
     anna = mesh("anna").join(fleet.invite(), wait=20)
     ben = mesh("ben").join(anna.invite(), wait=20)
     fleet.wait(ben.version, timeout=20)
@@ -197,7 +197,7 @@ def test_who_goes_along(mesh, fleet):
     assert [one.device for one in fleet.revoke(both[1].upper())] == both[1:]
 
 
-def test_what_is_refused(fleet):
+def test_invalid_decisions_are_refused(fleet):
     other = "ab" * 32
     for role, level in (("king", None), ("reader", 2), ("admin", 1), ("admin", 16), ("admin", -1)):
         with pytest.raises(ms.Invalid):

@@ -1,0 +1,343 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements _core.Snapshot: opening, locking and closing a snapshot, and point lookups in it. */
+#include "core.h"
+
+static struct core_lock *snapshot_lock_of(struct core_snapshot *snapshot)
+{
+    return snapshot->txn != NULL ? &snapshot->txn->lock : &snapshot->lock;
+}
+
+int core_snapshot_check(const struct core_snapshot *self)
+{
+    if (self->handle == NULL) {
+        (void)core_raise_message(MESHSYNC_E_CANCELLED,
+                                 "the snapshot is closed: take another snapshot");
+        return -1;
+    }
+    return 0;
+}
+
+int core_snapshot_lock(struct core_snapshot *self)
+{
+    if (core_lock_object(self->space->node, snapshot_lock_of(self)) != 0) {
+        return -1;
+    }
+    if (core_snapshot_check(self) != 0) { /* It may have been closed while this thread waited. */
+        core_snapshot_unlock(self);
+        return -1;
+    }
+    return 0;
+}
+
+void core_snapshot_unlock(struct core_snapshot *self)
+{
+    core_unlock_object(self->space->node, snapshot_lock_of(self));
+}
+
+/* Opens the view of `txn` if given, else the state at `version` if given, else the latest state. */
+static struct core_snapshot *snapshot_make(PyTypeObject *type, struct core_space *space,
+                                           struct core_txn *txn, const char *version)
+{
+    meshsync_error error = {.status = 0};
+    if (core_check(space->node) != 0) {
+        return NULL;
+    }
+    if (txn != NULL && txn->handle == NULL) {
+        return (struct core_snapshot *)core_raise_message(
+            MESHSYNC_E_STATE, "the transaction has ended: read outside it");
+    }
+    allocfunc allocate = (allocfunc)PyType_GetSlot(type, Py_tp_alloc);
+    struct core_snapshot *self = (struct core_snapshot *)allocate(type, 0);
+    if (self == NULL) {
+        return NULL;
+    }
+    Py_INCREF((PyObject *)space);
+    Py_XINCREF((PyObject *)txn);
+    if (txn != NULL) {
+        txn->has_read = true;
+    }
+    self->space = space;
+    self->txn = txn;
+    const meshsync_status status =
+        txn != NULL       ? meshsync_txn_snapshot(txn->handle, &self->handle, &error)
+        : version != NULL ? meshsync_snapshot_open_at(space->handle, version, &self->handle, &error)
+                          : meshsync_snapshot_open(space->handle, &self->handle, &error);
+    if (status != MESHSYNC_OK) {
+        self->handle = NULL;
+        Py_DECREF((PyObject *)self);
+        return (struct core_snapshot *)core_raise(status, &error);
+    }
+    return self;
+}
+
+struct core_snapshot *core_snapshot_new(struct core_space *space, struct core_txn *txn)
+{
+    return snapshot_make(core.snapshot, space, txn, NULL);
+}
+
+/* Snapshot(space, version=None) */
+static PyObject *snapshot_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
+{
+    struct core_space *space = NULL;
+    const char *version = NULL;
+    (void)keywords;
+    return !PyArg_ParseTuple(args, "O!|z", core.space, &space, &version)
+               ? NULL
+               : (PyObject *)snapshot_make(type, space, NULL, version);
+}
+
+void core_snapshot_close_deferred(struct core_snapshot *snapshot)
+{
+    const struct core_node *node = snapshot->space->node;
+    if (snapshot->deferred != NULL && snapshot->views == 0) {
+        if (!node->closed && node->forks == core.forks) {
+            meshsync_snapshot_close(snapshot->deferred);
+        }
+        snapshot->deferred = NULL;
+    }
+}
+
+static void snapshot_release(struct core_snapshot *self)
+{
+    const struct core_node *node = self->space->node;
+    if (self->handle != NULL && self->txn == NULL && !node->closed && node->forks == core.forks) {
+        self->deferred = self->handle;
+    }
+    self->handle = NULL;
+    core_snapshot_close_deferred(self);
+}
+
+static void snapshot_dealloc(PyObject *object)
+{
+    struct core_snapshot *self = (struct core_snapshot *)object;
+    snapshot_release(self);
+    Py_CLEAR(self->txn);
+    Py_CLEAR(self->space);
+    core_free(object);
+}
+
+static PyObject *snapshot_close(struct core_snapshot *self, PyObject *args)
+{
+    struct core_node *node = self->space->node;
+    (void)args;
+    if (self->handle != NULL && !node->closed && node->forks == core.forks) {
+        if (core_lock_object(node, snapshot_lock_of(self)) != 0) {
+            return NULL;
+        }
+        snapshot_release(self);
+        core_unlock_object(node, snapshot_lock_of(self));
+    }
+    Py_RETURN_NONE;
+}
+
+PyObject *core_siblings(struct core_snapshot *snapshot, uint32_t count)
+{
+    PyObject *all = PyList_New(0);
+    for (uint32_t i = 0; all != NULL && i < count; i++) {
+        meshsync_sibling sibling;
+        meshsync_error error = {.status = 0};
+        const meshsync_status status = meshsync_sibling_at(snapshot->handle, i, &sibling, &error);
+        if (status == MESHSYNC_E_END) {
+            break;
+        }
+        PyObject *one = status != MESHSYNC_OK
+                            ? core_raise(status, &error)
+                            : Py_BuildValue("NNK", core_value_to(&sibling.value),
+                                            core_hex(sibling.device, sizeof sibling.device),
+                                            (unsigned long long)sibling.hlc);
+        if (one == NULL || PyList_Append(all, one) != 0) {
+            Py_CLEAR(all);
+        }
+        Py_XDECREF(one);
+    }
+    return all;
+}
+
+/* _entry(table, key): returns (value, context, siblings, kind). Each sibling is (value, device,
+ * hlc). For an absent key, the value is None, the list is empty and kind is -1. */
+static PyObject *snapshot_entry(struct core_snapshot *self, PyObject *args)
+{
+    const char *collection = NULL;
+    PyObject *key = NULL, *found = NULL;
+    struct core_path path;
+    meshsync_entry entry;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "sO", &collection, &key) || core_path_from(key, &path) != 0) {
+        return NULL;
+    }
+    if (core_snapshot_lock(self) == 0) {
+        const meshsync_status status =
+            meshsync_get(self->handle, collection, &path.path, &entry, &error);
+        if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+            const bool some = status == MESHSYNC_OK;
+            PyObject *context = PyBytes_FromStringAndSize((const char *)entry.context.data,
+                                                          (Py_ssize_t)entry.context.len);
+            PyObject *value = some ? core_value_to(&entry.value) : Py_BuildValue("");
+            found = Py_BuildValue("NNNi", value, context,
+                                  core_siblings(self, some ? entry.siblings_count : 0),
+                                  some ? (int)entry.kind : -1);
+        } else {
+            (void)core_raise(status, &error);
+        }
+        core_snapshot_unlock(self);
+    }
+    core_path_release(&path);
+    return found;
+}
+
+/* _due(table, key): returns the expiry time in Unix milliseconds, 0 if the value never expires, or
+ * None if the key is absent. */
+static PyObject *snapshot_due(struct core_snapshot *self, PyObject *args)
+{
+    const char *collection = NULL;
+    PyObject *key = NULL, *found = NULL;
+    struct core_path path;
+    meshsync_entry entry;
+    meshsync_error error = {.status = 0};
+    uint64_t due_ms = 0;
+    if (!PyArg_ParseTuple(args, "sO", &collection, &key) || core_path_from(key, &path) != 0) {
+        return NULL;
+    }
+    if (core_snapshot_lock(self) == 0) {
+        meshsync_status status = meshsync_get(self->handle, collection, &path.path, &entry, &error);
+        if (status == MESHSYNC_OK) {
+            status = meshsync_entry_due(self->handle, &due_ms, &error);
+        }
+        found = status == MESHSYNC_OK            ? PyLong_FromUnsignedLongLong(due_ms)
+                : status == MESHSYNC_E_NOT_FOUND ? Py_BuildValue("")
+                                                 : core_raise(status, &error);
+        core_snapshot_unlock(self);
+    }
+    core_path_release(&path);
+    return found;
+}
+
+static PyObject *snapshot_contains(struct core_snapshot *self, PyObject *args)
+{
+    const char *collection = NULL;
+    PyObject *key = NULL, *element = NULL, *kept = NULL;
+    meshsync_bytes key_bytes, element_bytes;
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "sOO", &collection, &key, &element) ||
+        core_bytes_from(key, &key_bytes, &kept) != 0 ||
+        core_bytes_from(element, &element_bytes, &kept) != 0 || core_snapshot_lock(self) != 0) {
+        Py_XDECREF(kept);
+        return NULL;
+    }
+    const meshsync_status status =
+        meshsync_set_contains(self->handle, collection, key_bytes, element_bytes, &error);
+    core_snapshot_unlock(self);
+    Py_XDECREF(kept);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? PyBool_FromLong(status == MESHSYNC_OK)
+               : core_raise(status, &error);
+}
+
+/* _erased(): returns the version of the latest erasure in the snapshot, or "" if there is none. */
+static PyObject *snapshot_erased(struct core_snapshot *self, PyObject *args)
+{
+    char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_token version = {.len = 0};
+    meshsync_error error = {.status = 0};
+    (void)args;
+    if (core_snapshot_lock(self) != 0) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_snapshot_erased(self->handle, &version, &error);
+    core_snapshot_unlock(self);
+    meshsync_token_format(&version, text);
+    return status != MESHSYNC_OK ? core_raise(status, &error)
+                                 : PyUnicode_FromString(version.len > 0 ? text : "");
+}
+
+/* _info(): returns the snapshot's (version, digest). */
+static PyObject *snapshot_info(struct core_snapshot *self, PyObject *args)
+{
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_snapshot_info info = {.size = sizeof info};
+    meshsync_error error = {.status = 0};
+    (void)args;
+    if (core_snapshot_lock(self) != 0) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_snapshot_get_info(self->handle, &info, &error);
+    core_snapshot_unlock(self);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_LIMIT) {
+        return core_raise(status, &error);
+    }
+    meshsync_token_format(&info.version, version);
+    return Py_BuildValue("sN", version, core_hex(info.digest, sizeof info.digest));
+}
+
+/* _cursor(): returns the cursor from which a watch reports the changes after the snapshot. */
+static PyObject *snapshot_cursor(struct core_snapshot *self, PyObject *args)
+{
+    char text[2 * MESHSYNC_CURSOR_BYTES_MAX];
+    meshsync_cursor cursor = {.len = 0};
+    meshsync_error error = {.status = 0};
+    (void)args;
+    if (core_snapshot_lock(self) != 0) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_snapshot_cursor(self->handle, &cursor, &error);
+    core_snapshot_unlock(self);
+    meshsync_cursor_format(&cursor, text);
+    return status != MESHSYNC_OK ? core_raise(status, &error) : PyUnicode_FromString(text);
+}
+
+/* _collection(name): returns a string that identifies a collection's content, or None if the
+ * collection is absent. The digest still covers expired values, so their number is appended. */
+static PyObject *snapshot_collection(struct core_snapshot *self, PyObject *args)
+{
+    const char *name = NULL;
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_error error = {.status = 0};
+    if (!PyArg_ParseTuple(args, "s", &name) || core_snapshot_lock(self) != 0) {
+        return NULL;
+    }
+    uint64_t ended = 0;
+    meshsync_status status = meshsync_snapshot_collection(self->handle, name, &info, &error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_ended(self->handle, name, &ended, &error);
+    }
+    core_snapshot_unlock(self);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        Py_RETURN_NONE;
+    }
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, &error);
+    }
+    char text[2 * MESHSYNC_DIGEST_BYTES + 1];
+    meshsync_hex_format(info.digest, sizeof info.digest, text);
+    return ended == 0 ? PyUnicode_FromString(text)
+                      : PyUnicode_FromFormat("%s less %llu", text, (unsigned long long)ended);
+}
+
+static PyMethodDef snapshot_methods[] = {
+    {"close", (PyCFunction)snapshot_close, METH_NOARGS, NULL},
+    {"_entry", (PyCFunction)snapshot_entry, METH_VARARGS, NULL},
+    {"_due", (PyCFunction)snapshot_due, METH_VARARGS, NULL},
+    {"_cursor", (PyCFunction)snapshot_cursor, METH_NOARGS, NULL},
+    {"_info", (PyCFunction)snapshot_info, METH_NOARGS, NULL},
+    {"_erased", (PyCFunction)snapshot_erased, METH_NOARGS, NULL},
+    {"_collection", (PyCFunction)snapshot_collection, METH_VARARGS, NULL},
+    {"_contains", (PyCFunction)snapshot_contains, METH_VARARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+static PyType_Slot snapshot_slots[] = {
+    {Py_tp_new, (void *)snapshot_new},
+    {Py_tp_dealloc, (void *)snapshot_dealloc},
+    {Py_tp_methods, snapshot_methods},
+    {0, NULL},
+};
+static PyType_Spec snapshot_spec = {
+    .name = "meshsync._core.Snapshot",
+    .basicsize = sizeof(struct core_snapshot),
+    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_BASETYPE,
+    .slots = snapshot_slots,
+};
+
+int core_add_snapshot(PyObject *module)
+{
+    return core_add_type(module, &snapshot_spec, &core.snapshot);
+}

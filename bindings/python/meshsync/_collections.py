@@ -1,0 +1,157 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The methods of the collection types other than tables: counters, sets and nested maps."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Mapping, MutableMapping, MutableSet
+from datetime import datetime
+from typing import Any, SupportsIndex, cast
+
+from . import _arguments
+from ._history import HistoryMixin
+from ._table_base import _ADD, _DELETE, _KEYS, _SET_ADD, _SET_REMOVE, _TOUCH, Key, _due
+from ._txn import TxnMixin
+
+
+class CountersBase(HistoryMixin, Mapping[str, int]):
+    """Base class of Counters."""
+
+    def __getitem__(self, key: Key) -> int:
+        return cast(int, self.get(key, 0))
+
+    def add(self, key: Key, number: SupportsIndex = 1) -> str | None:
+        """Add a number, which may be negative, to a counter.
+
+        Returns the version of the commit, or None inside a transaction.
+        """
+        whole = (int(number) if isinstance(number, bool)
+                 else _arguments.integer("number", number, -math.inf))
+        return self._write(_ADD, key, whole)
+
+    def __setitem__(self, key: Key, value: object) -> None:
+        raise TypeError("cannot assign to a counter, because concurrent additions would be lost: "
+                        f"use add({key!r}, number)")
+
+    def __repr__(self) -> str:
+        return f"<meshsync counters {self.name!r}>"
+
+
+class Elements(MutableSet[str]):
+    """One set of a Sets collection. An add wins over a concurrent remove."""
+
+    def __init__(self, sets: SetsBase, key: str | bytes) -> None:
+        if isinstance(key, tuple) and len(key) > 1:
+            raise TypeError(f"the key of a set must be one str or bytes, not {key!r}: join its "
+                            "parts")
+        self._sets = sets
+        self._key = key
+
+    def __contains__(self, element: object) -> bool:
+        return self._sets._source()._contains(self._sets.name, self._key, element)
+
+    def __iter__(self) -> Iterator[str]:
+        return self._sets._scan(_KEYS, ((self._key,), None, None, None, False, 0))
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+    def add(self, value: str | bytes) -> None:
+        """Add an element."""
+        self._sets._write(_SET_ADD, self._key, value)
+
+    def discard(self, value: str | bytes) -> None:
+        """Remove an element if it is present."""
+        self._sets._write(_SET_REMOVE, self._key, value)
+
+    @classmethod
+    def _from_iterable(cls, it: Iterable[Any]) -> Any:
+        return set(it)
+
+    def __repr__(self) -> str:
+        return f"<meshsync set {set(self)!r}>"
+
+
+class SetsBase(HistoryMixin, Mapping[str, Elements]):
+    """Base class of Sets."""
+
+    def __getitem__(self, key: str | bytes) -> Elements:
+        return Elements(self, key)
+
+    def get(self, key: Any, default: Any = None) -> Any:
+        """Return the set at a key, or `default` if the set is empty."""
+        return Elements(self, key) if key in self else default
+
+    def __repr__(self) -> str:
+        return f"<meshsync sets {self.name!r}>"
+
+
+class Fields(MutableMapping[str, Any]):
+    """One map of a Maps collection. Concurrent writes to different fields do not conflict."""
+
+    def __init__(self, maps: MapsBase, path: tuple[str | bytes, ...]) -> None:
+        self._maps = maps
+        self._path = path
+
+    def __getitem__(self, field: str) -> Any:
+        value, _, _, kind = self._maps._source()._entry(self._maps.name, (*self._path, field))
+        if kind < 0:
+            raise KeyError(field)
+        return Fields(self._maps, (*self._path, field)) if kind == 3 else value
+
+    def __setitem__(self, field: str, value: Any) -> None:
+        path = (*self._path, field)
+        if not isinstance(value, Mapping):
+            self._maps._put(path, value)
+            return
+        with self._maps.space.txn():
+            self._maps._write(_DELETE, path)
+            self._maps._write(_TOUCH, path)
+            for name, item in value.items():
+                Fields(self._maps, path)[name] = item
+
+    def __delitem__(self, field: str) -> None:
+        self[field]  # Raises KeyError if the field is absent.
+        self._maps._write(_DELETE, (*self._path, field))
+
+    def __iter__(self) -> Iterator[str]:
+        return self._maps._scan(_KEYS, (self._path, None, None, None, False, 0))
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+    def due(self, field: str) -> datetime | None:
+        """Return when the value of a field expires, or None if it has no TTL."""
+        return _due(self._maps, (*self._path, field))
+
+    def plain(self) -> dict[str, Any]:
+        """Return a copy of the map as nested dicts."""
+        return {name: item.plain() if isinstance(item, Fields) else item
+                for name, item in self.items()}
+
+    def __repr__(self) -> str:
+        return f"<meshsync map {self.plain()!r}>"
+
+
+class MapsBase(HistoryMixin, MutableMapping[str, Fields]):
+    """Base class of Maps."""
+
+    space: TxnMixin
+
+    def __getitem__(self, key: str) -> Fields:
+        return Fields(self, (key,))
+
+    def get(self, key: Any, default: Any = None) -> Any:
+        """Return the map at a key, or `default` if the key is absent."""
+        return Fields(self, (key,)) if key in self else default
+
+    def __setitem__(self, key: str, value: Mapping[str, Any]) -> None:
+        fields = value.items()
+        with self.space.txn():
+            self._write(_DELETE, key)
+            self._write(_TOUCH, key)
+            for name, item in fields:
+                Fields(self, (key,))[name] = item
+
+    def __repr__(self) -> str:
+        return f"<meshsync maps {self.name!r}>"

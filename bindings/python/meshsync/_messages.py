@@ -1,0 +1,26 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Rewords library messages that name a C identifier or a meshnode flag, for Python users."""
+
+from __future__ import annotations
+
+# Fragments of error and log messages that can reach Python, and their replacements.
+# tests/test_messages.py fails if a fragment no longer occurs in the library.
+REPLACEMENTS = {
+    "commit with the option mass": "pass mass=True to space.txn() or space.undo()",
+    "or upgrade anyway": "or call space.upgrade(anyway=True)",
+    "(space leave --erase)": "with space.leave(erase=True)",
+    'pass it as "to"': "call space.undo(to=...)",
+    "use meshsync_collection_find()": "pass the result of snapshot.freeze() instead of the table",
+    "question: a path needs a collection": "key was given without a table: pass table as well",
+    "set that member": "pass it as a keyword argument instead",
+    "expires_ms is in the past": "expires is in the past",
+    ": it is a Unix time in milliseconds, not a duration": "",
+    "with MESHSYNC_MODE_READ": "with read_only=True",
+}
+
+
+def for_python(message: str) -> str:
+    """Return a library message with its C and meshnode terms replaced by Python's."""
+    for fragment, replacement in REPLACEMENTS.items():
+        message = message.replace(fragment, replacement)
+    return message

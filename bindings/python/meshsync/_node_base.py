@@ -1,0 +1,145 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The part of Node that needs no Space: identity, networking, backup and merge functions."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Callable, Sequence
+from typing import Any, TypeVar
+
+from . import _arguments, _core, _options
+from ._arguments import U32_MAX, integer, warn
+from ._errors import Invalid, WrongState
+
+Merge = Callable[[list[Any]], Any]
+_F = TypeVar("_F", bound=Merge)
+# The built-in merge rules, with their values in the library's enum meshsync_view.
+VIEWS = {"last": 1, "all": 2, "max": 3, "min": 4}
+
+
+class NodeBase(_core.Node):
+    """Base class of Node, through which lower layers use a node."""
+
+    path: str
+    read_only: bool
+
+    def __init__(self, path: str, options: dict[str, str]) -> None:
+        del path  # Already consumed by _core.Node.__new__().
+        self._options = options
+        self._network = False
+        self._lan_enabled = False
+        self._merges: dict[str, tuple[int, Merge]] = {}
+        self._addresses: dict[str, str] = {}
+
+    def _check_reopening(self, options: dict[str, str], lan: bool | None, network: bool | None,
+                         connects: bool) -> None:
+        """Reject open() arguments that conflict with this open node. None means not given."""
+        def is_open(how: str) -> str:
+            return f"this process already has {self.path} open with {how}. Close that node first"
+
+        if not self.read_only:
+            if network is not None and network != self._network:
+                raise WrongState(f"network={network} cannot be applied: "
+                                 + is_open(f"network={self._network}"))
+            if network is None and not self._network and connects:
+                raise WrongState("listen, peers and lan need the network: "
+                                 + is_open("network=False"))
+            if lan is False and self._lan_enabled:
+                raise WrongState(f"lan=False cannot be applied: {is_open('lan=True')}")
+        _options.check_open_node(options, self._options, self.path, self.read_only, self._network)
+        if network is None and not self._network and not self.read_only:
+            warn(f"the node stays offline: {is_open('network=False')}, or pass network=False")
+
+    def _connect(self, listen: Sequence[str], peers: Sequence[str], lan: bool | None) -> None:
+        """Listen, then dial, so that no peer is contacted if an address cannot be bound."""
+        for address in listen:
+            self.listen(address)
+        if lan and not self._lan_enabled:
+            self._lan()
+            self._lan_enabled = True
+        known = {peer["address"] for peer in self.peers()} if len(peers) > 1 else set()
+        with contextlib.ExitStack() as undo:
+            for address in dict.fromkeys(peers):
+                self._peer(address)
+                if address not in known:
+                    undo.callback(self.remove_peer, address)
+            undo.pop_all()
+
+    def start(self) -> None:
+        """Start networking on a node that was opened with `network=False`."""
+        super().start()
+        self._network = True
+
+    @property
+    def id(self) -> str:
+        """The public key of this device, in hexadecimal."""
+        return self._id()
+
+    @property
+    def addresses(self) -> list[str]:
+        """The addresses that this node listens on, with the ports actually bound."""
+        return list(self._addresses.values())
+
+    def listen(self, address: str) -> str:
+        """Listen on a "host:port" address, and return it with the port actually bound."""
+        if address not in self._addresses:
+            self._addresses[address] = self._listen(address)
+        return self._addresses[address]
+
+    def add_peer(self, address: str) -> None:
+        """Connect to a peer at "host:port", and reconnect whenever the connection ends."""
+        self._peer(address)
+        if not self._network:
+            warn("add_peer() has no effect while the network is off: call node.start()")
+
+    def remove_peer(self, address: str) -> None:
+        """Stop dialing a peer."""
+        self._peer(address, False)
+
+    def peers(self) -> list[dict[str, Any]]:
+        """Return the status of each peer as a dict.
+
+        The keys are id, address, state, lag, behind, rtt_us, spaces, error and refusals. `refusals`
+        is a list of dicts with the keys space, direction, reason and message.
+        """
+        return self._others(False)
+
+    def members(self) -> list[dict[str, Any]]:
+        """Return a dict for each known node in any of this node's spaces.
+
+        The keys are id, addresses, state, self, since_ms and reason.
+        """
+        return self._others(True)
+
+    def backup(self, file: str | os.PathLike[str]) -> None:
+        """Write a backup of the whole node, including its identity key, to a new file."""
+        self._backup(os.fspath(file))
+
+    def spaces(self) -> list[str]:
+        """Return the names of this node's spaces."""
+        return self._spaces()
+
+    def merge(self, name: str, version: int = 1) -> Callable[[_F], _F]:
+        """Return a decorator that registers a merge function on this node.
+
+        The function receives the list of concurrent values of a key, and returns the value that
+        reads should see. Its result must depend only on that list.
+
+        Args:
+            name: The name to pass as `merge` to Space.table().
+            version: The version of the function. It must match the version stored with the table.
+        """
+        if _arguments.text("name", name) in VIEWS:
+            raise Invalid(f"merge={name!r} selects a built-in rule, so a function of that name "
+                          "would never run: choose another name")
+        version = integer("version", version, 0, U32_MAX)
+
+        def register(function: _F) -> _F:
+            self._merges[name] = (version, function)
+            return function
+        return register
+
+    def __repr__(self) -> str:
+        state = ", closed" if self.closed else ", read only" if self.read_only else ""
+        return f"<meshsync node {self.path!r}{state}>"
