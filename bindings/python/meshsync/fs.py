@@ -203,7 +203,8 @@ class MeshFileSystem(AbstractFileSystem):
         """Yield a zero-copy view of a file's content."""
         with self._reading(path) as (table, key):
             if not key:
-                raise IsADirectoryError(EISDIR, "a table is a folder, not a file", f"meshsync://{path}")
+                raise IsADirectoryError(EISDIR, "a table is a folder, not a file",
+                                        f"meshsync://{path}")
             try:
                 data = table.view(key)
             except NotFound:
@@ -327,7 +328,8 @@ class MeshFileSystem(AbstractFileSystem):
             if self.info(one)["type"] != "directory":
                 files.append(one)
             elif not recursive:
-                raise IsADirectoryError(EISDIR, "is a folder: use recursive=True", f"meshsync://{one}")
+                raise IsADirectoryError(EISDIR, "is a folder: use recursive=True",
+                                        f"meshsync://{one}")
         for one in files:  # Delete after all checks, so that a refused call deletes nothing.
             self.rm_file(one)
 
