@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The Noise handshake and transport (revision 34): patterns XX and XXpsk3 with 25519, ChaChaPoly
- * and BLAKE2b. Function names follow the specification. */
+/* The Noise handshake and transport (revision 34): pattern XX with 25519, ChaChaPoly and BLAKE2b.
+ * Function names follow the specification. */
 #include "secure/noise.h"
 
 #include <sodium.h>
@@ -8,8 +8,7 @@
 
 enum { NOISE_HASH_BYTES = 64, NOISE_BLOCK_BYTES = 128, NOISE_MESSAGES = 3, NOISE_MARK = 128 };
 
-static const char noise_name_xx[] = "Noise_XX_25519_ChaChaPoly_BLAKE2b";
-static const char noise_name_psk[] = "Noise_XXpsk3_25519_ChaChaPoly_BLAKE2b";
+static const char noise_name[] = "Noise_XX_25519_ChaChaPoly_BLAKE2b";
 
 /* ---- HMAC and HKDF over BLAKE2b (section 4.3; not BLAKE2b's own keyed mode) ---- */
 
@@ -87,16 +86,6 @@ static void noise_mix_key(struct msy_noise *noise, const uint8_t *input, size_t 
     noise_hkdf(noise->ck, input, len, out, 2);
     memcpy(noise->ck, out[0], sizeof noise->ck);
     noise_set_key(&noise->cipher, out[1]);
-    sodium_memzero(out, sizeof out);
-}
-
-static void noise_mix_key_and_hash(struct msy_noise *noise, const uint8_t psk[32])
-{
-    uint8_t out[3][NOISE_HASH_BYTES];
-    noise_hkdf(noise->ck, psk, 32, out, 3);
-    memcpy(noise->ck, out[0], sizeof noise->ck);
-    noise_mix_hash(noise, out[1], NOISE_HASH_BYTES);
-    noise_set_key(&noise->cipher, out[2]);
     sodium_memzero(out, sizeof out);
 }
 
@@ -211,18 +200,14 @@ static meshsync_status noise_mix_dh(struct msy_noise *noise, const uint8_t secre
 void msy_noise_init(struct msy_noise *noise, bool initiator, const struct msy_noise_keys *keys,
                     meshsync_bytes prologue, struct msy_entropy entropy)
 {
-    const char *name = keys->psk == NULL ? noise_name_xx : noise_name_psk;
     memset(noise, 0, sizeof *noise);
     noise->initiator = initiator;
     memcpy(noise->s_secret, keys->s_secret, sizeof noise->s_secret);
     memcpy(noise->s_public, keys->s_public, sizeof noise->s_public);
-    if (keys->psk != NULL) {
-        noise->has_psk = true;
-        memcpy(noise->psk, keys->psk, sizeof noise->psk);
-    }
     entropy.fill(entropy.user, noise->e_secret, sizeof noise->e_secret);
     (void)crypto_scalarmult_base(noise->e_public, noise->e_secret);
-    memcpy(noise->h, name, strlen(name)); /* The name is shorter than h, so it is zero-padded. */
+    /* The name is shorter than h, so it is zero-padded. */
+    memcpy(noise->h, noise_name, sizeof noise_name - 1);
     memcpy(noise->ck, noise->h, sizeof noise->ck);
     noise_mix_hash(noise, prologue.data, prologue.len);
 }
@@ -256,7 +241,6 @@ static void noise_wipe_secrets(struct msy_noise *noise)
     sodium_memzero(noise->ck, sizeof noise->ck);
     sodium_memzero(noise->s_secret, sizeof noise->s_secret);
     sodium_memzero(noise->e_secret, sizeof noise->e_secret);
-    sodium_memzero(noise->psk, sizeof noise->psk);
 }
 
 /* Finishes a read or write. Either the message takes full effect or the handshake fails
@@ -279,9 +263,6 @@ static meshsync_status noise_write_e(struct msy_noise *noise, struct msy_buf *ou
     meshsync_status status = msy_buf_append(out, noise->e_public, sizeof noise->e_public);
     if (status == MESHSYNC_OK) {
         noise_mix_hash(noise, noise->e_public, sizeof noise->e_public);
-        if (noise->has_psk) {
-            noise_mix_key(noise, noise->e_public, sizeof noise->e_public);
-        }
     }
     return status;
 }
@@ -308,18 +289,11 @@ static meshsync_status noise_write_tokens(struct msy_noise *noise, struct msy_bu
         }
         return noise_mix_dh(noise, noise->s_secret, noise->re);
     }
-    status = noise_encrypt_and_hash(noise, own, out); /* -> s, se (, psk) */
+    status = noise_encrypt_and_hash(noise, own, out); /* -> s, se */
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = noise_mix_dh(noise, noise->s_secret, noise->re);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    if (noise->has_psk) {
-        noise_mix_key_and_hash(noise, noise->psk);
-    }
-    return MESHSYNC_OK;
+    return noise_mix_dh(noise, noise->s_secret, noise->re);
 }
 
 meshsync_status msy_noise_write(struct msy_noise *noise, meshsync_bytes payload,
@@ -345,9 +319,6 @@ static meshsync_status noise_read_e(struct msy_noise *noise, struct msy_cursor *
         return MESHSYNC_E_AUTH;
     }
     noise_mix_hash(noise, noise->re, sizeof noise->re);
-    if (noise->has_psk) {
-        noise_mix_key(noise, noise->re, sizeof noise->re);
-    }
     return MESHSYNC_OK;
 }
 
@@ -393,14 +364,7 @@ static meshsync_status noise_read_tokens(struct msy_noise *noise, struct msy_cur
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = noise_mix_dh(noise, noise->e_secret, noise->rs);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    if (noise->has_psk) {
-        noise_mix_key_and_hash(noise, noise->psk);
-    }
-    return MESHSYNC_OK;
+    return noise_mix_dh(noise, noise->e_secret, noise->rs);
 }
 
 meshsync_status msy_noise_read(struct msy_noise *noise, meshsync_bytes message, struct msy_buf *out)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Noise_XX_25519_ChaChaPoly_BLAKE2b (and XXpsk3): a handshake that performs no I/O, and the two
- * transport ciphers that it produces. The implementation is tested against published vectors.
- * Unless a function says otherwise, an object is unusable after a failure. */
+/* Noise_XX_25519_ChaChaPoly_BLAKE2b: a handshake that performs no I/O, and the two transport
+ * ciphers that it produces. The implementation is tested against published vectors. Unless a
+ * function says otherwise, an object is unusable after a failure. */
 #ifndef MSY_SECURE_NOISE_H
 #define MSY_SECURE_NOISE_H
 
@@ -30,10 +30,8 @@ struct msy_noise {
     uint8_t s_secret[32], s_public[32];
     uint8_t e_secret[32], e_public[32];
     uint8_t rs[32], re[32];
-    uint8_t psk[32];
     uint8_t message_index; /* Index of the next of XX's three messages. */
     bool initiator;
-    bool has_psk;
     bool failed;
 };
 
@@ -41,7 +39,6 @@ struct msy_noise {
 struct msy_noise_keys {
     const uint8_t *s_secret;
     const uint8_t *s_public;
-    const uint8_t *psk; /* NULL selects XX, a key selects XXpsk3. */
 };
 /* Starts a handshake, copying the keys and drawing the ephemeral key from entropy. The prologue
  * holds the versions and anything negotiated earlier, so that the handshake authenticates them. */

@@ -52,9 +52,8 @@ static void fixed_fill(void *user, void *out, size_t n)
     memset(out, *(const uint8_t *)user, n);
 }
 
-static void ends_init(struct ends *ends, uint8_t flavour)
+static void ends_init(struct ends *ends)
 {
-    static const uint8_t psk[KEY_BYTES] = {1, 2, 3};
     memset(ends, 0, sizeof *ends);
     msy_alloc_init(&ends->alloc, NULL, NULL, 0);
     msy_buf_init(&ends->wire, &ends->alloc, WIRE_BYTES_MAX);
@@ -66,13 +65,12 @@ static void ends_init(struct ends *ends, uint8_t flavour)
         memset(secret, 0x11 + i, sizeof secret);
         struct msy_entropy entropy = {fixed_fill, &secret[0]};
         /* The public key of a secret is that of an ephemeral key made of it. */
-        msy_noise_init(&ends->noise[i], i == 0, &(struct msy_noise_keys){secret, secret, NULL},
+        msy_noise_init(&ends->noise[i], i == 0, &(struct msy_noise_keys){secret, secret},
                        (meshsync_bytes){NULL, 0}, entropy);
         uint8_t public_key[KEY_BYTES];
         memcpy(public_key, ends->noise[i].e_public, sizeof public_key);
         entropy.user = &ephemeral;
-        msy_noise_init(&ends->noise[i], i == 0,
-                       &(struct msy_noise_keys){secret, public_key, flavour % 2 == 0 ? NULL : psk},
+        msy_noise_init(&ends->noise[i], i == 0, &(struct msy_noise_keys){secret, public_key},
                        (meshsync_bytes){NULL, 0}, entropy);
     }
 }
@@ -237,14 +235,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct ends ends;
     struct msy_cursor script;
-    uint8_t flavour = 0;
+    uint8_t unused = 0;
     uint8_t act = 0;
     if (msy_crypto_init() != MESHSYNC_OK) {
         return 0;
     }
     msy_cursor_init(&script, (meshsync_bytes){data, size});
-    (void)msy_cursor_u8(&script, &flavour);
-    ends_init(&ends, flavour);
+    (void)msy_cursor_u8(&script, &unused); /* The corpus starts each script at its second byte. */
+    ends_init(&ends);
     for (int i = 0; i < STEPS_MAX && msy_cursor_u8(&script, &act); i++) {
         uint8_t len = 0;
         meshsync_bytes extra = {NULL, 0};

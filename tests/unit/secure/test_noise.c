@@ -50,7 +50,7 @@ static uint8_t *secret_of(const char *name, uint8_t out[KEY_BYTES])
 static void public_of(uint8_t secret[KEY_BYTES], uint8_t public_key[KEY_BYTES])
 {
     struct msy_noise noise;
-    msy_noise_init(&noise, true, &(struct msy_noise_keys){secret, secret, NULL}, nothing,
+    msy_noise_init(&noise, true, &(struct msy_noise_keys){secret, secret}, nothing,
                    fixed_entropy(secret));
     memcpy(public_key, noise.e_public, KEY_BYTES);
     msy_noise_fini(&noise);
@@ -65,8 +65,7 @@ struct ends {
     struct msy_buf plain; /* Its decrypted payload. */
 };
 
-static void ends_init_as(struct ends *ends, const char *names[2], const uint8_t *psk[2],
-                         const meshsync_bytes prologue[2])
+static void ends_init_as(struct ends *ends, const char *names[2], const meshsync_bytes prologue[2])
 {
     static const char *ephemerals[2] = {"ephemeral of a", "ephemeral of b"};
     memset(ends, 0, sizeof *ends);
@@ -78,19 +77,16 @@ static void ends_init_as(struct ends *ends, const char *names[2], const uint8_t 
         uint8_t public_key[KEY_BYTES];
         uint8_t ephemeral[KEY_BYTES];
         public_of(secret_of(names[i], secret), public_key);
-        msy_noise_init(&ends->noise[i], i == 0,
-                       &(struct msy_noise_keys){secret, public_key, psk[i]}, prologue[i],
-                       fixed_entropy(secret_of(ephemerals[i], ephemeral)));
+        msy_noise_init(&ends->noise[i], i == 0, &(struct msy_noise_keys){secret, public_key},
+                       prologue[i], fixed_entropy(secret_of(ephemerals[i], ephemeral)));
     }
 }
 
-static void ends_init(struct ends *ends, bool psk)
+static void ends_init(struct ends *ends)
 {
     static const char *names[2] = {"static of a", "static of b"};
-    static const uint8_t shared[KEY_BYTES] = {7, 7, 7};
-    const uint8_t *psks[2] = {psk ? shared : NULL, psk ? shared : NULL};
     const meshsync_bytes prologue[2] = {bytes_of("meshsync"), bytes_of("meshsync")};
-    ends_init_as(ends, names, psks, prologue);
+    ends_init_as(ends, names, prologue);
 }
 
 static void ends_fini(struct ends *ends)
@@ -146,9 +142,9 @@ static void ends_split(struct ends *ends)
     }
 }
 
-static void ends_live(struct ends *ends, bool psk)
+static void ends_live(struct ends *ends)
 {
-    ends_init(ends, psk);
+    ends_init(ends);
     assert_int_equal(ends_exchange(ends, 0, HANDSHAKE_MESSAGES), MESHSYNC_OK);
     ends_split(ends);
 }
@@ -190,7 +186,6 @@ static void assert_no_secrets(const struct msy_noise *noise)
     assert_true(all_zero(noise->ck, sizeof noise->ck));
     assert_true(all_zero(noise->s_secret, sizeof noise->s_secret));
     assert_true(all_zero(noise->e_secret, sizeof noise->e_secret));
-    assert_true(all_zero(noise->psk, sizeof noise->psk));
 }
 
 /* ---- Vectors ---- */
@@ -201,39 +196,27 @@ static size_t field(const json_t *row, const char *name, uint8_t *out, size_t ma
     return text == NULL ? 0 : kit_hex(text, out, max);
 }
 
-static void vector_init_end(const json_t *row, struct ends *ends, size_t end, bool psk)
+static void vector_init_end(const json_t *row, struct ends *ends, size_t end)
 {
-    static const char *names[2][4] = {
-        {"init_static", "init_ephemeral", "init_prologue", "init_psks"},
-        {"resp_static", "resp_ephemeral", "resp_prologue", "resp_psks"}};
+    static const char *names[2][3] = {{"init_static", "init_ephemeral", "init_prologue"},
+                                      {"resp_static", "resp_ephemeral", "resp_prologue"}};
     uint8_t secret[KEY_BYTES];
     uint8_t public_key[KEY_BYTES];
     uint8_t ephemeral[KEY_BYTES];
     uint8_t prologue[256];
-    uint8_t key[KEY_BYTES];
     assert_int_equal(field(row, names[end][0], secret, KEY_BYTES), KEY_BYTES);
     assert_int_equal(field(row, names[end][1], ephemeral, KEY_BYTES), KEY_BYTES);
     size_t prologue_len = field(row, names[end][2], prologue, sizeof prologue);
-    if (psk) {
-        const json_t *keys = json_object_get(row, names[end][3]);
-        assert_int_equal(json_array_size(keys), 1);
-        const char *text = json_string_value(json_array_get(keys, 0));
-        assert_non_null(text);
-        assert_int_equal(kit_hex(text, key, KEY_BYTES), KEY_BYTES);
-    }
     public_of(secret, public_key);
-    msy_noise_init(&ends->noise[end], end == 0,
-                   &(struct msy_noise_keys){secret, public_key, psk ? key : NULL},
+    msy_noise_init(&ends->noise[end], end == 0, &(struct msy_noise_keys){secret, public_key},
                    (meshsync_bytes){prologue, prologue_len}, fixed_entropy(ephemeral));
 }
 
-/* Checks the handshake hash and splits. Some of the project's vectors also set the transport
- * counters close to a rekey. */
+/* Checks the handshake hash and splits. A vector may also set the nonces close to a rekey. */
 static void vector_split(const json_t *row, struct ends *ends)
 {
     uint8_t hash[64];
     const json_t *nonce = json_object_get(row, "transport_nonce");
-    const json_t *bytes = json_object_get(row, "transport_bytes");
     assert_int_equal(field(row, "handshake_hash", hash, sizeof hash), sizeof hash);
     ends_split(ends);
     for (size_t i = 0; i < 2; i++) {
@@ -242,10 +225,6 @@ static void vector_split(const json_t *row, struct ends *ends)
         if (nonce != NULL) {
             ends->sending[i].nonce = (uint64_t)json_integer_value(nonce);
             ends->receiving[i].nonce = (uint64_t)json_integer_value(nonce);
-        }
-        if (bytes != NULL) {
-            ends->sending[i].sealed_bytes = (uint64_t)json_integer_value(bytes);
-            ends->receiving[i].sealed_bytes = (uint64_t)json_integer_value(bytes);
         }
     }
 }
@@ -273,16 +252,16 @@ static void vector_message(const json_t *message, struct ends *ends, size_t numb
     }
 }
 
-static void vector_run(const json_t *row, bool psk)
+static void vector_run(const json_t *row)
 {
     struct ends ends;
     size_t number;
     const json_t *message;
     const json_t *messages = json_object_get(row, "messages");
-    ends_init(&ends, false);
+    ends_init(&ends);
     assert_true(json_array_size(messages) > HANDSHAKE_MESSAGES);
-    vector_init_end(row, &ends, 0, psk);
-    vector_init_end(row, &ends, 1, psk);
+    vector_init_end(row, &ends, 0);
+    vector_init_end(row, &ends, 1);
     json_array_foreach(messages, number, message)
     {
         vector_message(message, &ends, number);
@@ -303,10 +282,8 @@ static size_t vectors_run(const json_t *file)
     {
         const char *name = json_string_value(json_object_get(row, "protocol_name"));
         assert_non_null(name);
-        bool plain = strcmp(name, "Noise_XX_25519_ChaChaPoly_BLAKE2b") == 0;
-        bool psk = strcmp(name, "Noise_XXpsk3_25519_ChaChaPoly_BLAKE2b") == 0;
-        if (plain || psk) {
-            vector_run(row, psk);
+        if (strcmp(name, "Noise_XX_25519_ChaChaPoly_BLAKE2b") == 0) {
+            vector_run(row);
             count += 1;
         }
     }
@@ -344,7 +321,7 @@ static void the_published_vectors_hold(void **state)
     }
     size_t count = vectors_run(file);
     print_message("%zu published vectors\n", count);
-    assert_true(count >= 2);
+    assert_true(count >= 1);
     json_decref(file);
 }
 
@@ -354,7 +331,7 @@ static void our_own_vectors_hold(void **state)
     json_t *file = vectors_open("tests/vectors", "noise.json");
     assert_non_null(file);
     assert_int_equal(vectors_run(file), json_array_size(json_object_get(file, "vectors")));
-    assert_true(json_array_size(json_object_get(file, "vectors")) >= 5);
+    assert_true(json_array_size(json_object_get(file, "vectors")) >= 3);
     json_decref(file);
 }
 
@@ -363,27 +340,25 @@ static void our_own_vectors_hold(void **state)
 static void both_ends_learn_each_other_and_speak(void **state)
 {
     (void)state;
-    for (int psk = 0; psk < 2; psk++) {
-        struct ends ends;
-        ends_init(&ends, psk == 1);
-        assert_true(msy_noise_must_write(&ends.noise[0]));
-        assert_false(msy_noise_must_write(&ends.noise[1]));
-        assert_int_equal(ends_exchange(&ends, 0, 2), MESHSYNC_OK);
-        assert_memory_equal(ends.plain.data, "who I am", ends.plain.len);
-        assert_false(msy_noise_done(&ends.noise[0]));
-        assert_int_equal(ends_exchange(&ends, 2, 3), MESHSYNC_OK);
-        assert_memory_equal(ends.noise[0].rs, ends.noise[1].s_public, KEY_BYTES);
-        assert_memory_equal(ends.noise[1].rs, ends.noise[0].s_public, KEY_BYTES);
-        assert_memory_equal(ends.noise[0].h, ends.noise[1].h, sizeof ends.noise[0].h);
-        ends_split(&ends);
-        assert_memory_not_equal(ends.sending[0].key, ends.receiving[0].key, KEY_BYTES);
-        ends_say(&ends, 0, "one");
-        ends_say(&ends, 0, "");
-        ends_say(&ends, 1, "two");
-        ends_fini(&ends);
-        assert_true(all_zero(ends.noise, sizeof ends.noise));
-        assert_true(all_zero(ends.sending, sizeof ends.sending));
-    }
+    struct ends ends;
+    ends_init(&ends);
+    assert_true(msy_noise_must_write(&ends.noise[0]));
+    assert_false(msy_noise_must_write(&ends.noise[1]));
+    assert_int_equal(ends_exchange(&ends, 0, 2), MESHSYNC_OK);
+    assert_memory_equal(ends.plain.data, "who I am", ends.plain.len);
+    assert_false(msy_noise_done(&ends.noise[0]));
+    assert_int_equal(ends_exchange(&ends, 2, 3), MESHSYNC_OK);
+    assert_memory_equal(ends.noise[0].rs, ends.noise[1].s_public, KEY_BYTES);
+    assert_memory_equal(ends.noise[1].rs, ends.noise[0].s_public, KEY_BYTES);
+    assert_memory_equal(ends.noise[0].h, ends.noise[1].h, sizeof ends.noise[0].h);
+    ends_split(&ends);
+    assert_memory_not_equal(ends.sending[0].key, ends.receiving[0].key, KEY_BYTES);
+    ends_say(&ends, 0, "one");
+    ends_say(&ends, 0, "");
+    ends_say(&ends, 1, "two");
+    ends_fini(&ends);
+    assert_true(all_zero(ends.noise, sizeof ends.noise));
+    assert_true(all_zero(ends.sending, sizeof ends.sending));
 }
 
 /* The bit-flipping test below checks that the mark cannot be changed in transit. */
@@ -392,7 +367,7 @@ static void a_mark_is_seen_and_changes_nothing(void **state)
     (void)state;
     struct ends ends;
     for (size_t marks = 0; marks < 2; marks++) {
-        ends_init(&ends, false);
+        ends_init(&ends);
         msy_noise_mark(&ends.noise[marks]);
         assert_int_equal(ends_exchange(&ends, 0, HANDSHAKE_MESSAGES), MESHSYNC_OK);
         assert_true(msy_noise_marked(&ends.noise[1 - marks]));
@@ -425,10 +400,10 @@ static void assert_altered_fails(struct ends *ends, size_t message)
     assert_int_equal(ends_seal(ends, 0, "x"), MESHSYNC_E_STATE);
 }
 
-static size_t message_bytes(size_t message, bool psk)
+static size_t message_bytes(size_t message)
 {
     struct ends ends;
-    ends_init(&ends, psk);
+    ends_init(&ends);
     assert_int_equal(ends_exchange(&ends, 0, message), MESHSYNC_OK);
     assert_int_equal(ends_write(&ends, message), MESHSYNC_OK);
     size_t len = ends.wire.len;
@@ -437,9 +412,9 @@ static size_t message_bytes(size_t message, bool psk)
 }
 
 /* Runs the handshake until the given message is written but not yet read. */
-static void ends_at(struct ends *ends, size_t message, bool psk)
+static void ends_at(struct ends *ends, size_t message)
 {
-    ends_init(ends, psk);
+    ends_init(ends);
     assert_int_equal(ends_exchange(ends, 0, message), MESHSYNC_OK);
     assert_int_equal(ends_write(ends, message), MESHSYNC_OK);
 }
@@ -447,19 +422,17 @@ static void ends_at(struct ends *ends, size_t message, bool psk)
 static void every_flipped_byte_ends_the_handshake(void **state)
 {
     (void)state;
-    for (size_t round = 0; round < 2 * HANDSHAKE_MESSAGES; round++) {
-        size_t message = round / 2;
-        bool psk = round % 2 == 1;
-        size_t len = message_bytes(message, psk);
+    for (size_t message = 0; message < HANDSHAKE_MESSAGES; message++) {
+        size_t len = message_bytes(message);
         for (size_t at = 0; at < len; at++) {
             struct ends ends;
-            ends_at(&ends, message, psk);
+            ends_at(&ends, message);
             ends.wire.data[at] ^= (uint8_t)(1u << at % 8);
             assert_altered_fails(&ends, message);
             ends_fini(&ends);
         }
         struct ends ends; /* X25519 ignores this bit, but the handshake hash covers it. */
-        ends_at(&ends, message, psk);
+        ends_at(&ends, message);
         ends.wire.data[KEY_BYTES - 1] ^= 0x80u;
         assert_altered_fails(&ends, message);
         ends_fini(&ends);
@@ -469,19 +442,17 @@ static void every_flipped_byte_ends_the_handshake(void **state)
 static void every_cut_ends_the_handshake(void **state)
 {
     (void)state;
-    for (size_t round = 0; round < 2 * HANDSHAKE_MESSAGES; round++) {
-        size_t message = round / 2;
-        bool psk = round % 2 == 1;
-        size_t len = message_bytes(message, psk);
+    for (size_t message = 0; message < HANDSHAKE_MESSAGES; message++) {
+        size_t len = message_bytes(message);
         for (size_t keep = 0; keep < len; keep++) {
             struct ends ends;
-            ends_at(&ends, message, psk);
+            ends_at(&ends, message);
             ends.wire.len = keep;
             assert_altered_fails(&ends, message);
             ends_fini(&ends);
         }
         struct ends ends;
-        ends_at(&ends, message, psk);
+        ends_at(&ends, message);
         assert_int_equal(msy_buf_append_u8(&ends.wire, 0), MESHSYNC_OK);
         assert_altered_fails(&ends, message);
         ends_fini(&ends);
@@ -493,7 +464,7 @@ static void dropped_repeated_and_reflected_messages_do_not_pass(void **state)
 {
     (void)state;
     struct ends ends;
-    ends_at(&ends, 0, false);
+    ends_at(&ends, 0);
     assert_int_equal(ends_read(&ends, 0), MESHSYNC_OK);
     assert_int_equal(ends_read(&ends, 0), MESHSYNC_E_STATE); /* Not its turn; the state is
                                                                 unchanged. */
@@ -503,16 +474,16 @@ static void dropped_repeated_and_reflected_messages_do_not_pass(void **state)
     ends_say(&ends, 0, "still good");
     ends_fini(&ends);
 
-    ends_at(&ends, 0, false); /* The first message is reflected as the second. */
+    ends_at(&ends, 0); /* The first message is reflected as the second. */
     assert_int_equal(ends_read(&ends, 1), MESHSYNC_E_AUTH);
     ends_fini(&ends);
 
-    ends_at(&ends, 1, false); /* The second message is replayed to the initiator. */
+    ends_at(&ends, 1); /* The second message is replayed to the initiator. */
     assert_int_equal(ends_read(&ends, 1), MESHSYNC_OK);
     assert_int_equal(ends_read(&ends, 1), MESHSYNC_E_STATE);
     ends_fini(&ends);
 
-    ends_at(&ends, 1, false); /* The second message is sent in place of the third. */
+    ends_at(&ends, 1); /* The second message is sent in place of the third. */
     assert_int_equal(ends_read(&ends, 2), MESHSYNC_E_AUTH);
     ends_fini(&ends);
 }
@@ -525,15 +496,15 @@ static void messages_of_another_handshake_do_not_pass(void **state)
     for (size_t message = 1; message < HANDSHAKE_MESSAGES; message++) {
         struct ends recorded;
         struct ends ends;
-        ends_at(&recorded, message, false);
-        ends_init(&ends, false);
+        ends_at(&recorded, message);
+        ends_init(&ends);
         uint8_t secret[KEY_BYTES];
         uint8_t other[KEY_BYTES];
         uint8_t public_key[KEY_BYTES];
         size_t reader = 1 - writer_of(message);
         public_of(secret_of(names[reader], secret), public_key);
         msy_noise_init(&ends.noise[reader], reader == 0,
-                       &(struct msy_noise_keys){secret, public_key, NULL}, bytes_of("meshsync"),
+                       &(struct msy_noise_keys){secret, public_key}, bytes_of("meshsync"),
                        fixed_entropy(secret_of("new", other)));
         assert_int_equal(ends_exchange(&ends, 0, message), MESHSYNC_OK);
         msy_buf_reset(&ends.plain);
@@ -545,28 +516,23 @@ static void messages_of_another_handshake_do_not_pass(void **state)
     }
 }
 
-static void ends_differ_in(const uint8_t *psk[2], const char *prologue_of_b, size_t fails_at)
+static void ends_differ_in(const char *prologue_of_b)
 {
     static const char *names[2] = {"static of a", "static of b"};
     const meshsync_bytes prologue[2] = {bytes_of("meshsync"), bytes_of(prologue_of_b)};
     struct ends ends;
-    ends_init_as(&ends, names, psk, prologue);
-    assert_int_equal(ends_exchange(&ends, 0, fails_at), MESHSYNC_OK);
-    assert_int_equal(ends_write(&ends, fails_at), MESHSYNC_OK);
-    assert_int_equal(ends_read(&ends, fails_at), MESHSYNC_E_AUTH);
+    ends_init_as(&ends, names, prologue);
+    assert_int_equal(ends_exchange(&ends, 0, 1), MESHSYNC_OK);
+    assert_int_equal(ends_write(&ends, 1), MESHSYNC_OK);
+    assert_int_equal(ends_read(&ends, 1), MESHSYNC_E_AUTH);
     ends_fini(&ends);
 }
 
 static void both_ends_must_agree_before_they_speak(void **state)
 {
     (void)state;
-    static const uint8_t one[KEY_BYTES] = {1};
-    static const uint8_t two[KEY_BYTES] = {2};
-    ends_differ_in((const uint8_t *[2]){NULL, NULL}, "meshsync 2", 1);
-    ends_differ_in((const uint8_t *[2]){NULL, NULL}, "", 1);
-    ends_differ_in((const uint8_t *[2]){one, two}, "meshsync", 2);
-    ends_differ_in((const uint8_t *[2]){NULL, one}, "meshsync", 0); /* No tag on the first. */
-    ends_differ_in((const uint8_t *[2]){one, NULL}, "meshsync", 1);
+    ends_differ_in("meshsync 2");
+    ends_differ_in("");
 }
 
 /* The low-order points: 0, 1, two points of order 8, p - 1, p and p + 1. The last two entries also
@@ -590,7 +556,7 @@ static void keys_of_low_order_are_refused(void **state)
         struct ends ends;
         uint8_t point[KEY_BYTES];
         assert_int_equal(kit_hex(low_order[i], point, KEY_BYTES), KEY_BYTES);
-        ends_at(&ends, 0, false); /* The initiator's ephemeral key. */
+        ends_at(&ends, 0); /* The initiator's ephemeral key. */
         memcpy(ends.wire.data, point, KEY_BYTES);
         assert_int_equal(ends_read(&ends, 0), MESHSYNC_OK);
         assert_int_equal(ends_write(&ends, 1), MESHSYNC_E_AUTH);
@@ -598,13 +564,13 @@ static void keys_of_low_order_are_refused(void **state)
         assert_no_secrets(&ends.noise[1]);
         ends_fini(&ends);
 
-        ends_at(&ends, 1, false); /* The responder's ephemeral key. */
+        ends_at(&ends, 1); /* The responder's ephemeral key. */
         memcpy(ends.wire.data, point, KEY_BYTES);
         assert_int_equal(ends_read(&ends, 1), MESHSYNC_E_AUTH);
         ends_fini(&ends);
 
         for (size_t liar = 0; liar < 2; liar++) { /* Each side's static key, correctly encrypted. */
-            ends_init(&ends, false);
+            ends_init(&ends);
             memcpy(ends.noise[liar].s_public, point, KEY_BYTES);
             size_t message = liar == 0 ? 2 : 1;
             assert_int_equal(ends_exchange(&ends, 0, message), MESHSYNC_OK);
@@ -623,7 +589,7 @@ static void somebody_elses_static_key_proves_nothing(void **state)
         struct ends ends;
         uint8_t secret[KEY_BYTES];
         size_t message = liar == 0 ? 2 : 1;
-        ends_init(&ends, false);
+        ends_init(&ends);
         public_of(secret_of("a victim", secret), ends.noise[liar].s_public);
         assert_int_equal(ends_exchange(&ends, 0, message), MESHSYNC_OK);
         assert_int_equal(ends_write(&ends, message), MESHSYNC_OK);
@@ -639,7 +605,7 @@ static void messages_have_a_largest_size(void **state)
     struct ends ends;
     for (size_t over = 0; over < 2; over++) {
         size_t len = MSY_NOISE_MESSAGE_BYTES_MAX - KEY_BYTES + over;
-        ends_init(&ends, false);
+        ends_init(&ends);
         assert_int_equal(
             msy_noise_write(&ends.noise[0], (meshsync_bytes){payload, len}, &ends.wire),
             over == 0 ? MESHSYNC_OK : MESHSYNC_E_LIMIT);
@@ -647,12 +613,12 @@ static void messages_have_a_largest_size(void **state)
         assert_int_equal(ends.noise[0].failed, over == 1);
         ends_fini(&ends);
     }
-    ends_init(&ends, false);
+    ends_init(&ends);
     assert_int_equal(
         msy_noise_read(&ends.noise[1], (meshsync_bytes){payload, sizeof payload}, &ends.plain),
         MESHSYNC_E_AUTH);
     ends_fini(&ends);
-    ends_live(&ends, false);
+    ends_live(&ends);
     const meshsync_bytes most = {payload, MSY_NOISE_PAYLOAD_BYTES_MAX};
     const meshsync_bytes over = {payload, MSY_NOISE_PAYLOAD_BYTES_MAX + 1};
     msy_buf_reset(&ends.wire);
@@ -673,7 +639,7 @@ static void memory_that_runs_out_ends_the_handshake_cleanly(void **state)
     for (size_t step = 0; step < 2 * HANDSHAKE_MESSAGES; step++) {
         struct ends ends;
         size_t message = step / 2;
-        ends_init(&ends, true);
+        ends_init(&ends);
         assert_int_equal(ends_exchange(&ends, 0, message), MESHSYNC_OK);
         if (step % 2 == 1) {
             assert_int_equal(ends_write(&ends, message), MESHSYNC_OK);
@@ -705,7 +671,7 @@ static void every_altered_record_ends_the_direction(void **state)
     size_t len = strlen("a record") + MSY_NOISE_TAG_BYTES;
     for (size_t i = 0; i < 2 * len + 1; i++) {
         struct ends ends;
-        ends_live(&ends, false);
+        ends_live(&ends);
         assert_int_equal(ends_seal(&ends, 0, "a record"), MESHSYNC_OK);
         assert_int_equal(ends.wire.len, len);
         if (i < len) {
@@ -728,26 +694,30 @@ static void records_pass_once_in_order_in_their_direction(void **state)
 {
     (void)state;
     struct ends ends;
-    ends_live(&ends, false); /* A replayed record. */
+    ends_live(&ends); /* A replayed record. */
     ends_say(&ends, 0, "once");
     assert_int_equal(ends_open(&ends, 0), MESHSYNC_E_AUTH);
     ends_fini(&ends);
 
-    ends_live(&ends, false); /* A lost or reordered record. */
+    ends_live(&ends); /* A lost or reordered record. */
     assert_int_equal(ends_seal(&ends, 0, "lost"), MESHSYNC_OK);
     assert_int_equal(ends_seal(&ends, 0, "found"), MESHSYNC_OK);
     assert_int_equal(ends_open(&ends, 0), MESHSYNC_E_AUTH);
     ends_fini(&ends);
 
-    ends_live(&ends, false); /* A record reflected to its sender. */
+    ends_live(&ends); /* A record reflected to its sender. */
     assert_int_equal(ends_seal(&ends, 0, "mine"), MESHSYNC_OK);
     assert_int_equal(msy_noise_open(&ends.receiving[0], msy_buf_bytes(&ends.wire), &ends.plain),
                      MESHSYNC_E_AUTH);
     ends_fini(&ends);
 
     struct ends other; /* A record from another session between the same devices. */
-    ends_live(&ends, false);
-    ends_live(&other, true);
+    const char *names[2] = {"static of a", "static of b"};
+    const meshsync_bytes prologue[2] = {bytes_of("another session"), bytes_of("another session")};
+    ends_live(&ends);
+    ends_init_as(&other, names, prologue);
+    assert_int_equal(ends_exchange(&other, 0, HANDSHAKE_MESSAGES), MESHSYNC_OK);
+    ends_split(&other);
     assert_int_equal(ends_seal(&other, 0, "elsewhere"), MESHSYNC_OK);
     assert_int_equal(msy_noise_open(&ends.receiving[1], msy_buf_bytes(&other.wire), &ends.plain),
                      MESHSYNC_E_AUTH);
@@ -759,7 +729,7 @@ static void memory_that_runs_out_changes_nothing_in_the_transport(void **state)
 {
     (void)state;
     struct ends ends;
-    ends_live(&ends, false);
+    ends_live(&ends);
     msy_buf_fini(&ends.wire);
     ends.alloc.fail_at = 1;
     assert_int_equal(ends_seal(&ends, 0, "later"), MESHSYNC_E_NO_MEMORY);
@@ -811,7 +781,7 @@ static void keys_change_by_records_and_by_bytes(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct ends ends;
         uint8_t before[KEY_BYTES];
-        ends_live(&ends, false);
+        ends_live(&ends);
         direction_set(&ends, rows[i].nonce, rows[i].sealed_bytes);
         memcpy(before, ends.sending[0].key, sizeof before);
         ends_say(&ends, 0, rows[i].text);
@@ -834,7 +804,7 @@ static void nonces_are_never_used_twice(void **state)
 {
     (void)state;
     struct ends ends;
-    ends_init(&ends, false);
+    ends_init(&ends);
     msy_noise_split(&ends.noise[0], &ends.sending[0], &ends.receiving[0]); /* Too early. */
     assert_int_equal(ends_seal(&ends, 0, "x"), MESHSYNC_E_STATE);
     assert_int_equal(ends_exchange(&ends, 0, HANDSHAKE_MESSAGES), MESHSYNC_OK);
@@ -844,7 +814,7 @@ static void nonces_are_never_used_twice(void **state)
     assert_int_equal(ends_seal(&ends, 0, "x"), MESHSYNC_E_STATE);
     ends_fini(&ends);
 
-    ends_live(&ends, false);
+    ends_live(&ends);
     direction_set(&ends, UINT64_MAX, 0); /* Reserved for rekeys. */
     assert_int_equal(ends_seal(&ends, 0, "x"), MESHSYNC_E_STATE);
     assert_int_equal(ends.wire.len, 0);
