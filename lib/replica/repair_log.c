@@ -368,31 +368,6 @@ static meshsync_status repair_end(meshsync_status status)
     return ours ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_mend_name(struct msy_replica *replica, const struct msy_space_state *space,
-                              uint64_t lsn, const struct msy_tip *tip)
-{
-    uint8_t hash[MSY_CHANGE_HASH_BYTES];
-    bool stub = false;
-    bool whole = false;
-    bool known = false;
-    meshsync_status status = repair_is_intact(replica, lsn, tip, &whole);
-    if (status == MESHSYNC_OK && !whole) {
-        status = repair_was_stub(replica, lsn, &stub);
-    }
-    if (status != MESHSYNC_OK || !stub) {
-        return repair_end(status);
-    }
-    status = repair_expected_hash(replica, space->number, tip, hash, &known);
-    if (known ? memcmp(hash, tip->hash, sizeof hash) != 0 : repair_end(status) != MESHSYNC_OK) {
-        return repair_end(status);
-    }
-    status = msy_floor_take_name(replica->txn, space->number, lsn, tip);
-    if (status == MESHSYNC_OK) {
-        repair_done(replica, lsn);
-    }
-    return status;
-}
-
 meshsync_status msy_mend_record(struct msy_replica *replica, struct msy_space_state *space,
                                 uint64_t lsn, const struct msy_tip *tip, meshsync_bytes bytes)
 {

@@ -9,9 +9,5 @@
  * Changes nothing unless the duplicate is proven to be the same change. */
 meshsync_status msy_mend_record(struct msy_replica *replica, struct msy_space_state *space,
                                 uint64_t lsn, const struct msy_tip *tip, meshsync_bytes bytes);
-/* Like msy_mend_record(), but for a change that the peer has only as a stub. Repairs the record
- * only if it was a stub too, because a stub does not show which ops the change superseded. */
-meshsync_status msy_mend_name(struct msy_replica *replica, const struct msy_space_state *space,
-                              uint64_t lsn, const struct msy_tip *tip);
 
 #endif

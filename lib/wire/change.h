@@ -281,8 +281,6 @@ meshsync_status msy_builder_op(struct msy_change_builder *builder, meshsync_byte
                                uint32_t *index);
 /* Records a commit boundary in a change that combines several plain commits. */
 void msy_builder_bound(struct msy_change_builder *builder);
-/* Estimates the encoded size so far, for comparison with the size limits. */
-size_t msy_builder_bytes(const struct msy_change_builder *builder);
 
 /* Signs header bytes prepared with msy_change_signed_bytes. */
 typedef void (*msy_sign_fn)(void *user, meshsync_bytes message,

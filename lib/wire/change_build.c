@@ -244,11 +244,6 @@ void msy_builder_bound(struct msy_change_builder *builder)
     }
 }
 
-size_t msy_builder_bytes(const struct msy_change_builder *builder)
-{
-    return builder->ops.len + (size_t)builder->refs_count * 30;
-}
-
 /* ---- The finished change ---- */
 
 /* These helpers ignore append errors, which msy_buf_end() reports afterwards. */
