@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The 'collection' and 'collection list' commands, and the 'digest', 'verify' and 'wait'
- * commands. */
+/* The 'collection' and 'collection list' commands. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,10 +11,9 @@
 #include "commit.h"
 #include "lookup.h"
 #include "print.h"
-#include "refusals.h"
 #include "values/values.h"
 
-enum { VERIFY_PROGRESS_MS = 5000, CLASH_BYTES = 200 };
+enum { CLASH_BYTES = 200 };
 
 static json_t *collection_json(meshsync_space *space, const meshsync_collection_info *info)
 {
@@ -262,168 +260,4 @@ int cmd_collection(struct cli_context *ctx, int argc, char **argv)
     }
     return argc == 1 ? collection_list(ctx, space)
                      : collection_make(ctx, space, argv[1], argc > 2 ? argv[2] : NULL);
-}
-
-int cmd_digest(struct cli_context *ctx, int argc, char **argv)
-{
-    (void)argc;
-    meshsync_space *space = NULL;
-    int code = find_space(ctx, argv[0], &space);
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_digest digest = {.size = sizeof digest};
-    meshsync_status status = meshsync_space_digest(space, &digest, &error);
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
-    }
-    if (!ctx->json) {
-        io_text(&ctx->io, "clock    ");
-        print_hex(ctx, digest.clock, sizeof digest.clock);
-        io_text(&ctx->io, "\ndigest   ");
-        print_hex(ctx, digest.digest, sizeof digest.digest);
-        io_printf(&ctx->io, "\nentries  %" PRIu64 "\nchanges  %" PRIu64 "\n", digest.entries,
-                  digest.changes);
-        return CLI_EXIT_DONE;
-    }
-    json_t *line = json_object();
-    bool good = json_put(line, "space", json_string(argv[0])) &&
-                json_put(line, "clock", json_of_hex(digest.clock, sizeof digest.clock)) &&
-                json_put(line, "digest", json_of_hex(digest.digest, sizeof digest.digest)) &&
-                json_put(line, "entries", json_of_u64(digest.entries)) &&
-                json_put(line, "changes", json_of_u64(digest.changes));
-    if (!good) {
-        json_decref(line);
-        return no_memory(ctx);
-    }
-    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
-}
-
-static json_t *verify_json(const char *space, const meshsync_verify_report *report)
-{
-    json_t *line = json_object();
-    bool good = json_put(line, "space", json_string(space)) &&
-                json_put(line, "changes", json_of_u64(report->changes)) &&
-                json_put(line, "signatures", json_of_u64(report->signatures)) &&
-                json_put(line, "ops", json_of_u64(report->ops)) &&
-                json_put(line, "leaves", json_of_u64(report->leaves)) &&
-                json_put(line, "damaged_changes", json_of_u64(report->damaged_changes)) &&
-                json_put(line, "damaged_leaves", json_of_u64(report->damaged_leaves)) &&
-                json_put(line, "damaged_indexes", json_of_u64(report->damaged_indexes));
-    if (!good) {
-        json_decref(line);
-        return NULL;
-    }
-    return line;
-}
-
-/* State of the progress callback, which prints progress periodically and cancels the verification
- * if the client disconnects. */
-struct verify_run {
-    struct cli_context *ctx;
-    uint64_t printed_ms;
-};
-
-static int32_t verify_progress(void *user, uint32_t permille)
-{
-    struct verify_run *run = user;
-    char line[64];
-    uint64_t now_ms = monotonic_ms();
-    if (now_ms - run->printed_ms >= VERIFY_PROGRESS_MS && !run->ctx->json) {
-        run->printed_ms = now_ms;
-        (void)snprintf(line, sizeof line, "meshnode: verify: %u %% done\n", permille / 10);
-        io_err(&run->ctx->io, line);
-    }
-    return io_alive(&run->ctx->io) ? 0 : 1;
-}
-
-int cmd_verify(struct cli_context *ctx, int argc, char **argv)
-{
-    (void)argc;
-    meshsync_space *space = NULL;
-    int code = find_space(ctx, argv[0], &space);
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_verify_report report = {.size = sizeof report};
-    struct verify_run run = {.ctx = ctx, .printed_ms = monotonic_ms()};
-    meshsync_status status =
-        meshsync_space_verify_watched(space, verify_progress, &run, &report, &error);
-    if (status == MESHSYNC_E_STORE_CORRUPT) {
-        return cli_fail(ctx, status,
-                        "space '%s' is damaged: %" PRIu64 " changes (the first is LSN %" PRIu64
-                        "), %" PRIu64 " leaves, %" PRIu64 " index entries: %s",
-                        argv[0], report.damaged_changes, report.first_damaged_lsn,
-                        report.damaged_leaves, report.damaged_indexes, error.message);
-    }
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
-    }
-    if (!ctx->json) {
-        io_printf(&ctx->io,
-                  "space '%s' is sound: %" PRIu64 " changes, %" PRIu64 " signatures, %" PRIu64
-                  " ops, %" PRIu64 " leaves\n",
-                  argv[0], report.changes, report.signatures, report.ops, report.leaves);
-        return CLI_EXIT_DONE;
-    }
-    return json_line(ctx, verify_json(argv[0], &report)) ? CLI_EXIT_DONE : no_memory(ctx);
-}
-
-int cmd_wait(struct cli_context *ctx, int argc, char **argv)
-{
-    (void)argc;
-    meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_space *space = NULL;
-    uint64_t timeout_ms = 0;
-    const bool agreed = cli_given(&ctx->args, CLI_OPT_AGREED);
-    uint64_t peers = agreed ? 1 : 0;
-    const char *peers_text = cli_text(&ctx->args, CLI_OPT_PEERS);
-    const char *version_text = cli_text(&ctx->args, CLI_OPT_VERSION);
-    if (peers_text != NULL && !parse_u64(peers_text, 1000000, &peers)) {
-        return cli_usage(ctx, "--peers takes a number, not '%s'", peers_text);
-    }
-    int code = read_timeout(ctx, 30000, &timeout_ms);
-    if (code == CLI_EXIT_DONE) {
-        code = find_space(ctx, argv[0], &space);
-    }
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    if (peers > 0 && !ctx->running) {
-        return cli_fail(
-            ctx, MESHSYNC_E_UNREACHABLE,
-            "no node is running, so no peer can confirm; start one with 'meshnode run'");
-    }
-    meshsync_token token = {.len = 0};
-    meshsync_status status = version_text != NULL
-                                 ? meshsync_token_parse(version_text, &token, &error)
-                                 : meshsync_space_version(space, &token, &error);
-    if (status == MESHSYNC_OK) {
-        status = wait_in_slices(ctx, space, &token, (uint32_t)peers, timeout_ms, &error);
-    }
-    if (status == MESHSYNC_E_TIMEOUT) {
-        char message[TIMEOUT_MESSAGE_BYTES];
-        const char *late = explain_timeout(space,
-                                           "timed out before the version was in sync; check "
-                                           "'meshnode peers', or increase --timeout",
-                                           message);
-        return cli_error_token(ctx, status, agreed ? error.message : late, &token);
-    }
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
-    }
-    warn_if_not_admitted(ctx, space);
-    if (!ctx->json) {
-        return CLI_EXIT_DONE;
-    }
-    json_t *line = json_object();
-    if (!json_put(line, "space", json_string(argv[0])) ||
-        !json_put(line, "version", json_of_token(&token)) ||
-        !json_put(line, "peers", json_of_u64(peers))) {
-        json_decref(line);
-        return no_memory(ctx);
-    }
-    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }

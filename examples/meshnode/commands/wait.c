@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The 'wait' command, which blocks until a version has reached this node and enough peers. */
+#include "commands.h"
+#include "commit.h"
+#include "lookup.h"
+#include "print.h"
+#include "refusals.h"
+#include "values/values.h"
+
+int cmd_wait(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    uint64_t timeout_ms = 0;
+    const bool agreed = cli_given(&ctx->args, CLI_OPT_AGREED);
+    uint64_t peers = agreed ? 1 : 0;
+    const char *peers_text = cli_text(&ctx->args, CLI_OPT_PEERS);
+    const char *version_text = cli_text(&ctx->args, CLI_OPT_VERSION);
+    if (peers_text != NULL && !parse_u64(peers_text, 1000000, &peers)) {
+        return cli_usage(ctx, "--peers takes a number, not '%s'", peers_text);
+    }
+    int code = read_timeout(ctx, 30000, &timeout_ms);
+    if (code == CLI_EXIT_DONE) {
+        code = find_space(ctx, argv[0], &space);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    if (peers > 0 && !ctx->running) {
+        return cli_fail(
+            ctx, MESHSYNC_E_UNREACHABLE,
+            "no node is running, so no peer can confirm; start one with 'meshnode run'");
+    }
+    meshsync_token token = {.len = 0};
+    meshsync_status status = version_text != NULL
+                                 ? meshsync_token_parse(version_text, &token, &error)
+                                 : meshsync_space_version(space, &token, &error);
+    if (status == MESHSYNC_OK) {
+        status = wait_in_slices(ctx, space, &token, (uint32_t)peers, timeout_ms, &error);
+    }
+    if (status == MESHSYNC_E_TIMEOUT) {
+        char message[TIMEOUT_MESSAGE_BYTES];
+        const char *late = explain_timeout(space,
+                                           "timed out before the version was in sync; check "
+                                           "'meshnode peers', or increase --timeout",
+                                           message);
+        return cli_error_token(ctx, status, agreed ? error.message : late, &token);
+    }
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    warn_if_not_admitted(ctx, space);
+    if (!ctx->json) {
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_object();
+    if (!json_put(line, "space", json_string(argv[0])) ||
+        !json_put(line, "version", json_of_token(&token)) ||
+        !json_put(line, "peers", json_of_u64(peers))) {
+        json_decref(line);
+        return no_memory(ctx);
+    }
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+}
