@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The first hour of docs/reference/python.md, step by step, in the terminals that it names."""
+"""Runs the Python examples in the manual: the tutorial, the reference and the integrations."""
 
 import importlib.metadata
 import importlib.util
@@ -13,9 +13,11 @@ import time
 
 import pytest
 
-PAGE = os.path.join(os.path.dirname(__file__), "..", "..", "..", "docs", "reference", "python.md")
+ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+# A tutorial block is marked with its terminal, and optionally with the package that it needs or
+# with "again", which restarts the terminal first.
 BLOCK = re.compile(r"<!-- terminal (\d) ?(\w*) -->\n```python\n(.*?)```", re.DOTALL)
-# Runs what comes up to a line "#run", and says when it is done.
+# An interpreter that executes its input up to each "#run" line and then prints "#done".
 TERMINAL = """
 import sys, traceback
 scope = {"__name__": "__main__"}
@@ -26,7 +28,7 @@ while True:
             sys.exit()
         lines.append(line)
     try:
-        exec(compile("".join(lines), "docs/reference/python.md", "exec"), scope)
+        exec(compile("".join(lines), "docs/tutorial/python.md", "exec"), scope)
     except BaseException:
         traceback.print_exc(file=sys.stdout)
         print("#failed", flush=True)
@@ -43,27 +45,32 @@ class Terminal:
     def run(self, text, timeout=120):
         self.process.stdin.write(text.encode() + b"\n#run\n")
         self.process.stdin.flush()
-        said, until = b"", time.monotonic() + timeout
-        while not said.endswith(b"#done\n"):
-            assert time.monotonic() < until, f"hangs:\n{text}\n{said.decode()}"
+        output, until = b"", time.monotonic() + timeout
+        while not output.endswith(b"#done\n"):
+            assert time.monotonic() < until, f"timed out:\n{text}\n{output.decode()}"
             if select.select([self.process.stdout], [], [], 1)[0]:
                 part = os.read(self.process.stdout.fileno(), 65536)
-                assert part, f"ended:\n{text}\n{said.decode()}"
-                said += part
-        words = said.decode().removesuffix("#done\n")
-        assert "#failed" not in words, f"{text}\n{words}"
-        return words
+                assert part, f"exited:\n{text}\n{output.decode()}"
+                output += part
+        printed = output.decode().removesuffix("#done\n")
+        assert "#failed" not in printed, f"{text}\n{printed}"
+        return printed
 
-    def run_until(self, text, words):
-        """A person looks again when something is still on its way."""
+    def run_until(self, text, expected):
+        """Repeats a block until it prints the expected text, since replication takes time."""
         until = time.monotonic() + 30
-        while words not in (said := self.run(text)) and time.monotonic() < until:
+        while expected not in (output := self.run(text)) and time.monotonic() < until:
             time.sleep(0.05)
-        return said
+        return output
 
     def kill(self):
         self.process.kill()
         self.process.communicate()
+
+
+def read_page(name):
+    with open(os.path.join(ROOT, "docs", name), encoding="utf-8") as file:
+        return file.read()
 
 
 def free_port():
@@ -72,12 +79,11 @@ def free_port():
         return probe.getsockname()[1]
 
 
-def test_the_first_hour(tmp_path):
-    with open(PAGE, encoding="utf-8") as file:
-        blocks = BLOCK.findall(file.read())
+def test_tutorial(tmp_path):
+    blocks = BLOCK.findall(read_page("tutorial/python.md"))
     assert len(blocks) == 11
     address = f"127.0.0.1:{free_port()}"
-    ticket, said, skipped = "", [], []
+    ticket, output, skipped = "", [], []
     terminals = {}
     try:
         for number, needs, text in blocks:
@@ -85,20 +91,20 @@ def test_the_first_hour(tmp_path):
                 terminals.pop(number).kill()
             elif needs and importlib.util.find_spec(needs) is None:
                 skipped.append(needs)
-                said.append("")
+                output.append("")
                 continue
-            # What a person types differs from place to place.
+            # Substitute a free loopback port, the ticket and a smaller row count.
             text = text.replace("0.0.0.0:7001", address).replace('input("ticket: ")', repr(ticket))
             text = text.replace("300_000", os.environ.get("MESHSYNC_ROWS", "20_000"))
             if number not in terminals:
                 terminals[number] = Terminal(tmp_path)
-            awaited = {2: "'second': 2", 10: "and written at the first"}.get(len(said), "")
-            said.append(terminals[number].run_until(text, awaited))
-            ticket = ticket or said[-1].strip()
+            awaited = {2: "'second': 2", 10: "and written at the first"}.get(len(output), "")
+            output.append(terminals[number].run_until(text, awaited))
+            ticket = ticket or output[-1].strip()
     finally:
         for terminal in terminals.values():
             terminal.kill()
-    first, joined, both, _, _, _, _, conflict, _, resumed, again = said
+    first, joined, both, _, _, _, _, conflict, _, resumed, again = output
     assert first.startswith("mst2") and joined.splitlines()[0] == "{'any': ['value']}"
     assert both.splitlines() == ["{'first': {'any': ['value']}, 'second': 2}",
                                  joined.splitlines()[-1]]
@@ -107,31 +113,29 @@ def test_the_first_hour(tmp_path):
     assert "torch" in skipped or "torch.Size([256, 2])" in resumed
     assert "'second': 2" in again and "and written at the first" in again
     if skipped:
-        pytest.skip(f"all but the parts for {', '.join(sorted(set(skipped)))} ran")
+        pytest.skip(f"ran all blocks except those that need {', '.join(sorted(set(skipped)))}")
 
 
-def test_the_program_that_decides(tmp_path):
-    with open(PAGE, encoding="utf-8") as file:
-        (program,) = re.findall(r"<!-- program -->\n```python\n(.*?)```", file.read(), re.DOTALL)
+def test_access_control_example(tmp_path):
+    (program,) = re.findall(r"<!-- program -->\n```python\n(.*?)```",
+                            read_page("reference/python.md"), re.DOTALL)
     done = subprocess.run([sys.executable, "-c", program], cwd=tmp_path, timeout=60, text=True,
                           env={**os.environ, "HOME": str(tmp_path)}, stdout=subprocess.PIPE)
-    key, would_go, let_in, granted, removed = done.stdout.splitlines()
-    assert done.returncode == 0 and key.startswith("msr1") and " may " in would_go
-    assert let_in.endswith(" read") and granted.endswith(" read, write, delete")
+    key, preview, admitted, granted, removed = done.stdout.splitlines()
+    assert done.returncode == 0 and key.startswith("msr1") and " may " in preview
+    assert admitted.endswith(" read") and granted.endswith(" read, write, delete")
     assert " removed " in removed
 
 
-def test_the_page_of_integrations(tmp_path):
-    """Its examples run in one program, as they stand there, beside a node like that of the page."""
+def test_integrations(tmp_path):
+    """Runs the examples of the page unchanged, as one program, on the node that they assume."""
     for name in ("fsspec", "mlflow", "openlineage", "numpy"):
         pytest.importorskip(name)
     try:
         importlib.metadata.distribution("pymeshsync")
     except importlib.metadata.PackageNotFoundError:
-        pytest.skip("pymeshsync is not installed, and so nobody finds its entry points")
-    page = os.path.join(os.path.dirname(PAGE), "..", "guides", "integrations.md")
-    with open(page, encoding="utf-8") as file:
-        blocks = re.findall(r"```python\n(.*?)```", file.read(), re.DOTALL)
+        pytest.skip("pymeshsync is not installed, so its entry points are not registered")
+    blocks = re.findall(r"```python\n(.*?)```", read_page("guides/integrations.md"), re.DOTALL)
     assert len(blocks) == 3
     program = "import meshsync as ms\nms.open('~/mesh').space('lab')\n" + "\n".join(blocks)
     done = subprocess.run([sys.executable, "-c", program], cwd=tmp_path, timeout=120, text=True,
@@ -145,8 +149,8 @@ def test_the_page_of_integrations(tmp_path):
     assert "[1.]" in done.stdout
 
 
-def test_the_smallest_program(tmp_path):
-    program = os.path.abspath(os.path.join(os.path.dirname(PAGE), "..", "examples", "hello.py"))
+def test_hello_example(tmp_path):
+    program = os.path.join(ROOT, "examples", "hello.py")
     package = importlib.util.find_spec("meshsync").submodule_search_locations[0]
     for _ in range(2):
         done = subprocess.run([sys.executable, program], cwd=tmp_path, timeout=60, check=True,
